@@ -32,6 +32,11 @@ def _options(port: int, settings: Mapping[str, str]) -> list[str]:
     return [f"--{key}={value}" for key, value in {**_BOTH, "port": port, **settings}.items()]
 
 
+def _places(folder: Path) -> list[str]:
+    """A server that starts deletes the temporary tables that it finds, those of others too."""
+    return [f"--datadir={folder / 'data'}", f"--tmpdir={folder}"]
+
+
 def mariadb_settings(port: int, extra: Mapping[str, str] | None = None) -> list[str]:
     """Options of every MariaDB server, overridden by `extra`."""
     return _options(port, {**_MARIADB, **(extra or {})})
@@ -49,7 +54,7 @@ def local_mariadb(binary: Path, settings: Mapping[str, str] | None = None) -> My
     port = reserve_port()
     folder = scratch_folder("mariadb", owner=user)
     # Nothing of the machine's own configuration: it may belong to a server in use.
-    common = ["--no-defaults", f"--datadir={folder / 'data'}"]
+    common = ["--no-defaults", *_places(folder)]
     install = ["--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve"]
     prepare(["mariadb-install-db", *common, *install], folder, user)
     command = [str(binary), *common, f"--socket={folder / 'socket'}"]
@@ -85,7 +90,7 @@ def _mysqld(folder: Path) -> list[str]:
         str(MYSQL.program("mysqld")),
         "--no-defaults",
         *(["--user=root"] if os.geteuid() == 0 else []),  # no other user may enter root's cache
-        f"--datadir={folder / 'data'}",
+        *_places(folder),
         f"--socket={folder / 'socket'}",
         "--innodb-redo-log-capacity=32M",
     ]
