@@ -18,6 +18,7 @@ from confluent_kafka.admin import (
     ClusterMetadata,
     ConfigEntry,
     ConfigResource,
+    ListOffsetsResultInfo,
     NewPartitions,
     NewTopic,
     OffsetSpec,
@@ -29,7 +30,7 @@ from bridge.core.cursor import TopicIdentity
 from bridge.envelope.naming import broker_form
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
+from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of, learn_leaders
 from bridge.kafka.faults import error_of, made
 from bridge.kafka.hearsay import answers, existing_by_the_controller
 from bridge.kafka.settings import KafkaSettings
@@ -108,8 +109,8 @@ class KafkaTopics:
     def ensure(self, names: Iterable[str]) -> dict[str, TopicFacts]:
         """Facts of the topics; missing ones are created first."""
         wanted = list(names)
-        missing = [name for name in wanted if name not in self._describe(wanted)]
-        if missing:
+        described = self._describe(wanted)
+        if missing := [name for name in wanted if name not in described]:
             self.create(missing, self._defaults.partitions, TAG_TOPIC_CONFIG)
         return self.facts(wanted)
 
@@ -126,15 +127,13 @@ class KafkaTopics:
             )
             for name in names
         ]
-        for name, future in self._admin.create_topics(
+        futures = self._admin.create_topics(
             new, operation_timeout=CALL_TIMEOUT_S, request_timeout=CALL_TIMEOUT_S
-        ).items():
-            try:
-                answer_of(future)
-            except KafkaException as e:
-                if e.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
-                    raise error_of(e, f"creating topic {name}") from e
-        self._await(names)
+        )
+        created = [name for name, future in futures.items() if _was_created(name, future)]
+        described = self._await(names)
+        # A broker is named as the leader some time before it has the log and answers as one.
+        self._ends(_partitions(described[name] for name in created))
 
     def grow(self, name: str, partitions: int) -> None:
         """Give an internal topic more partitions, and wait until they are there."""
@@ -181,9 +180,7 @@ class KafkaTopics:
 
     def first_with_records(self, names: Iterable[str]) -> str | None:
         """Name of a topic that holds, or once held, a record; None when all are untouched."""
-        described = self._describe(names)
-        where = [TopicPartition(name, p.id) for name, d in described.items() for p in d.partitions]
-        ends = self._ends(where, IsolationLevel.READ_UNCOMMITTED)
+        ends = self._ends(_partitions(self._describe(names).values()))
         return next((tp.topic for tp, end in ends.items() if end > 0), None)
 
     def await_visible(self, names: Iterable[str], limit_s: float = CALL_TIMEOUT_S) -> None:
@@ -195,8 +192,7 @@ class KafkaTopics:
             UnavailableError: an open transaction hides an end for longer than `limit_s`.
         """
         deadline = time.monotonic() + limit_s
-        described = self._describe(names)
-        where = [TopicPartition(name, p.id) for name, d in described.items() for p in d.partitions]
+        where = _partitions(self._describe(names).values())
         while (hidden := self._hidden(where)) is not None:
             if time.monotonic() > deadline:
                 raise UnavailableError(
@@ -207,23 +203,26 @@ class KafkaTopics:
 
     def _hidden(self, where: list[TopicPartition]) -> str | None:
         committed = self._ends(where, IsolationLevel.READ_COMMITTED)
-        ends = self._ends(where, IsolationLevel.READ_UNCOMMITTED)
+        ends = self._ends(where)
         hidden = (tp for tp, end in ends.items() if committed[tp] < end)
         return next((f"{tp.topic}[{tp.partition}]" for tp in hidden), None)
 
     def _ends(
-        self, where: list[TopicPartition], isolation: IsolationLevel
+        self,
+        where: list[TopicPartition],
+        isolation: IsolationLevel = IsolationLevel.READ_UNCOMMITTED,
     ) -> dict[TopicPartition, int]:
         if not where:
             return {}
         asked = {tp: OffsetSpec.latest() for tp in where}
-        told = answers(
-            lambda: self._admin.list_offsets(
+
+        def ask() -> "dict[TopicPartition, Future[ListOffsetsResultInfo]]":
+            learn_leaders(self._admin, {tp.topic for tp in where})
+            return self._admin.list_offsets(
                 asked, isolation_level=isolation, request_timeout=CALL_TIMEOUT_S
-            ),
-            "the ends of topics",
-        )
-        return {tp: result.offset for tp, result in told.items()}
+            )
+
+        return {tp: told.offset for tp, told in answers(ask, "the ends of topics").items()}
 
     def broker_settings(self) -> dict[str, dict[str, str]]:
         """Settings of each broker by its id: limits that safety rests on are among them."""
@@ -312,6 +311,20 @@ class KafkaTopics:
         factor = self._defaults.replication_factor
         replicas = brokers if factor == -1 else factor
         return {"min.insync.replicas": "2"} if min(brokers, replicas) >= 3 else {}
+
+
+def _was_created(name: str, request: "Future[None]") -> bool:
+    try:
+        answer_of(request)
+    except KafkaException as e:
+        if e.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
+            raise error_of(e, f"creating topic {name}") from e
+        return False
+    return True
+
+
+def _partitions(topics: Iterable[TopicDescription]) -> list[TopicPartition]:
+    return [TopicPartition(topic.name, one.id) for topic in topics for one in topic.partitions]
 
 
 def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicFacts:

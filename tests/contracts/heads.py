@@ -1,6 +1,7 @@
 """What every view on published heads must do."""
 
 from abc import ABC, abstractmethod
+from collections.abc import Mapping
 from contextlib import AbstractContextManager
 
 import pytest
@@ -14,6 +15,7 @@ from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
 from bridge.journals.watermark.store import HeadsView
 from bridge.relay.ports import Publisher
+from tests.waiting import wait_until
 
 __all__ = ["HeadsContract", "HeadsSubject"]
 
@@ -84,9 +86,13 @@ class HeadsContract:
         view = subject.view()
         view.recall()
         subject.commit({"a": PublishedHead(1)})
-        with subject.open_transaction():
+
+        def followed() -> Mapping[str, PublishedHead]:
             view.follow()
-            assert view.of(["a"]) == {"a": PublishedHead(1)}
+            return view.of(["a"])
+
+        with subject.open_transaction():
+            assert wait_until(followed, what="the commit is visible") == {"a": PublishedHead(1)}
             impatient = subject.view(patient=False)
             with pytest.raises(UnavailableError, match="open transaction"):
                 impatient.recall()

@@ -13,12 +13,12 @@ from confluent_kafka.admin import (
     AlterConfigOpType,
     ConfigEntry,
     ConfigResource,
-    NewTopic,
     ResourcePatternType,
     ResourceType,
 )
 
-from tests.waiting import wait_until
+from bridge.kafka.settings import KafkaSettings
+from bridge.kafka.topics import KafkaTopics, TopicDefaults
 
 __all__ = ["Administrator", "Right"]
 
@@ -38,13 +38,13 @@ class Administrator:
     """An administrator of one cluster."""
 
     def __init__(self, bootstrap_servers: str) -> None:
+        self._servers = bootstrap_servers
         self._admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
 
     def create_topic(self, name: str, config: Mapping[str, str], partitions: int = 1) -> None:
         """Make a topic; returns when it is there."""
-        new = NewTopic(name, num_partitions=partitions, replication_factor=1, config=dict(config))
-        self._admin.create_topics([new])[name].result(_TIMEOUT_S)
-        wait_until(lambda: name in self._admin.list_topics(timeout=_TIMEOUT_S).topics)
+        topics = KafkaTopics(KafkaSettings(self._servers, {}), TopicDefaults(partitions, 1))
+        topics.create([name], partitions, config)
 
     def delete_topic(self, name: str) -> None:
         """Delete a topic."""

@@ -7,16 +7,15 @@ from typing import cast
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
 
 from bridge.kafka.cursors import KafkaCursorStore
 from bridge.kafka.parked import KafkaParkedStore
 from bridge.kafka.publisher import KafkaPublisher
 from bridge.kafka.settings import KafkaSettings
+from bridge.kafka.topics import KafkaTopics, TopicDefaults
 from tests.contracts.parked_store import ParkedStoreContract
 from tests.contracts.publisher import CursorStoreContract, KafkaSubject, PublisherContract, Seen
 from tests.services import KafkaBroker
-from tests.waiting import wait_until
 
 FOREVER = str(2**63 - 1)
 
@@ -26,9 +25,9 @@ class RealSubject(KafkaSubject):
         super().__init__()
         self._servers = broker.bootstrap_servers
         self._app = app
-        self._admin = AdminClient({"bootstrap.servers": self._servers})
+        self._topics = KafkaTopics(KafkaSettings(self._servers, {}), TopicDefaults(1, 1))
         self._cursors = f"{app}--orders--cursors"
-        self._create(self._cursors, 1, {})
+        self._topics.create([self._cursors], 1, {})
 
     def make_publisher(self, queue_messages: int | None) -> KafkaPublisher:
         queue = {} if queue_messages is None else {"queue.buffering.max.messages": queue_messages}
@@ -48,7 +47,7 @@ class RealSubject(KafkaSubject):
             "retention.ms": "-1",
             "message.timestamp.after.max.ms": FOREVER,
         }
-        self._create(name, partitions, config)
+        self._topics.create([name], partitions, config)
         return name
 
     def committed(self, topic: str) -> list[Seen]:
@@ -77,14 +76,6 @@ class RealSubject(KafkaSubject):
         )
         producer.init_transactions(10)
         return producer
-
-    def _create(self, name: str, partitions: int, config: dict[str, str]) -> None:
-        new = NewTopic(name, num_partitions=partitions, replication_factor=1, config=config)
-        self._admin.create_topics([new])[name].result(20)
-        wait_until(
-            lambda: len(self._admin.list_topics(name, 10).topics[name].partitions) == partitions,
-            what=f"topic {name} is known",
-        )
 
 
 def read_committed(servers: str, topic: str) -> list[Seen]:

@@ -4,9 +4,10 @@ import socket
 from typing import Any
 
 import pytest
-from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
+from confluent_kafka.admin import AdminClient, NewPartitions
 
 from bridge.status.broker_checks import broker_problems
+from tests.integration.administration import Administrator
 from tests.status.shop import Shop
 
 _SOUND = {
@@ -29,9 +30,8 @@ def of_level(level: str, found: list[dict[str, Any]]) -> list[str]:
 
 
 def make_topic(shop: Shop, name: str, partitions: int = 2, **config: str) -> None:
-    admin = AdminClient({"bootstrap.servers": shop.bootstrap_servers})
     settings = {key.replace("_", "."): value for key, value in config.items()}
-    admin.create_topics([NewTopic(name, partitions, 1, config=settings)])[name].result(10)
+    Administrator(shop.bootstrap_servers).create_topic(name, settings, partitions)
 
 
 def refused_port() -> int:
