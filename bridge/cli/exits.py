@@ -1,5 +1,6 @@
 """Entry point: runs a command and turns whatever it raises into a message and an exit code."""
 
+import gc
 import logging
 import os
 import sys
@@ -19,10 +20,17 @@ EXIT_INTERNAL: Final = 70
 EXIT_INTERRUPTED: Final = 130  # 128 + SIGINT, as a shell reports it
 EXIT_BROKEN_PIPE: Final = 141  # 128 + SIGPIPE: the reader of our output has gone
 
+_YOUNG_OBJECTS: Final = 20_000
+
 
 def main() -> None:
     """Run the command line of this process and exit."""
-    sys.exit(run(sys.argv[1:]))
+    # A short command would spend much of its time looking for garbage among the modules that it
+    # loads: while it does so, and again when the interpreter ends.
+    gc.set_threshold(_YOUNG_OBJECTS)
+    code = run(sys.argv[1:])
+    gc.freeze()
+    sys.exit(code)
 
 
 def run(arguments: Sequence[str]) -> int:
