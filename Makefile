@@ -3,8 +3,8 @@
 VENV := .venv
 BIN := $(VENV)/bin
 # The first interpreter that is new enough and can make environments; asked anew at each use, because
-# `packages` may just have installed it.
-PYTHON ?= $(shell for python in python3 python3.13 python3.12 python3.11; do \
+# `packages` may just have installed it. The system's comes first: it is built with optimisations.
+PYTHON ?= $(shell for python in /usr/bin/python3 python3 python3.13 python3.12 python3.11; do \
   $$python -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
   && echo $$python && break; done)
 

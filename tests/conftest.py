@@ -1,5 +1,6 @@
 """Fixtures of all tests: shared servers, disposable servers, fresh names."""
 
+import gc
 import os
 import signal
 import uuid
@@ -46,6 +47,11 @@ os.environ.setdefault("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1")
 def pytest_report_header() -> list[str]:
     """Say which servers this run uses."""
     return describe_services()
+
+
+def pytest_collection_finish() -> None:
+    """Spare each later search for garbage the walk over all modules and tests."""
+    gc.freeze()
 
 
 def _or_fail(resolve: Callable[[], T]) -> T:

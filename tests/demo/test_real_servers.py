@@ -35,7 +35,9 @@ def _require_nothing_left_on(kafka: KafkaBroker) -> None:
         raise
 
 
-@pytest.mark.parametrize("fair", [False, True], ids=["skewed", "fair"])
+@pytest.mark.parametrize(
+    "fair", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["skewed", "fair"]
+)
 def test_the_same_story_is_told(
     tmp_path: Path, database_url: str, kafka: KafkaBroker, fair: bool
 ) -> None:

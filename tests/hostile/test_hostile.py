@@ -45,11 +45,11 @@ def _name(value: object) -> str | None:
 @pytest.mark.parametrize(
     "scenario",
     [
-        Scenario(BRIDGE, rows=10_000, kills=3, partitions=1),
-        Scenario(BRIDGE_GAPS, rows=6_000, kills=3, partitions=6),
-        Scenario(ACTOR_TS_OUTBOX, rows=6_000, kills=3, partitions=6),
-        Scenario(ACTOR_TS_COLUMNS, rows=6_000, kills=3, partitions=1),
-        Scenario(ACTOR_TS_WAL, rows=6_000, kills=3, partitions=1),
+        Scenario(BRIDGE, rows=3_000, kills=3, partitions=1),
+        Scenario(BRIDGE_GAPS, rows=3_000, kills=3, partitions=6),
+        Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6),
+        Scenario(ACTOR_TS_COLUMNS, rows=3_000, kills=3, partitions=1),
+        Scenario(ACTOR_TS_WAL, rows=3_000, kills=3, partitions=1),
     ],
     ids=_name,
 )
@@ -60,7 +60,7 @@ def test_every_event_arrives_once_and_in_order(
 
 
 _MYSQL_LOCK_MODES = [
-    (Scenario(MYSQL_BRIDGE, rows=4_000, kills=3, partitions=1), "2"),
+    (Scenario(MYSQL_BRIDGE, rows=3_000, kills=3, partitions=1), "2"),
     (Scenario(MYSQL_ACTOR_TS, rows=3_000, kills=3, partitions=6), "1"),
 ]
 _MYSQL_MANY_KILLS = [

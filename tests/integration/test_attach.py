@@ -91,7 +91,6 @@ class _Aged(Target):
     ("target", "past", "part"),
     [
         (ACTOR_TS_OUTBOX, 3_000, 300),
-        (ACTOR_TS_COLUMNS, 3_000, 300),
         pytest.param(ACTOR_TS_OUTBOX, 20_000, 5_000, marks=_SLOW),
         pytest.param(ACTOR_TS_COLUMNS, 20_000, 5_000, marks=_SLOW),
     ],

@@ -70,6 +70,7 @@ def test_elections_lose_and_double_nothing(
         _expect_all(trio, relay)
 
 
+@pytest.mark.slow
 def test_a_broker_whose_disk_is_full_gives_way_to_the_others(
     trio: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
@@ -105,6 +106,7 @@ def test_too_few_replicas_hold_the_relay_up_until_they_are_back(
         _expect_all(trio, relay)
 
 
+@pytest.mark.slow
 def test_without_a_quorum_the_relay_waits_and_goes_on_by_itself(
     trio: Stage, cluster: KafkaBroker
 ) -> None:

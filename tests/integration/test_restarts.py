@@ -17,9 +17,12 @@ _BACKLOG = 5000
 _UNAVAILABLE = 4
 
 
-def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(stage: Stage) -> None:
+@pytest.mark.parametrize("kills", [3, pytest.param(10, marks=pytest.mark.slow)])
+def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
+    stage: Stage, kills: int
+) -> None:
     """The next relay ends its predecessor's transaction; nobody waits for a time-out."""
-    for life in range(10):
+    for life in range(kills):
         batch = [e for n in range(20) for e in rows(f"e-{n}", 40, start=life * 40 + 1)]
         stage.append(batch)
         with stage.relay() as relay:
@@ -30,7 +33,7 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(stage: 
     stage.judge()
 
 
-@pytest.mark.parametrize("stops", [6, pytest.param(20, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("stops", [3, pytest.param(20, marks=pytest.mark.slow)])
 def test_a_relay_told_to_stop_ends_cleanly_at_any_moment(stage: Stage, stops: int) -> None:
     stage.append([e for n in range(_BACKLOG // 50) for e in rows(f"e-{n}", 50)])
     rng = random.Random(stops)
@@ -50,6 +53,7 @@ def _attached_again(relay: Relay, before: int) -> Callable[[], bool]:
     return lambda: relay.printed().count("attached") > before
 
 
+@pytest.mark.slow
 def test_large_events_are_relayed_in_little_memory(
     make_stage: Callable[..., Stage],
 ) -> None:

@@ -102,6 +102,7 @@ def test_a_fresh_database_is_dropped_with_its_prepared_transactions(
         psycopg.connect(url)
 
 
+@pytest.mark.slow
 def test_a_mysql_crash_keeps_what_was_committed_and_nothing_else(
     private_mysql: MysqlFactory,
 ) -> None:
@@ -179,6 +180,7 @@ def _committed(bootstrap_servers: str, topic: str, count: int) -> list[bytes | N
     return found
 
 
+@pytest.mark.slow
 def test_a_broker_crash_keeps_committed_records(private_kafka: KafkaFactory, app: str) -> None:
     broker = private_kafka()
     _create_topic(broker.bootstrap_servers, app, 1)
@@ -189,6 +191,7 @@ def test_a_broker_crash_keeps_committed_records(private_kafka: KafkaFactory, app
     assert _committed(broker.bootstrap_servers, app, 3) == [b"1", b"2", b"3"]
 
 
+@pytest.mark.slow
 def test_a_paused_broker_answers_nothing_until_it_is_resumed(private_kafka: KafkaFactory) -> None:
     broker = private_kafka()
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})

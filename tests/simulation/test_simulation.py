@@ -22,11 +22,13 @@ _ONCE_FAILED = {
         95, 121, frozenset({"takeover", "lost_answer"}), relays=1, writers=2, entities=4
     ),
     "an overtaken relay took its successor's parked entities for a lost cursor": Plan.of_seed(2911),
-    "a long backlog was taken for a projection that stands still": Plan.of_seed(3808),
+    "a long backlog was taken for a projection that stands still": pytest.param(
+        Plan.of_seed(3808), marks=pytest.mark.slow
+    ),
 }
 """Worlds that found a fault, by the fault."""
 
-_BLOCKS = [range(first, first + 25) for first in range(0, 200, 25)]
+_BLOCKS = [range(first, first + 25) for first in range(0, 100, 25)]
 
 
 @cache

@@ -21,7 +21,7 @@ def test_a_running_relay_and_writers_give_no_false_alarm(shop: Shop, ordering: s
     bridge = Bridge(shop.file, shop.file.parent / "relay.log")
     relay = Relay(bridge)
     try:
-        with writing(shop) as commits:
+        with writing(shop, pause_s=0.03) as commits:
             first = wait_until(lambda: shop.verify(code=0)["records"], 30, "the first records")
             records = [first]
             for _ in range(3):

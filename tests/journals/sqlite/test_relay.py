@@ -61,7 +61,9 @@ def _read(servers: str, topic: str) -> list[str]:
     return ids
 
 
-@pytest.mark.parametrize("table", [BRIDGE, ACTOR_TS], ids=["bridge", "actor-ts"])
+@pytest.mark.parametrize(
+    "table", [BRIDGE, pytest.param(ACTOR_TS, marks=pytest.mark.slow)], ids=["bridge", "actor-ts"]
+)
 def test_every_row_is_published_once_over_several_runs(
     kafka: KafkaBroker, app: str, tmp_path: Path, table: SqliteTable
 ) -> None:

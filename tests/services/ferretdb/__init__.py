@@ -16,6 +16,8 @@ __all__ = ["local_ferretdb"]
 
 _SOURCES = Path(__file__).parent
 _BUILD_LIMIT_S = 1_500
+_QUICKLY = ("-gcflags=all=-l -dwarf=false", "-ldflags=-s -w")
+"""Without inlining and debugging information: the build takes longer than the tests."""
 
 
 @contextmanager
@@ -46,7 +48,7 @@ def _build(binary: Path) -> None:
         raise RuntimeError("tests need Go 1.24 or newer to build FerretDB")
     partial = binary.with_name("server.partial")
     done = subprocess.run(
-        ["go", "build", "-o", str(partial), "."],
+        ["go", "build", *_QUICKLY, "-o", str(partial), "."],
         cwd=_SOURCES,
         env={**os.environ, "CGO_ENABLED": "0"},
         capture_output=True,
