@@ -69,6 +69,7 @@ def test_nothing_is_lost_doubled_or_inverted(
     counted = status["discovery"]
     assert sum(counted["found_by"].values()) == len(writers.written), "each event is counted once"
     assert bool(counted["found_by"]["feed"]) == store.fed
+    assert store.fed or counted["found_by"]["sweep"], "some events were too late for the index"
     assert counted["given_up"] - counted["marked_late"] == _never_written(writers.written)
     print(f"{name}: {verified['rows']} events, {kills} kills, {counted}")
 

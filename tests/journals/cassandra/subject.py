@@ -1,6 +1,7 @@
 """Journals in Cassandra, written to as applications do it, and worse."""
 
 from collections.abc import Mapping
+from math import copysign
 from typing import Any, ClassVar
 from urllib.parse import urlsplit
 
@@ -153,7 +154,8 @@ class PekkoSubject(CassandraSubject):
 
     def write(self, row: Row) -> None:
         pid, nr, payload, tags, time_ms = row
-        time = uuid_from_time((time_ms + 0.5) / 1_000)
+        # The driver counts in floats, and the server rounds towards 1970: aim at the middle.
+        time = uuid_from_time((time_ms + copysign(0.5, time_ms)) / 1_000)
         key = {"persistence_id": pid, "sequence_nr": nr, "timestamp": time}
         partition = (nr + nr % 2 - 1) // self.table.partition_size
         self.insert("messages", **key, partition_nr=partition, event=payload, tags=set(tags))
