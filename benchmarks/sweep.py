@@ -1,7 +1,7 @@
 """``python -m benchmarks.sweep``: what many entities cost a relay on Cassandra.
 
-All are published first. Then a process of its own recalls their heads, without a cache and with
-one, and sweeps over them once at the configured pace.
+Their heads are written as if all were published. A process of its own recalls them, without a cache
+and with one, and sweeps over them once at the configured pace.
 """
 
 import argparse
@@ -15,18 +15,23 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from cassandra.query import BatchStatement, BatchType
+from confluent_kafka import Producer
 
-from benchmarks.drain import measure_relay, peak_mb
+from benchmarks.drain import peak_mb
 from benchmarks.setting import JOURNAL, TAG, Setting
-from bridge.config import load_config
+from bridge.config import Config, load_config
+from bridge.core.murmur2 import partition_of
 from bridge.core.paging import PageLimits
+from bridge.core.published import PublishedHead
 from bridge.core.sharding import Shard
 from bridge.core.store_questions import EntitiesListed, EventRange, EventsRead
 from bridge.core.watermark import WatermarkSettings
+from bridge.envelope.heads import encode_head
 from bridge.journals.cassandra.opening import cassandra_table
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.watermark.journal import WatermarkJournal
 from bridge.kafka.from_config import kafka_topics, published_heads
+from bridge.kafka.topics import COMPACTED_TOPIC_CONFIG, heads_topic_name
 from bridge.logs import configure_logging
 from tests.hostile.stores import STORES
 from tests.services import resolve_kafka
@@ -39,6 +44,7 @@ _INSERT = (
     f"timestamp_ms) VALUES (?, 1, 1, 0x7b7d, ['{TAG}'], 1700000000000)"
 )
 _BATCH = 100
+_QUEUED = 50_000
 _POLL_S = 0.005
 
 
@@ -56,11 +62,8 @@ def main() -> None:
     ):
         _fill(store.url, options.entities)
         setting = Setting(Path(folder), store.url, kafka.bootstrap_servers)
-        config = setting.write_config(store.journal({"sweep_percent": 100}))
-        first = measure_relay(setting, options.entities, config)
-        print(
-            f"{options.entities:,} entities published: {first.rate:,.0f}/s, {first.peak_mb:.0f} MB"
-        )
+        config = setting.write_config(store.journal({}))
+        _write_heads(load_config(config, {}), options.entities)
         own_process.submit(_measure, config, options.percent).result()
 
 
@@ -73,6 +76,19 @@ def _fill(url: str, entities: int) -> None:
             for number in range(start, min(start + _BATCH, entities)):
                 batch.add(insert, (f"order-{number}",))
             session.execute(batch)
+
+
+def _write_heads(config: Config, entities: int) -> None:
+    topic, partitions = heads_topic_name(config.app, JOURNAL), config.topics.partitions
+    kafka_topics(config).create([topic], partitions, COMPACTED_TOPIC_CONFIG)
+    producer = Producer({"bootstrap.servers": config.kafka.bootstrap_servers})
+    head = encode_head(PublishedHead(1))
+    for number in range(entities):
+        key = f"order-{number}".encode()
+        producer.produce(topic, head, key, partition_of(key, partitions))
+        if number % _QUEUED == 0:
+            producer.flush()
+    producer.flush()
 
 
 class _CountingStore(CassandraStore):
