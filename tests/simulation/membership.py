@@ -138,8 +138,10 @@ class SimMembership:
 
     def _show_life(self) -> None:
         number = self._number
-        if number is not None and not self._left:
-            self._rejoining |= self._ask(lambda: self._coordinator.heartbeat(number))
+        if number is None or self._left:
+            return
+        if self._ask(lambda: self._coordinator.heartbeat(number)):
+            self._rejoining = True  # never back: `poll` may have set it meanwhile
 
     def _tell(self, given: frozenset[int]) -> None:
         self._untold += 1

@@ -25,6 +25,7 @@ _ONCE_FAILED = {
     "a long backlog was taken for a projection that stands still": pytest.param(
         Plan.of_seed(3808), marks=pytest.mark.slow
     ),
+    "a heartbeat made the simulated member forget to join again": Plan.of_seed(4435),
 }
 """Worlds that found a fault, by the fault."""
 
