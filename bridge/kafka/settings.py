@@ -16,7 +16,7 @@ METADATA_PROPAGATION_MS = 5_000
 BATCH_SHARE = 0.8
 """Share of ``max.message.bytes`` that a batch may fill: framing and headers need the rest."""
 
-HEARTBEAT_MS = 250
+HEARTBEAT_MS = 100
 
 POLL_INTERVAL_MS = 60_000
 """A relay that does not look after its membership for this long has to give up its shards."""
@@ -116,5 +116,6 @@ class KafkaSettings:
             "auto.offset.reset": "error",
             "enable.partition.eof": True,
             "check.crcs": True,
-            "fetch.wait.max.ms": 50,
+            # The end of a partition shows only after this time; a hand-over reads to several.
+            "fetch.wait.max.ms": 5,
         }

@@ -18,6 +18,9 @@ from bridge.kafka.settings import KafkaSettings
 
 __all__ = ["TailedRecord", "read_partition", "tail"]
 
+_PATIENT = {"fetch.wait.max.ms": 50}
+"""Whoever follows topics is at their ends most of the time."""
+
 _POLL_S = 0.5
 
 
@@ -52,7 +55,7 @@ def tail(
         BridgeError: reading has failed.
     """
     start = OFFSET_BEGINNING if from_beginning else OFFSET_END
-    consumer = made(Consumer, settings.reader())
+    consumer = made(Consumer, settings.reader() | _PATIENT)
     try:
         consumer.assign([TopicPartition(topic, p, start) for p in range(partitions)])
         while True:
@@ -73,7 +76,7 @@ def read_partition(
     Raises:
         BridgeError: reading has failed.
     """
-    consumer = made(Consumer, settings.reader())
+    consumer = made(Consumer, settings.reader() | _PATIENT)
     try:
         consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
         while True:
