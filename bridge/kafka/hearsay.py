@@ -5,7 +5,7 @@ partition since a moment. "There is no such topic" is therefore believed only of
 """
 
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from typing import TypeVar
 
@@ -16,11 +16,9 @@ from bridge.core.backoff import Backoff
 from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
 from bridge.kafka.faults import error_of
 
-__all__ = ["answers", "existing_by_the_controller"]
+__all__ = ["existing_by_the_controller", "patiently"]
 
-K = TypeVar("K")
 T = TypeVar("T")
-
 
 _LIMIT_S = 10.0
 _PAUSE = Backoff(first_ms=20, max_ms=200)
@@ -33,6 +31,10 @@ _NOT_HEARD_YET = frozenset(
         KafkaError.UNKNOWN_LEADER_EPOCH,
         KafkaError.FENCED_LEADER_EPOCH,
         KafkaError.OFFSET_NOT_AVAILABLE,
+        # The client's own words for it, by what a broker has told it before.
+        KafkaError._NOENT,  # none of the partitions has a leader
+        KafkaError._UNKNOWN_PARTITION,
+        KafkaError._UNKNOWN_TOPIC,
     }
 )
 
@@ -78,19 +80,19 @@ def _exists(name: str, future: "Future[None]") -> bool:
     return False
 
 
-def answers(request: Callable[[], "Mapping[K, Future[T]]"], what: str) -> dict[K, T]:
-    """Answers about topics that exist; asked again while the broker has not heard of them.
+def patiently(ask: Callable[[], T]) -> T:
+    """The answer about something that exists; asked again while a broker has not heard of it.
 
     Raises:
-        BridgeError: there is no answer, or still none after 10 s.
+        KafkaException: there is no answer, or still none after 10 s.
     """
     deadline = time.monotonic() + _LIMIT_S
     tries = 0
     while True:
         tries += 1
         try:
-            return {key: answer_of(future) for key, future in request().items()}
+            return ask()
         except KafkaException as e:
             if e.args[0].code() not in _NOT_HEARD_YET or time.monotonic() > deadline:
-                raise error_of(e, f"asking for {what}") from e
+                raise
         time.sleep(_PAUSE.delay_ms(tries) / 1000)

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
 from bridge.kafka.memory_broker import BrokerError, MemoryBroker, StoredRecord
-from bridge.kafka.partition_logs import Place
+from bridge.kafka.offsets import Place
 from bridge.kafka.tails import LogEnd, Written
 
 __all__ = ["MemoryTails"]

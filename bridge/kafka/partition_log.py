@@ -5,12 +5,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from confluent_kafka import Consumer, IsolationLevel, KafkaError, KafkaException, TopicPartition
-from confluent_kafka.admin import AdminClient, OffsetSpec
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from bridge.errors import UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of, learn_leaders
 from bridge.kafka.faults import made
+from bridge.kafka.offsets import Edge, KafkaOffsets
 from bridge.kafka.settings import KafkaSettings
 
 __all__ = ["LogRecord", "PartitionLog"]
@@ -39,10 +38,10 @@ class PartitionLog:
         self, settings: KafkaSettings, topic: str, partition: int, wait_s: float = 30.0
     ) -> None:
         self._settings = settings
-        self._where = TopicPartition(topic, partition)
+        self._place = (topic, partition)
         self.shown = f"{topic}[{partition}]"
         self._wait_s = wait_s
-        self._admin: AdminClient | None = None
+        self._offsets = KafkaOffsets(settings)
 
     def span(self, *, stable: bool = False) -> tuple[int, int]:
         """Begin and true end: an open transaction must not hide that records exist.
@@ -50,20 +49,9 @@ class PartitionLog:
         Args:
             stable: end where the first open transaction begins instead.
         """
-        isolation = IsolationLevel.READ_COMMITTED if stable else IsolationLevel.READ_UNCOMMITTED
-        admin = self._admin or made(AdminClient, self._settings.administrator())
-        self._admin = None  # one that fails is not asked again: it may wait for a broker long gone
-        admin.poll(0)  # hands over the client's log lines, which would pile up
-        learn_leaders(admin, [self._where.topic])
-        asked = [
-            admin.list_offsets(
-                {self._where: spec}, isolation_level=isolation, request_timeout=CALL_TIMEOUT_S
-            )[self._where]
-            for spec in (OffsetSpec.earliest(), OffsetSpec.latest())
-        ]
-        begin, end = (int(answer_of(future).offset) for future in asked)
-        self._admin = admin
-        return begin, end
+        told = self._offsets.of([self._place], Edge.BEGIN, Edge.STABLE if stable else Edge.END)
+        begin, end = told[self._place]
+        return begin.offset, end.offset
 
     @contextmanager
     def reader(self) -> Iterator[Callable[[int, int], Iterator[LogRecord]]]:
@@ -78,8 +66,7 @@ class PartitionLog:
             consumer.close()
 
     def _committed(self, consumer: Consumer, start: int, end: int) -> Iterator[LogRecord]:
-        where = TopicPartition(self._where.topic, self._where.partition, start)
-        consumer.assign([where])
+        consumer.assign([TopicPartition(*self._place, start)])
         deadline = time.monotonic() + self._wait_s
         reached = start
         while reached < end:

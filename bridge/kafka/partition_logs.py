@@ -3,18 +3,12 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from confluent_kafka import (
-    Consumer,
-    IsolationLevel,
-    KafkaError,
-    KafkaException,
-    TopicPartition,
-)
-from confluent_kafka.admin import AdminClient, ListOffsetsResultInfo, OffsetSpec
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+from confluent_kafka.admin import ListOffsetsResultInfo
 
 from bridge.errors import UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of, learn_leaders
 from bridge.kafka.faults import error_of, made
+from bridge.kafka.offsets import Edge, KafkaOffsets, Place
 from bridge.kafka.settings import KafkaSettings
 
 __all__ = ["LogRange", "PartitionLogs"]
@@ -29,9 +23,6 @@ _NOT_THE_SAME_LOG = {
     KafkaError.OFFSET_OUT_OF_RANGE,
     KafkaError._AUTO_OFFSET_RESET,
 }
-
-Place = tuple[str, int]
-"""Topic and partition."""
 
 
 class LogRange(NamedTuple):
@@ -53,22 +44,18 @@ class PartitionLogs:
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
-        self._admin = made(AdminClient, settings.administrator())
+        self._offsets = KafkaOffsets(settings)
 
     def ranges(self, places: Iterable[Place]) -> dict[Place, LogRange]:
         """Beginning and end of each partition."""
-        wanted = list(places)
-        starts = self._list(wanted, OffsetSpec.earliest())
-        ends = self._list(wanted, OffsetSpec.latest())
         return {
-            place: LogRange(starts[place].offset, ends[place].offset, ends[place].leader_epoch)
-            for place in wanted
+            place: LogRange(start.offset, end.offset, end.leader_epoch)
+            for place, (start, end) in self._ask(places, Edge.BEGIN, Edge.END).items()
         }
 
     def leader_epochs(self, places: Iterable[Place]) -> dict[Place, int | None]:
         """Epoch of each partition's leader."""
-        found = self._list(list(places), OffsetSpec.latest())
-        return {place: info.leader_epoch for place, info in found.items()}
+        return {place: end.leader_epoch for place, (end,) in self._ask(places, Edge.END).items()}
 
     def was_truncated(self, place: Place, offset: int, leader_epoch: int) -> bool:
         """Whether records below `offset` are others than the leader of `leader_epoch` had.
@@ -95,19 +82,10 @@ class PartitionLogs:
         finally:
             consumer.close()
 
-    def _list(self, places: list[Place], spec: OffsetSpec) -> dict[Place, ListOffsetsResultInfo]:
-        if not places:
-            return {}
-        self._admin.poll(0)  # hands over the client's log lines, which would pile up
+    def _ask(
+        self, places: Iterable[Place], *edges: Edge
+    ) -> dict[Place, list[ListOffsetsResultInfo]]:
         try:
-            learn_leaders(self._admin, {topic for topic, _ in places})
-            futures = self._admin.list_offsets(
-                {TopicPartition(*place): spec for place in places},
-                isolation_level=IsolationLevel.READ_UNCOMMITTED,
-                request_timeout=CALL_TIMEOUT_S,
-            )
-            return {(tp.topic, tp.partition): answer_of(future) for tp, future in futures.items()}
+            return self._offsets.of(list(places), *edges)
         except KafkaException as e:
-            # It goes on denying a partition that was added; another one asks anew.
-            self._admin = made(AdminClient, self._settings.administrator())
             raise error_of(e, "asking for the ends of partitions") from e

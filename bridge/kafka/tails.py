@@ -4,32 +4,17 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from confluent_kafka import (
-    Consumer,
-    IsolationLevel,
-    KafkaError,
-    KafkaException,
-    Message,
-    TopicPartition,
-)
-from confluent_kafka.admin import AdminClient, OffsetSpec
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of, learn_leaders
 from bridge.kafka.faults import error_of, made
-from bridge.kafka.partition_logs import Place
+from bridge.kafka.offsets import Edge, KafkaOffsets, Place
 from bridge.kafka.settings import KafkaSettings
 
 __all__ = ["KafkaTails", "LogEnd", "Written"]
 
 _READ_LIMIT_S = 30.0
-_GONE = {KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_PARTITION}
-_ASKED = (
-    (OffsetSpec.earliest(), IsolationLevel.READ_UNCOMMITTED),
-    (OffsetSpec.latest(), IsolationLevel.READ_COMMITTED),
-    (OffsetSpec.latest(), IsolationLevel.READ_UNCOMMITTED),
-)
 
 
 class LogEnd(NamedTuple):
@@ -58,38 +43,15 @@ class KafkaTails:
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
-        self._admin: AdminClient | None = None
+        self._offsets = KafkaOffsets(settings)
 
     def ends(self, places: Iterable[Place]) -> dict[Place, LogEnd]:
         """The ends of partitions; those that do not exist are left out."""
-        wanted = [TopicPartition(*place) for place in places]
-        if not wanted:
-            return {}
-        admin = self._admin or made(AdminClient, self._settings.administrator())
-        self._admin = None  # one that fails is not asked again: it may wait for a broker long gone
-        admin.poll(0)  # hands over the client's log lines, which would pile up
         try:
-            learn_leaders(admin, {where.topic for where in wanted})
+            told = self._offsets.at_once(list(places), Edge.BEGIN, Edge.STABLE, Edge.END)
         except KafkaException as e:
-            raise error_of(e, "asking who leads partitions") from e
-        asked = [
-            admin.list_offsets(
-                dict.fromkeys(wanted, spec), isolation_level=level, request_timeout=CALL_TIMEOUT_S
-            )
-            for spec, level in _ASKED
-        ]
-        found = {}
-        for where in wanted:
-            try:
-                offsets = [int(answer_of(futures[where]).offset) for futures in asked]
-            except KafkaException as e:
-                if e.args[0].code() in _GONE:
-                    continue
-                shown = f"{where.topic}[{where.partition}]"
-                raise error_of(e, f"asking for the end of {shown}") from e
-            found[where.topic, where.partition] = LogEnd(*offsets)
-        self._admin = admin
-        return found
+            raise error_of(e, "asking for the ends of partitions") from e
+        return {place: LogEnd(*(one.offset for one in edges)) for place, edges in told.items()}
 
     def read(
         self, spans: Mapping[Place, tuple[int, int]], *, committed: bool

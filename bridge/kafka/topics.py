@@ -6,22 +6,14 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from functools import partial
 
-from confluent_kafka import (
-    IsolationLevel,
-    KafkaError,
-    KafkaException,
-    TopicCollection,
-    TopicPartition,
-)
+from confluent_kafka import KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import (
     AdminClient,
     ClusterMetadata,
     ConfigEntry,
     ConfigResource,
-    ListOffsetsResultInfo,
     NewPartitions,
     NewTopic,
-    OffsetSpec,
     ResourceType,
     TopicDescription,
 )
@@ -30,9 +22,10 @@ from bridge.core.cursor import TopicIdentity
 from bridge.envelope.naming import broker_form
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of, learn_leaders
+from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
 from bridge.kafka.faults import error_of, made
-from bridge.kafka.hearsay import answers, existing_by_the_controller
+from bridge.kafka.hearsay import existing_by_the_controller, patiently
+from bridge.kafka.offsets import Edge, KafkaOffsets, Place
 from bridge.kafka.settings import KafkaSettings
 
 __all__ = [
@@ -103,6 +96,7 @@ class KafkaTopics:
     def __init__(self, settings: KafkaSettings, defaults: TopicDefaults) -> None:
         self._client = settings.administrator()
         self._admin = made(AdminClient, self._client)
+        self._offsets = KafkaOffsets(settings)
         self._servers = settings.bootstrap_servers
         self._defaults = defaults
 
@@ -133,7 +127,7 @@ class KafkaTopics:
         created = [name for name, future in futures.items() if _was_created(name, future)]
         described = self._await(names)
         # A broker is named as the leader some time before it has the log and answers as one.
-        self._ends(_partitions(described[name] for name in created))
+        self._edges(_partitions(described[name] for name in created), Edge.END)
 
     def grow(self, name: str, partitions: int) -> None:
         """Give an internal topic more partitions, and wait until they are there."""
@@ -180,8 +174,8 @@ class KafkaTopics:
 
     def first_with_records(self, names: Iterable[str]) -> str | None:
         """Name of a topic that holds, or once held, a record; None when all are untouched."""
-        ends = self._ends(_partitions(self._describe(names).values()))
-        return next((tp.topic for tp, end in ends.items() if end > 0), None)
+        ends = self._edges(_partitions(self._describe(names).values()), Edge.END)
+        return next((topic for (topic, _), end in ends.items() if end > 0), None)
 
     def await_visible(self, names: Iterable[str], limit_s: float = CALL_TIMEOUT_S) -> None:
         """Return once `read_committed` readers can see the topics to their ends.
@@ -201,28 +195,18 @@ class KafkaTopics:
                 )
             time.sleep(_METADATA_PAUSE_S)
 
-    def _hidden(self, where: list[TopicPartition]) -> str | None:
-        committed = self._ends(where, IsolationLevel.READ_COMMITTED)
-        ends = self._ends(where)
-        hidden = (tp for tp, end in ends.items() if committed[tp] < end)
-        return next((f"{tp.topic}[{tp.partition}]" for tp in hidden), None)
+    def _hidden(self, places: list[Place]) -> str | None:
+        stable = self._edges(places, Edge.STABLE)
+        ends = self._edges(places, Edge.END)
+        hidden = (place for place, end in ends.items() if stable[place] < end)
+        return next((f"{topic}[{partition}]" for topic, partition in hidden), None)
 
-    def _ends(
-        self,
-        where: list[TopicPartition],
-        isolation: IsolationLevel = IsolationLevel.READ_UNCOMMITTED,
-    ) -> dict[TopicPartition, int]:
-        if not where:
-            return {}
-        asked = {tp: OffsetSpec.latest() for tp in where}
-
-        def ask() -> "dict[TopicPartition, Future[ListOffsetsResultInfo]]":
-            learn_leaders(self._admin, {tp.topic for tp in where})
-            return self._admin.list_offsets(
-                asked, isolation_level=isolation, request_timeout=CALL_TIMEOUT_S
-            )
-
-        return {tp: told.offset for tp, told in answers(ask, "the ends of topics").items()}
+    def _edges(self, places: list[Place], edge: Edge) -> dict[Place, int]:
+        try:
+            told = self._offsets.of(places, edge)
+        except KafkaException as e:
+            raise error_of(e, "asking for the ends of topics") from e
+        return {place: answer.offset for place, (answer,) in told.items()}
 
     def broker_settings(self) -> dict[str, dict[str, str]]:
         """Settings of each broker by its id: limits that safety rests on are among them."""
@@ -237,8 +221,11 @@ class KafkaTopics:
         apart = kind is ResourceType.BROKER
         calls = [[r] for r in resources] if apart else [resources] if resources else []
         told: dict[ConfigResource, dict[str, ConfigEntry]] = {}
-        for call in calls:
-            told |= answers(partial(self._ask_settings, call), what)
+        try:
+            for call in calls:
+                told |= patiently(partial(self._ask_settings, call))
+        except KafkaException as e:
+            raise error_of(e, f"asking for {what}") from e
         return {
             resource.name: {k: e.value for k, e in entries.items() if e.value is not None}
             for resource, entries in told.items()
@@ -246,8 +233,9 @@ class KafkaTopics:
 
     def _ask_settings(
         self, resources: list[ConfigResource]
-    ) -> "dict[ConfigResource, Future[dict[str, ConfigEntry]]]":
-        return self._admin.describe_configs(resources, request_timeout=CALL_TIMEOUT_S)
+    ) -> dict[ConfigResource, dict[str, ConfigEntry]]:
+        requests = self._admin.describe_configs(resources, request_timeout=CALL_TIMEOUT_S)
+        return {resource: answer_of(request) for resource, request in requests.items()}
 
     def _metadata(self, doing: str) -> ClusterMetadata:
         try:
@@ -323,8 +311,8 @@ def _was_created(name: str, request: "Future[None]") -> bool:
     return True
 
 
-def _partitions(topics: Iterable[TopicDescription]) -> list[TopicPartition]:
-    return [TopicPartition(topic.name, one.id) for topic in topics for one in topic.partitions]
+def _partitions(topics: Iterable[TopicDescription]) -> list[Place]:
+    return [(topic.name, one.id) for topic in topics for one in topic.partitions]
 
 
 def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicFacts:

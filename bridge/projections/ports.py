@@ -6,12 +6,10 @@ from typing import Protocol
 from bridge.core.cursor import TopicIdentity
 from bridge.envelope.inbound import InboundRecord
 from bridge.kafka.consuming import Listener
+from bridge.kafka.offsets import Place
 from bridge.kafka.partition_logs import LogRange
 
 __all__ = ["Consumer", "Logs", "Place", "Topics"]
-
-Place = tuple[str, int]
-"""Topic and partition."""
 
 
 class Topics(Protocol):

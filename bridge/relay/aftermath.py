@@ -25,7 +25,7 @@ from bridge.envelope.transactions import (
     without_transaction,
 )
 from bridge.errors import UnavailableError
-from bridge.kafka.partition_logs import Place
+from bridge.kafka.offsets import Place
 from bridge.kafka.tails import LogEnd, Written
 from bridge.relay.ports import CursorStore, Publisher, Tails
 from bridge.relay.runtime import Runtime

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from bridge.core.cursor import TopicIdentity
 from bridge.core.sharding import Shard
 from bridge.errors import UnavailableError
-from bridge.kafka.partition_logs import Place
+from bridge.kafka.offsets import Place
 from bridge.kafka.settings import TRANSACTION_TIMEOUT_MS
 from bridge.relay.ports import Tails
 from bridge.relay.runtime import Runtime

@@ -10,7 +10,7 @@ from bridge.envelope.headers import Header
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
-from bridge.kafka.partition_logs import Place
+from bridge.kafka.offsets import Place
 from bridge.kafka.tails import LogEnd, Written
 
 __all__ = [

@@ -1,23 +1,15 @@
 """The topics' side of the comparison: every committed record up to the ends at one moment."""
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple, cast
 
-from confluent_kafka import (
-    Consumer,
-    IsolationLevel,
-    KafkaError,
-    KafkaException,
-    Message,
-    TopicPartition,
-)
-from confluent_kafka.admin import AdminClient, OffsetSpec
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from bridge.envelope.content import content_of
 from bridge.errors import UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
 from bridge.kafka.faults import error_of
+from bridge.kafka.partition_logs import PartitionLogs
 from bridge.kafka.settings import KafkaSettings
 from bridge.verify.meter import Meter, unseen
 
@@ -68,12 +60,9 @@ def read_spans(settings: KafkaSettings, partitions: Mapping[str, int]) -> Spans:
     Args:
         partitions: number of partitions of each topic.
     """
-    admin = AdminClient(settings.administrator())
-    where = [TopicPartition(name, p) for name, count in partitions.items() for p in range(count)]
-    if not where:
-        return {}
-    begins, ends = (_offsets(admin, where, s) for s in (OffsetSpec.earliest(), OffsetSpec.latest()))
-    return {place: (begins[place], ends[place]) for place in ends}
+    places = [(name, p) for name, count in partitions.items() for p in range(count)]
+    ranges = PartitionLogs(settings).ranges(places)
+    return {place: (log.start, log.end) for place, log in ranges.items()}
 
 
 def read_records(
@@ -122,23 +111,6 @@ def read_records(
         raise error_of(e, "reading the topics") from e
     finally:
         consumer.close()
-
-
-def _offsets(
-    admin: AdminClient, where: Iterable[TopicPartition], spec: OffsetSpec
-) -> dict[tuple[str, int], int]:
-    try:
-        futures = admin.list_offsets(
-            {tp: spec for tp in where},  # noqa: C420 - for its type
-            isolation_level=IsolationLevel.READ_UNCOMMITTED,
-            request_timeout=CALL_TIMEOUT_S,
-        )
-        return {
-            (tp.topic, tp.partition): int(answer_of(future).offset)
-            for tp, future in futures.items()
-        }
-    except KafkaException as e:
-        raise error_of(e, "asking for the topics' ends") from e
 
 
 def _blocks(

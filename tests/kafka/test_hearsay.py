@@ -1,29 +1,101 @@
 """Brokers that have not caught up with the controller are asked again."""
 
-from concurrent.futures import Future
+import time
+from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
-from bridge.errors import BridgeError
-from bridge.kafka.hearsay import answers
+from bridge.kafka import hearsay
+from bridge.kafka.hearsay import patiently
+from bridge.kafka.offsets import Edge, KafkaOffsets
+from bridge.kafka.partition_log import PartitionLog
+from bridge.kafka.partition_logs import PartitionLogs
+from bridge.kafka.settings import KafkaSettings
+from bridge.kafka.topics import TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
+from bridge.verify.topics import read_spans
+from tests.services import KafkaBroker
+
+_ASKERS: dict[str, Callable[[KafkaSettings, str], tuple[int, int]]] = {
+    "relay": lambda settings, topic: PartitionLog(settings, topic, 1).span(),
+    "projection": lambda settings, topic: PartitionLogs(settings).ranges([(topic, 1)])[topic, 1][
+        :2
+    ],
+    "verify": lambda settings, topic: read_spans(settings, {topic: 2})[topic, 1],
+}
 
 
-def _answered_after(error: str) -> dict[str, int]:
-    refused, told = Future[int](), Future[int]()
-    refused.set_exception(KafkaException(KafkaError(getattr(KafkaError, error))))
-    told.set_result(7)
-    replies = iter([refused, told])
-    return answers(lambda: {"orders": next(replies)}, "the end")
+def _answered_after(error: str) -> int:
+    refusals = [KafkaException(KafkaError(getattr(KafkaError, error)))]
+
+    def ask() -> int:
+        if refusals:
+            raise refusals.pop()
+        return 7
+
+    return patiently(ask)
+
+
+@pytest.fixture
+def settings(kafka: KafkaBroker) -> KafkaSettings:
+    return KafkaSettings(kafka.bootstrap_servers, {})
+
+
+@pytest.fixture
+def topics(settings: KafkaSettings) -> KafkaTopics:
+    return KafkaTopics(settings, TopicDefaults(1, 1))
 
 
 @pytest.mark.parametrize(
     "error", ["UNKNOWN_TOPIC_OR_PART", "NOT_LEADER_FOR_PARTITION", "UNKNOWN_LEADER_EPOCH"]
 )
 def test_the_leader_of_a_new_partition_gets_time_to_learn_of_it(error: str) -> None:
-    assert _answered_after(error) == {"orders": 7}
+    assert _answered_after(error) == 7
 
 
 def test_a_refusal_is_final() -> None:
-    with pytest.raises(BridgeError, match="TOPIC_AUTHORIZATION_FAILED"):
+    with pytest.raises(KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
         _answered_after("TOPIC_AUTHORIZATION_FAILED")
+
+
+@pytest.mark.parametrize("denied", ["topic", "partition"])
+@pytest.mark.parametrize("asker", _ASKERS)
+def test_what_a_broker_has_denied_is_found_once_it_knows_it(
+    asker: str,
+    denied: str,
+    settings: KafkaSettings,
+    topics: KafkaTopics,
+    app: str,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """To a client, a broker that lags is one at which it is made only after the first question."""
+
+    def catch_up(_pause_s: float) -> None:
+        monkeypatch.undo()
+        if denied == "topic":
+            topics.create([app], 2, TAG_TOPIC_CONFIG)
+        else:
+            topics.grow(app, 2)
+
+    if denied == "partition":
+        topics.create([app], 1, TAG_TOPIC_CONFIG)
+    monkeypatch.setattr(hearsay, "time", SimpleNamespace(monotonic=time.monotonic, sleep=catch_up))
+    assert _ASKERS[asker](settings, app) == (0, 0)
+
+
+def test_who_cannot_wait_gets_the_partitions_that_exist(
+    settings: KafkaSettings, topics: KafkaTopics, app: str
+) -> None:
+    topics.create([app], 1, TAG_TOPIC_CONFIG)
+    places = [(app, 0), (app, 1), (f"{app}-not", 0)]
+    assert list(KafkaOffsets(settings).at_once(places, Edge.END)) == [(app, 0)]
+
+
+def test_a_partition_that_never_appears_is_named(
+    settings: KafkaSettings, topics: KafkaTopics, app: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    topics.create([app], 1, TAG_TOPIC_CONFIG)
+    monkeypatch.setattr(hearsay, "_LIMIT_S", 0)
+    with pytest.raises(KafkaException, match=rf"{app}\[1\]"):
+        KafkaOffsets(settings).of([(app, 0), (app, 1)], Edge.END)

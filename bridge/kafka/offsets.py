@@ -1,0 +1,108 @@
+"""Where partitions begin and end, as their leaders tell it."""
+
+from collections.abc import Collection, Iterable
+from concurrent.futures import Future
+from enum import Enum
+
+from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicPartition
+from confluent_kafka.admin import AdminClient, ListOffsetsResultInfo, OffsetSpec
+
+from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
+from bridge.kafka.faults import made
+from bridge.kafka.hearsay import patiently
+from bridge.kafka.settings import KafkaSettings
+
+__all__ = ["Edge", "KafkaOffsets", "Place"]
+
+Place = tuple[str, int]
+"""Topic and partition."""
+
+_Requests = list[Future[ListOffsetsResultInfo]]
+_Answers = dict[Place, list[ListOffsetsResultInfo]]
+
+_GONE = {KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_PARTITION}
+
+
+class Edge(Enum):
+    """An offset of a partition that can be asked for."""
+
+    BEGIN = (OffsetSpec.earliest(), IsolationLevel.READ_UNCOMMITTED)
+    """The first one that is still there."""
+
+    STABLE = (OffsetSpec.latest(), IsolationLevel.READ_COMMITTED)
+    """Where the first open transaction begins; the end when none is open."""
+
+    END = (OffsetSpec.latest(), IsolationLevel.READ_UNCOMMITTED)
+    """Behind the last one; aborted and open transactions count."""
+
+
+class KafkaOffsets:
+    """Asks for edges of partitions; calls raise KafkaException and may come from any thread.
+
+    Each gives, for each partition, the answers in the order of the edges.
+    """
+
+    def __init__(self, settings: KafkaSettings) -> None:
+        self._settings = settings
+        self._admin: AdminClient | None = None
+
+    def of(self, places: Collection[Place], *edges: Edge) -> _Answers:
+        """Of partitions that exist; brokers get some time to learn of them and of their leaders."""
+        return patiently(lambda: self._ask(places, edges, gone=()))
+
+    def at_once(self, places: Collection[Place], *edges: Edge) -> _Answers:
+        """Without waiting for a leader; partitions that do not exist are left out."""
+        return self._ask(places, edges, gone=_GONE)
+
+    def _ask(
+        self, places: Collection[Place], edges: Iterable[Edge], gone: Collection[int]
+    ) -> _Answers:
+        if not places:
+            return {}
+        admin = self._admin or made(AdminClient, self._settings.administrator())
+        # One that fails is not asked again: it may wait for a broker long gone, or go on denying a
+        # partition that it was once told does not exist.
+        self._admin = None
+        found = {}
+        for place, requests in _requests(admin, places, edges).items():
+            try:
+                found[place] = [answer_of(request) for request in requests]
+            except KafkaException as e:
+                if e.args[0].code() not in gone:
+                    raise _naming(place, e.args[0]) from e
+        self._admin = admin
+        return found
+
+
+def _requests(
+    admin: AdminClient, places: Collection[Place], edges: Iterable[Edge]
+) -> dict[Place, _Requests]:
+    admin.poll(0)  # hands over the client's log lines, which would pile up
+    _learn_leaders(admin, {topic for topic, _ in places})
+    where = {place: TopicPartition(*place) for place in places}
+    asked = [
+        admin.list_offsets(
+            dict.fromkeys(where.values(), spec),
+            isolation_level=isolation,
+            request_timeout=CALL_TIMEOUT_S,
+        )
+        for spec, isolation in (edge.value for edge in edges)
+    ]
+    return {place: [requests[one] for requests in asked] for place, one in where.items()}
+
+
+def _learn_leaders(admin: AdminClient, topics: Collection[str]) -> None:
+    """Let the client know who leads the partitions of topics, before their offsets are asked for.
+
+    It would find out by itself, but now and then it misses the answer and asks again only after
+    three seconds (one time in 25, librdkafka 2.16).
+    """
+    if len(topics) == 1:
+        admin.list_topics(next(iter(topics)), CALL_TIMEOUT_S)
+    else:
+        admin.list_topics(timeout=CALL_TIMEOUT_S)
+
+
+def _naming(place: Place, error: KafkaError) -> KafkaException:
+    topic, partition = place
+    return KafkaException(KafkaError(error.code(), f"{topic}[{partition}]: {error.str()}"))
