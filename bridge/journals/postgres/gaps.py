@@ -115,8 +115,9 @@ class PostgresGaps:
         return int(highest)
 
     def increment(self) -> int:
-        """See the protocol."""
-        return self._allocation().increment
+        """See the protocol; under hi/lo allocation the ids between two steps are used, too."""
+        found = self._allocation()
+        return found.increment if found.by_who_uses_them else 1
 
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
         """See the protocol."""

@@ -6,6 +6,7 @@ from itertools import count
 import psycopg
 import pytest
 
+from bridge.core.gaps import MANY_MISSING
 from bridge.core.id_ranges import IdRanges
 from bridge.core.positions import GapsPosition
 from bridge.core.rows import Page, RowKey
@@ -175,6 +176,19 @@ def test_ids_are_kept_when_applications_hand_them_out_themselves(shop: Shop) -> 
     assert shop.numbers() == [6]
     [found] = PostgresInstaller("shop", "orders", shop.url, TABLE).inspect().warnings
     assert "hi/lo" in found.hint
+
+
+def test_the_rest_of_many_blocks_of_ids_is_kept_too(shop: Shop) -> None:
+    """Each range ends before a step of the sequence, as if nobody used the ids between."""
+    shop.run(f"ALTER SEQUENCE {SEQUENCE} INCREMENT BY 50")
+    writer = shop.writer()
+    ids = [50 * block + low for block in range(MANY_MISSING + 2) for low in (1, 2)]
+    for nr, ordering in enumerate(ids, start=1):
+        insert(writer, nr, ordering=ordering)
+    assert len(shop.numbers(reads=9)) == len(ids)
+    assert len(shop.position.missing.ranges) == MANY_MISSING + 1
+    insert(writer, len(ids) + 1, ordering=3)
+    assert shop.numbers() == [len(ids) + 1]
 
 
 @pytest.mark.parametrize("analysed", [False, True])
