@@ -25,6 +25,7 @@ from bridge.status.configuration_checks import colliding
 from bridge.status.cursors import read_cursors
 from bridge.status.journal_status import BYPASSED_LIMIT, bypassed_problem, health_of, waiting_rows
 from bridge.status.kept_log import log_problems
+from bridge.status.numbering import numbering_problem
 from bridge.status.topic_checks import (
     check_compacted_topic,
     check_dead_letter_topic,
@@ -139,11 +140,13 @@ class _JournalTopics:
             yield Checked("error", self._about, what, hint)
         problems = (health.identity_problem(one.cursor.identity) for one in found)
         problem = next((one for one in problems if one is not None), None)
-        if problem is None:
-            yield Checked("ok", self._about, "the database is the one that the cursor names")
-        else:
-            hint = REANCHOR
-            yield Checked("error", self._about, problem, hint)
+        if problem is not None:
+            yield Checked("error", self._about, problem, REANCHOR)
+            return
+        yield Checked("ok", self._about, "the database is the one that the cursor names")
+        refusals = (numbering_problem(self._config, self._name, one.cursor) for one in found)
+        if refusal := next(filter(None, refusals), None):
+            yield trouble(self._about, refusal)
 
     def _check_tag_topics(self, cursor: Cursor | None, health: JournalHealth) -> Iterator[Checked]:
         stored = cursor.topics if cursor else ()

@@ -28,6 +28,7 @@ from bridge.kafka.topics import KafkaTopics
 from bridge.status.cursors import read_cursors, slowest
 from bridge.status.discovery import Discovery, discovery_of
 from bridge.status.kept_log import log_problems
+from bridge.status.numbering import numbering_problem
 from bridge.status.parked import ParkedSummary, summary_of
 from bridge.status.text import at_least
 
@@ -215,6 +216,9 @@ class _Collector:
         seen.bypassed = installer.bypassed(BYPASSED_LIMIT)
         if seen.bypassed:
             self._problems.append(bypassed_problem(self._journal, seen.bypassed)[0])
+        if cursor is not None and not self._problems:
+            refusal = numbering_problem(self._config, self._journal, cursor)
+            self._problems += [refusal.what] if refusal else []
 
 
 @dataclass

@@ -20,6 +20,12 @@ _RESETS = {
 }
 
 
+def _expect_named(shop: Shop, words: str) -> None:
+    for command in (["status"], ["check", "--connect"]):
+        answer = shop.bridge(*command)
+        assert (answer.code != 0, words in " ".join(answer.out.split())) == (True, True), answer
+
+
 @pytest.mark.parametrize(
     "database",
     [
@@ -55,10 +61,14 @@ def test_events_below_the_cursor_are_not_lost(
     write("p", 5)
     bare_shop.relay()
     bare_shop.relay()  # it notes what the first one has published
+    assert bare_shop.status()["problems"] == []
     with engine.begin() as connection:
         for statement in _RESETS[database]:
             connection.execute(text(statement))
-    write("q", 9)
+    write("q", 3)
+    _expect_named(bare_shop, "the cursor stands behind 5")
+    write("s", 6)
+    _expect_named(bare_shop, "belongs to event")
     assert "were handed out again" in bare_shop.relay(code=6)
     reanchored = bare_shop.bridge("cursors", "reanchor", "--yes")
     assert reanchored.code == 0, reanchored
