@@ -1,4 +1,4 @@
-"""A database in memory whose transactions behave as PostgreSQL's: open, late, rolled back, lost.
+"""A database in memory whose transactions behave as PostgreSQL's: open, prepared, undone, lost.
 
 It exists so that tests and simulations can stage what a real server does only by chance. Times,
 ids and crashes are the caller's to choose; nothing happens by itself.
@@ -52,6 +52,7 @@ class MemoryDatabase:
         self._latest_ended = 0
         self._next_ordering = 1
         self._open: set[int] = set()
+        self._prepared: set[int] = set()
         self._log: list[_Ended] = []
         self._flushed = 0
 
@@ -111,13 +112,14 @@ class MemoryDatabase:
     def crash(self) -> None:
         """Lose what is not durable: open transactions, and ends that were not flushed.
 
-        Their ids are handed out again, as a real server does it; row numbers are not.
+        Their ids are handed out again, as a real server does it; row numbers are not. Prepared
+        transactions stay.
         """
         with self.lock:
             self.lives += 1
-            self._open.clear()
+            self._open = set(self._prepared)
             del self._log[self._flushed :]
-            self._latest_ended = max((ended.txid for ended in self._log), default=0)
+            self._latest_ended = max([0, *self._prepared, *(ended.txid for ended in self._log)])
             self._next_txid = self._latest_ended + 1
 
     @contextmanager
@@ -128,6 +130,7 @@ class MemoryDatabase:
         yield
         with self.lock:
             self._log, self._flushed = kept, len(kept)
+            self._prepared.clear()
             self.lives += 1
 
     def take_txid(self) -> int:
@@ -137,6 +140,16 @@ class MemoryDatabase:
             self._next_txid += 1
             self._open.add(txid)
             return txid
+
+    def prepare(self, txid: int) -> None:
+        """Let an open transaction outlive crashes, as the first phase of a two-phase commit."""
+        with self.lock:
+            self._prepared.add(txid)
+            self.flush()
+
+    def is_prepared(self, txid: int | None) -> bool:
+        """Whether a transaction is prepared, and has not ended."""
+        return txid in self._prepared
 
     def take_ordering(self) -> int:
         """The number of a row that is being inserted; never handed out again."""
@@ -156,7 +169,8 @@ class MemoryDatabase:
             if double is not None:
                 raise OperatorError(f"event {double[0]!r}/{double[1]} exists already")
             self._finish(txid, rows, state)
-            if durable:
+            if durable or txid in self._prepared:
+                self._prepared.discard(txid)
                 self.flush()
 
     def _finish(self, txid: int, rows: tuple[StoredRow, ...], state: State) -> None:
@@ -176,6 +190,7 @@ class MemoryTransaction:
         self._database = database
         self._life = life
         self._rows: list[StoredRow] = []
+        self._prepared = False
         self.txid: int | None = None
 
     def take_id(self) -> int:
@@ -222,6 +237,11 @@ class MemoryTransaction:
         self._require_alive()
         del self._rows[mark:]
 
+    def prepare(self) -> None:
+        """From now on only `commit` or `rollback` ends it, and durably."""
+        self._database.prepare(self.take_id())
+        self._prepared = True
+
     def commit(self, *, durable: bool = True) -> None:
         """Make the rows visible; without `durable` a crash may take them back."""
         self._end(tuple(self._rows), durable)
@@ -234,8 +254,9 @@ class MemoryTransaction:
         self._require_alive()
         if self.txid is not None:
             self._database.end(self.txid, rows, {}, durable=durable)
-        self._life = -1
+        self._life, self._prepared = -1, False
 
     def _require_alive(self) -> None:
-        if self._life != self._database.lives:
+        survived = self._prepared and self._database.is_prepared(self.txid)
+        if self._life != self._database.lives and not survived:
             raise RuntimeError("the transaction has ended, by its own or by a crash")

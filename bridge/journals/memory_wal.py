@@ -1,11 +1,12 @@
-"""A journal in memory that is read from its log, as the `wal` ordering of PostgreSQL reads it."""
+"""Journals in memory that are read from their log, as the orderings `wal` and `binlog` read it."""
 
 from collections.abc import Callable, Iterator
 
 from bridge.core.cursor import Cursor, JournalIdentity
 from bridge.core.effects import Attached
+from bridge.core.gtids import Gtid, GtidState
 from bridge.core.paging import cut_page
-from bridge.core.positions import Position, WalPosition
+from bridge.core.positions import BinlogPosition, Place, Position, WalPosition
 from bridge.core.rows import JournalRow, Page, RowKey
 from bridge.errors import OperatorError, UnavailableError
 from bridge.journals.base import RECENT_EVENTS, PageLimits
@@ -13,7 +14,7 @@ from bridge.journals.memory_database import MemoryDatabase
 from bridge.journals.memory_identity import MemoryIdentity
 from bridge.journals.witness import new_token
 
-__all__ = ["MemoryWalJournal"]
+__all__ = ["MemoryBinlogJournal", "MemoryWalJournal"]
 
 
 class MemoryWalJournal:
@@ -51,7 +52,7 @@ class MemoryWalJournal:
             self._database.flush()
             if cursor is None:
                 begin = len(self._database.durable()) if self._start == "now" else 0
-                return Attached(identity, WalPosition(begin), ())
+                return Attached(identity, self._after(begin), ())
             position = self._require_place(cursor.position)
             passed = [RowKey(*row[:2]) for row in self._rows() if position.took(row.place)]
             return Attached(identity, position, passed[-RECENT_EVENTS:])
@@ -63,7 +64,7 @@ class MemoryWalJournal:
             here = self._require_place(position)
             behind = [row for row in self._rows() if not here.took(row.place)]
             rows, more = cut_page(behind, self._limits)
-            end = WalPosition(len(self._database.durable()))
+            end = self._after(len(self._database.durable()))
             return Page(rows, here, here.behind(rows[-1].place) if more else end, drained=not more)
 
     def read_entity(
@@ -92,10 +93,18 @@ class MemoryWalJournal:
         """Durable rows in the order of their commits, each with its place there."""
         for lsn, stored in enumerate(self._database.durable()):
             for number, one in enumerate(stored, start=1):
-                yield one.row._replace(place=(lsn, number))
+                yield one.row._replace(place=self._place(lsn, number))
 
-    def _require_place(self, position: Position) -> WalPosition:
-        if not isinstance(position, WalPosition):
+    def _after(self, transactions: int) -> WalPosition | BinlogPosition:
+        return WalPosition(transactions)
+
+    def _place(self, transactions: int, number: int) -> Place:
+        """Of a row, by the transactions before its own and its number there."""
+        return (transactions, number)
+
+    def _require_place(self, position: Position) -> WalPosition | BinlogPosition:
+        kind = type(self._after(0))
+        if not isinstance(position, kind):
             raise OperatorError(
                 f"journal {self._name} in memory cannot go on from {position}",
                 "the cursor was written for another journal",
@@ -107,3 +116,15 @@ class MemoryWalJournal:
             raise UnavailableError(
                 f"journal {self._name} is not connected", "it is connected anew by itself"
             )
+
+
+class MemoryBinlogJournal(MemoryWalJournal):
+    """Places are global transaction ids; transactions take turns between two domains."""
+
+    def _after(self, transactions: int) -> BinlogPosition:
+        numbers = ((transactions + 1) // 2, transactions // 2)
+        last = tuple(Gtid(domain, 1, number) for domain, number in enumerate(numbers) if number)
+        return BinlogPosition(GtidState(last))
+
+    def _place(self, transactions: int, number: int) -> Place:
+        return (str(self._after(transactions).taken), number)

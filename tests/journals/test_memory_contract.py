@@ -14,7 +14,7 @@ from bridge.journals.memory import MemoryJournal
 from bridge.journals.memory_database import MemoryDatabase, MemoryTransaction
 from bridge.journals.memory_gaps import MemoryGaps
 from bridge.journals.memory_store import MemoryFeed, MemoryStore
-from bridge.journals.memory_wal import MemoryWalJournal
+from bridge.journals.memory_wal import MemoryBinlogJournal, MemoryWalJournal
 from bridge.journals.watermark.journal import WatermarkJournal
 from tests.contracts.journal import JournalContract
 from tests.contracts.journal_subject import APP, NAME, JournalSubject
@@ -79,11 +79,13 @@ class MemoryGapsSubject(MemorySubject):
         return GapsJournal(MemoryGaps(APP, NAME, self._database), limits, start)
 
 
-class MemoryWalSubject(MemorySubject):
+class MemoryLogSubject(MemorySubject):
+    def __init__(self, kind: type[MemoryWalJournal]) -> None:
+        super().__init__()
+        self._kind = kind
+
     def make_journal(self, limits: PageLimits, start: str) -> Journal:
-        return MemoryWalJournal(
-            app=APP, name=NAME, database=self._database, limits=limits, start=start
-        )
+        return self._kind(app=APP, name=NAME, database=self._database, limits=limits, start=start)
 
 
 class MemoryStoreSubject(MemorySubject):
@@ -124,10 +126,10 @@ class TestMemoryGaps(JournalContract):
         return MemoryGapsSubject()
 
 
-class TestMemoryWal(JournalContract):
-    @pytest.fixture
-    def subject(self) -> MemoryWalSubject:
-        return MemoryWalSubject()
+class TestMemoryLog(JournalContract):
+    @pytest.fixture(params=[MemoryWalJournal, MemoryBinlogJournal], ids=["wal", "binlog"])
+    def subject(self, request: pytest.FixtureRequest) -> MemoryLogSubject:
+        return MemoryLogSubject(request.param)
 
 
 class TestMemoryStore(UnorderedJournalContract):

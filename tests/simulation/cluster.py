@@ -169,7 +169,8 @@ class CountingDatabase(SimDatabase):
     def crash(self) -> None:
         """See the base."""
         super().crash()
-        self._release()
+        if not self.is_prepared(self._holder):
+            self._release()
 
     def _finish(self, txid: int, rows: tuple[StoredRow, ...], state: State) -> None:
         super()._finish(txid, rows, state)

@@ -28,11 +28,15 @@ FAULTS = (
     "cut_off",
     "poison",
     "lost_marks",
+    "prepared",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
 
-_RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4, "lost_marks": 0.4}
+_RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4}
 """Faults that change what a world promises or goes through: in this share of the plans."""
+
+_APART = {"lost_marks": "marks", "prepared": "prepared"}
+"""Faults of four plans in ten, each drawn from a stream of its own: the others stay as they are."""
 
 BY_HEADS = ("watermark", "change_stream")
 """Orderings under which heads say what is published."""
@@ -50,9 +54,9 @@ class Plan:
         relays: processes that run the relay, or stand ready to take over.
         shards: of the journal; 0: one, and no group says who runs it.
         projections: processes that build the read model together.
-        ordering: how the relays read the journal: ``snapshot``, ``gaps``, ``wal``, ``watermark``,
-            ``change_stream``, ``counter``, or ``generic``: by ids where nobody tells who may hold
-            one.
+        ordering: how the relays read the journal: ``snapshot``, ``gaps``, ``wal``, ``binlog``,
+            ``watermark``, ``change_stream``, ``counter``, or ``generic``: by ids where nobody tells
+            who may hold one.
     """
 
     seed: int
@@ -69,15 +73,16 @@ class Plan:
     def of_seed(cls, seed: int) -> "Plan":
         """The plan that a bare seed stands for."""
         rng = Random(f"{seed}:plan")
-        usual = [name for name in FAULTS if name != "lost_marks"]
+        usual = [name for name in FAULTS if name not in _APART]
         faults = frozenset(name for name in usual if rng.random() < _RARE.get(name, 0.85))
-        if Random(f"{seed}:marks").random() < _RARE["lost_marks"]:
-            faults |= {"lost_marks"}
+        faults |= {name for name, of in _APART.items() if Random(f"{seed}:{of}").random() < 0.4}
         generic = Random(f"{seed}:generic")
         orderings = _WITHOUT_FENCES if generic.random() < 0.2 else _ORDERINGS
         ordering = Random(f"{seed}:ordering").choice(orderings)
         if ordering == "watermark":
             ordering = Random(f"{seed}:feed").choice(BY_HEADS)
+        elif ordering == "wal":
+            ordering = Random(f"{seed}:log").choice(("wal", "binlog"))
         projections = rng.choice((0, 0, 0, 1, 2))
         return cls(
             seed,

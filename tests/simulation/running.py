@@ -36,6 +36,7 @@ _SHOWN = (
     ("database_crash", "database crashes"),
     ("clock_jump", "clock jumps"),
     ("late_commit", "late commits"),
+    ("prepared", "prepared transactions"),
     ("rollback", "rollbacks"),
     ("repeated_row", "repeated rows"),
     ("inversion", "inversions"),

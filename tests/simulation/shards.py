@@ -14,7 +14,7 @@ from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.base import Journal, PageLimits
 from bridge.journals.gaps.journal import GapsJournal
 from bridge.journals.memory import MemoryJournal
-from bridge.journals.memory_wal import MemoryWalJournal
+from bridge.journals.memory_wal import MemoryBinlogJournal, MemoryWalJournal
 from bridge.journals.watermark.journal import WatermarkJournal
 from bridge.kafka.memory import (
     MemoryCursorStore,
@@ -43,6 +43,7 @@ __all__ = ["LETTERS", "SimShards"]
 LETTERS = "shop--orders--dlq"
 _BATCH_BYTES = 1_048_588
 _LEFT_OPEN_MS = 1_000.0
+_BY_LOG = {"wal": MemoryWalJournal, "binlog": MemoryBinlogJournal}
 _LOOKS = WatermarkSettings(
     delay_ms=50,
     backtrack_window_ms=2_000,
@@ -154,7 +155,7 @@ class SimShards:
             counted = self.ordering == "counter"
             generic = GenericLink(self.database, self.weather, token, shard, counted=counted)
             return GapsJournal(generic, limits, clock_ms=self.runtime.clock_ms)
-        kind = MemoryWalJournal if self.ordering == "wal" else MemoryJournal
+        kind = _BY_LOG.get(self.ordering, MemoryJournal)
         return kind(
             app="shop",
             name="orders",

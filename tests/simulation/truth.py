@@ -5,7 +5,13 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
 from bridge.core.cursor import Cursor
-from bridge.core.positions import GapsPosition, WalPosition, WatermarkPosition, WindowPosition
+from bridge.core.positions import (
+    BinlogPosition,
+    GapsPosition,
+    WalPosition,
+    WatermarkPosition,
+    WindowPosition,
+)
 from bridge.core.projected import Seen
 from bridge.core.rows import JournalRow
 from bridge.core.sharding import Shard
@@ -273,6 +279,8 @@ def _behind(cursor: Cursor, stored: StoredRow, place: tuple[int, int]) -> bool:
             return id_ <= gaps.highest and id_ not in gaps.missing
         case WalPosition() as behind:
             return behind.took(place)
+        case BinlogPosition(taken, rows):
+            return place <= (taken.size, rows)
         case WatermarkPosition():
             return False  # heads say what is published
     raise TypeError(f"no position of these worlds: {cursor.position}")
@@ -289,6 +297,8 @@ def _reaches(cursor: Cursor, last: Cursor) -> bool:
             return here.highest >= there.highest and not left_out
         case WalPosition() as reached, WalPosition() as left:
             return reached >= left
+        case BinlogPosition(taken, rows), BinlogPosition(taken_before, rows_before):
+            return taken.covers(taken_before) and (taken != taken_before or rows >= rows_before)
         case WatermarkPosition(after), WatermarkPosition(earlier):
             return (after or ()) >= (earlier or ())
     raise TypeError(f"from {last.position} to {cursor.position}")

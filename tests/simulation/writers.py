@@ -5,7 +5,7 @@ from random import Random
 
 from bridge.journals.memory_database import MemoryTransaction
 from tests.simulation.cluster import SimDatabase
-from tests.simulation.plan import Plan, Streams
+from tests.simulation.plan import BY_HEADS, Plan, Streams
 from tests.simulation.scheduler import Process, Scheduler
 from tests.simulation.truth import POISONED, Truth, number_of
 
@@ -21,8 +21,12 @@ _POISONED = 0.02
 _PATIENCE_MS = 200.0
 """Pause of a writer that waits for another one."""
 
-_IMPOSSIBLE = {"counter": {"inversion", "repeated_row"}}
-"""What writers cannot do, by the ordering: there one waits for the other."""
+_IMPOSSIBLE = {
+    "counter": {"inversion", "repeated_row"},  # one writer waits for the other
+    "binlog": {"prepared"},  # the relay stops at such an event
+    **{ordering: {"prepared"} for ordering in BY_HEADS},
+}
+"""What writers do not do, by the ordering."""
 
 
 class Writers:
@@ -172,6 +176,10 @@ class _Writer:
     def _end(self, tx: MemoryTransaction) -> None:
         rng = self._rng
         self._all.sleep(rng.choice((0.0, 2.0, 10.0)))
+        if self._all.has("prepared") and rng.random() < 0.2:
+            tx.prepare()
+            self._all.count("prepared")
+            self._all.sleep(rng.choice((0.0, 200.0, 9_000.0)))
         if self._all.has("late_commit") and rng.random() < 0.2:
             self._all.sleep(rng.choice((200.0, 1_500.0, 9_000.0)))
             self._all.count("late_commit")
