@@ -70,7 +70,9 @@ def _database_of(url: str) -> str:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("ordering", ["auto", pytest.param("wal", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "ordering", ["auto", *(pytest.param(one, marks=pytest.mark.slow) for one in ("gaps", "wal"))]
+)
 def test_nothing_is_published_before_the_standby_has_it(
     primary: PostgresServer, places: Places, ordering: str
 ) -> None:

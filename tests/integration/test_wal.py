@@ -5,12 +5,14 @@ import uuid
 from collections.abc import Callable
 from typing import Any
 
+import psycopg
 import pytest
 
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
 from tests.integration.conftest import StageFactory
 from tests.integration.foreign import end_of
 from tests.integration.stage import TAG, Stage, rows
+from tests.services import PostgresServer
 from tests.waiting import wait_until
 
 _EVENTS = [f"p-{n}" for n in range(8)]
@@ -124,14 +126,55 @@ def test_a_large_transaction_passes_in_bounded_memory(log_stage: LogStage) -> No
     wait_until(lambda: _kept_after_more_log(stage) < _MANY_BYTES // 2, 300, "its log is let go")
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+def test_the_slot_of_a_quiet_journal_follows_what_others_write(
+    log_stage: LogStage, postgres: PostgresServer
+) -> None:
+    stage = log_stage()
+    _append(stage, 1, 1)
+    with stage.relay() as relay:
+        stage.wait_for(stage.stored())
+        elsewhere = postgres.create_database()
+        _write_other_log(elsewhere, KEPT_BYTES)
+        postgres.drop_database(elsewhere)
+        written = _write_other_log(stage.url, KEPT_BYTES)
+        _write_other_log(stage.url, 2 * KEPT_BYTES)
+        confirmed = (
+            "SELECT confirmed_flush_lsn >= %s::pg_lsn FROM pg_replication_slots"
+            " WHERE database = current_database() AND NOT temporary"
+        )
+        with stage.connect(autocommit=True) as connection:
+            wait_until(
+                lambda: connection.execute(confirmed, [written]).fetchone() == (True,),
+                120,
+                "the slot to follow",
+            )
+        _append(stage, 2, 2)
+        stage.wait_for(stage.stored())
+        relay.check_alive()
+    stage.judge()
+
+
+def test_a_kept_log_near_its_limit_is_named(log_stage: LogStage) -> None:
+    stage = log_stage(kept_log_max_bytes=4 * KEPT_BYTES)
+    _write_other_log(stage.url, 4 * KEPT_BYTES)
+    status = end_of(stage.bridge, "status")
+    assert (status.code, "kept_log_max_bytes is 67.1 MB" in status.out) == (6, True), status
+
+
+def _write_other_log(url: str, size: int) -> str:
+    """So many bytes that are none of the journal's; the place of the log behind them."""
+    with psycopg.connect(url, autocommit=True) as other:
+        other.execute("CHECKPOINT")  # a place at which decoding can begin
+        message = "SELECT pg_logical_emit_message(true, 'other', repeat('x', %s))::text"
+        [[place]] = other.execute(message, [size]).fetchall()
+    return str(place)
+
+
 def _kept_after_more_log(stage: Stage) -> int:
     """The slot stays `KEPT_BYTES` behind the cursor, and holds all of a transaction open there."""
-    with stage.connect() as other:
-        other.execute("CHECKPOINT")  # a place at which decoding can begin
-        other.execute(
-            "SELECT pg_logical_emit_message(true, 'other', repeat('x', %s))", [KEPT_BYTES]
-        )
-        other.commit()
+    _write_other_log(stage.url, KEPT_BYTES)
     stage.append(rows(f"after-{uuid.uuid4()}", 1))
     stage.bridge.run("relay", "--until-caught-up", timeout_s=600)
     status = json.loads(stage.bridge.run("status", "--json"))

@@ -167,7 +167,8 @@ def test_the_owner_may_change_columns_that_are_not_read(database_url: str) -> No
 
 
 @pytest.mark.parametrize(
-    ("name", "how"), [("pekko-jdbc", "outbox"), ("custom", "columns"), ("message-db", "gaps")]
+    ("name", "how"),
+    [("pekko-jdbc", "outbox"), ("custom", "columns"), ("message-db", "gaps"), ("custom", "wal")],
 )
 def test_a_journal_is_left_as_it_was_found(database_url: str, name: str, how: str) -> None:
     [layout] = [layout for layout in LAYOUTS if layout.name == name]
