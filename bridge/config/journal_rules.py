@@ -156,6 +156,7 @@ def _database_problems(journal: "Journal", database: Database) -> Iterator[Breac
     if journal.ordering not in ("auto", *strategies):
         possible = " or ".join(("auto", *strategies))
         yield ("ordering",), f"{journal.ordering} is not possible on {name}: use {possible}"
+    yield from _side_table_problems(journal, database)
     if database in _UNORDERED:
         yield from _unordered_problems(journal, database)
         return
@@ -173,6 +174,17 @@ def _database_problems(journal: "Journal", database: Database) -> Iterator[Breac
         yield from _plain_problems(journal, name)
     if journal.standbys:
         yield ("durability",), f"{name} has no standbys that bridge knows of: use flushed"
+
+
+def _side_table_problems(journal: "Journal", database: Database) -> Iterator[Breach]:
+    places = {"metadata_table": ("cassandra", "mongodb"), "index_table": ("cassandra",)}
+    for key, databases in places.items():
+        if getattr(journal, key) and not (journal.shape and database in databases):
+            yield (key,), f"must be absent: layout {journal.layout} has none on {_NAMES[database]}"
+    renamed = journal.shape is not None and journal.table != journal.shape.table
+    if renamed and database in places["metadata_table"] and journal.metadata_table is None:
+        what = "is required when table is given: the usual one may be another journal's"
+        yield ("metadata_table",), what
 
 
 def _counter_problems(journal: "Journal") -> Iterator[Breach]:

@@ -38,6 +38,7 @@ from bridge.config.values import (
     SessionMs,
     Shards,
     SourceUri,
+    StallMs,
     Standbys,
     TopicCount,
     TransactionMs,
@@ -88,7 +89,7 @@ class Kafka(Section):
 
 
 class Watermark(Section):
-    """How events are looked for in a store without an order; none decides whether one is published.
+    """How events are looked for in a store without an order.
 
     Attributes:
         eventual_consistency_delay_ms: age at which an event is taken to be visible to the relay.
@@ -142,6 +143,8 @@ class Journal(Section):
         start: whether rows from before the first start are published.
         schema_name: key ``schema``; None means the server's default, ``public``.
         table: name of the journal's table.
+        metadata_table, index_table: names of the tables that another framework keeps beside it in
+            Cassandra or MongoDB; None: as the layout calls them.
         durability: when a row counts as durable.
         on_inversion: what to do when an entity's numbers were committed in the wrong order.
         outbox_retention_ms: how long published rows stay in the outbox; -1: for ever.
@@ -184,6 +187,8 @@ class Journal(Section):
     start: Literal["beginning", "now"] = "beginning"
     schema_name: Identifier | None = Field(default=None, alias="schema")
     table: Identifier
+    metadata_table: Identifier | None = None
+    index_table: Identifier | None = None
     durability: Durability = "flushed"
     on_inversion: Literal["stop", "late"] = "stop"
     outbox_retention_ms: RetentionMs = 0
@@ -314,6 +319,7 @@ class Relay(Section):
         shards: how many relays can publish a journal's events side by side; it has to divide the
             partitions of every topic. Changed by `bridge cursors reshard` only.
         session_timeout_ms: how long a relay may give no sign of life before others take its shards.
+        stall_ms: how long a shard may wait for one answer before its relay ends.
         batch_max_records: records of one transaction at most.
         batch_max_bytes: bytes of one transaction at most; a single larger record still fits.
         transaction_max_ms: a transaction is committed after this time at the latest.
@@ -327,6 +333,7 @@ class Relay(Section):
 
     shards: Shards = 1
     session_timeout_ms: SessionMs = 6_000
+    stall_ms: StallMs = 120_000
     batch_max_records: BatchRecords = 5_000
     batch_max_bytes: BatchBytes = 8_388_608
     transaction_max_ms: TransactionMs = 500

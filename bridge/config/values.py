@@ -32,6 +32,8 @@ __all__ = [
     "SESSION_MS_MAX",
     "SESSION_MS_MIN",
     "SHARDS_MAX",
+    "STALL_MS_MAX",
+    "STALL_MS_MIN",
     "STANDBYS_MAX",
     "TOPICS_MAX",
     "TRANSACTION_MS_MAX",
@@ -54,6 +56,7 @@ __all__ = [
     "SessionMs",
     "Shards",
     "SourceUri",
+    "StallMs",
     "Standbys",
     "TopicCount",
     "TransactionMs",
@@ -76,6 +79,8 @@ SHARDS_MAX: Final = 64
 # Below it, a pause of the machine looks like a death; brokers refuse less than 6 s unless told so.
 SESSION_MS_MIN: Final = 1_000
 SESSION_MS_MAX: Final = 300_000
+STALL_MS_MIN: Final = 5_000
+STALL_MS_MAX: Final = 86_400_000
 BATCH_BYTES_MIN: Final = 1_024
 # Two batches are in memory at once: one is read while the other commits.
 BATCH_BYTES_MAX: Final = 268_435_456
@@ -194,6 +199,7 @@ TransactionMs = Annotated[int, _Whole, Field(ge=1, le=TRANSACTION_MS_MAX)]
 TransactionPartitions = Annotated[int, _Whole, Field(ge=1, le=TRANSACTION_PARTITIONS_MAX)]
 Shards = Annotated[int, _Whole, Field(ge=1, le=SHARDS_MAX)]
 SessionMs = Annotated[int, _Whole, Field(ge=SESSION_MS_MIN, le=SESSION_MS_MAX)]
+StallMs = Annotated[int, _Whole, Field(ge=STALL_MS_MIN, le=STALL_MS_MAX)]
 PollIntervalMs = Annotated[int, _Whole, Field(ge=1, le=POLL_INTERVAL_MS_MAX)]
 LookMs = Annotated[int, _Whole, Field(ge=0, le=LOOK_MS_MAX)]
 PartitionSize = Annotated[int, _Whole, Field(ge=1, le=PARTITION_SIZE_MAX)]

@@ -82,7 +82,8 @@ def continuation(
         rows: events of one entity by rising numbers.
         doubts: says which missing numbers can be given up.
         thorough: the rows are all there are: only then is anything given up.
-        deleted_to: missing numbers up to this one are gone for good; nothing is waited for.
+        deleted_to: missing numbers up to this one are gone for good: they are not waited for, and
+            not looked for later.
     """
     taken: list[Taken] = []
     time_ms = ripe = 0
@@ -95,13 +96,14 @@ def continuation(
         passed, late = None, number < head.last
         if number > head.last + 1:
             passed = (head.last + 1, number - 1)
-            full = len(head.holes.ranges) >= MAX_HOLES
+            behind = head.passing(number - 1).deleted_to(deleted_to)
+            full = len(behind.holes.ranges) > MAX_HOLES
             outlasts = thorough and doubts.outlasts(row.persistence_id, passed, now_ms)
             gone = outlasts or number - 1 <= deleted_to
             if full or not gone:
                 missing = passed
                 break
-            head = head.passing(number - 1)
+            head = behind
         head = head.taking(number)
         time_ms = max(time_ms, row.timestamp_ms) if taken else row.timestamp_ms
         taken.append(Taken(time_ms, row, head, late, passed))

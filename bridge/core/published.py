@@ -47,6 +47,10 @@ class PublishedHead(NamedTuple):
         """The head once all numbers up to this one are given up."""
         return PublishedHead(number, self.holes | IdRanges.between(self.last + 1, number))
 
+    def deleted_to(self, number: int) -> "PublishedHead":
+        """The head without holes up to this number: their events are gone, and cannot show up."""
+        return PublishedHead(self.last, self.holes.above(number))
+
     @property
     def bounds(self) -> list[int]:
         """The first and the last number of each hole."""

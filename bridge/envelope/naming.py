@@ -51,6 +51,9 @@ class TopicNames:
         exclude: globs of tags that do not, stronger than `include`.
         mapping: tag → topic name, stronger than the template.
         everything: name of a topic that gets every row, or None.
+
+    Attributes:
+        app, journal: whose topics they are.
     """
 
     def __init__(
@@ -64,6 +67,7 @@ class TopicNames:
         mapping: dict[str, str] | None = None,
         everything: str | None = None,
     ) -> None:
+        self.app, self.journal = app, journal
         self._before, _, self._after = (
             template.replace("{app}", app).replace("{journal}", journal).partition("{tag}")
         )

@@ -157,8 +157,8 @@ class KafkaHeads:
             partition = place[1]
             log = PartitionLog(self._settings, *place, self._wait_s)
             try:
-                begin, end = log.span(stable=stable)
-                start = max(begin, known[partition].next_offset if partition in known else 0)
+                start = known[partition].next_offset if partition in known else 0
+                end = log.end_behind(start, stable=stable)
                 with log.reader() as committed:
                     records = committed(start, end) if start < end else iter(())
                     for some in _chunks(records):

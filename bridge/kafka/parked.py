@@ -52,17 +52,16 @@ class KafkaParkedStore:
 
     def _go_on(self, *, stable: bool) -> ParkedLedger:
         try:
-            begin, end = self._log.span(stable=stable)
+            end = self._log.end_behind(self._next, stable=stable)
             if end < self._next:
                 raise OperatorError(
                     f"{self._log.shown} ends at offset {end}, it had {self._next} records before",
                     "the topic was deleted and made anew: what it said of parked entities is "
                     "lost; restore it",
                 )
-            start = max(begin, self._next)
-            if start < end:
+            if self._next < end:
                 with self._log.reader() as committed:
-                    for record in committed(start, end):
+                    for record in committed(self._next, end):
                         self._ledger.apply(record.key, record.value)
             self._next = end
         except KafkaException as e:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from bridge.errors import UnavailableError
+from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.faults import made
 from bridge.kafka.offsets import Edge, KafkaOffsets
 from bridge.kafka.settings import KafkaSettings
@@ -52,6 +52,21 @@ class PartitionLog:
         told = self._offsets.of([self._place], Edge.BEGIN, Edge.STABLE if stable else Edge.END)
         begin, end = told[self._place]
         return begin.offset, end.offset
+
+    def end_behind(self, offset: int, *, stable: bool) -> int:
+        """The end as of `span`, for a reader that needs the last record of every key from here on.
+
+        Raises:
+            OperatorError: some were deleted. Compaction alone never moves a partition's begin.
+        """
+        begin, end = self.span(stable=stable)
+        if begin > offset:
+            raise OperatorError(
+                f"{self.shown} begins at offset {begin}: records of the relay were deleted, and "
+                "events would be published twice or never",
+                "restore the topic, with cleanup.policy=compact alone; or begin anew",
+            )
+        return end
 
     @contextmanager
     def reader(self) -> Iterator[Callable[[int, int], Iterator[LogRecord]]]:

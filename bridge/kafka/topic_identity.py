@@ -7,6 +7,7 @@ from bridge.core.cursor import TopicIdentity
 from bridge.envelope.naming import TopicNames
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
+from bridge.kafka.topics import heads_topic_name
 
 __all__ = ["TopicLister", "possible_tag_topics", "require_same", "require_untouched"]
 
@@ -35,7 +36,7 @@ def possible_tag_topics(admin: TopicLister, names: TopicNames, internal_prefix: 
 
 
 def require_untouched(admin: TopicLister, names: TopicNames, internal_prefix: str) -> None:
-    """Raise OperatorError when there is no cursor and yet a tag topic holds records.
+    """Raise OperatorError when there is no cursor and yet something was published.
 
     Args:
         internal_prefix: what names of internal topics begin with.
@@ -48,6 +49,13 @@ def require_untouched(admin: TopicLister, names: TopicNames, internal_prefix: st
             "starting over would publish events twice; restore the cursor topic, or run `bridge "
             "cursors reanchor`, which publishes what the tag topics lack; if they are somebody "
             "else's, choose another app or topics.name",
+        )
+    heads = heads_topic_name(names.app, names.journal)
+    if heads in admin.existing() and admin.first_with_records([heads]):
+        raise OperatorError(
+            f"topic {heads} says that events were published, but there is no cursor, and no tag "
+            "topic holds records",
+            "those events would never be published again; to begin anew delete this topic, too",
         )
 
 

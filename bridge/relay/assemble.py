@@ -57,7 +57,11 @@ def assemble_relay(
         membership=membership,
     )
     settings = InstanceSettings(
-        journal, shards, alone=membership is None, until_caught_up=until_caught_up
+        journal,
+        shards,
+        alone=membership is None,
+        until_caught_up=until_caught_up,
+        stall_ms=config.relay.stall_ms,
     )
     purger = _purger(config, journal, brokers, runtime)
     if membership is not None:

@@ -22,6 +22,7 @@ from bridge.core.effects import (
     Verdict,
     WaitUntil,
 )
+from bridge.core.positions import HistoryPosition
 from bridge.core.relay_machine import RelayMachine
 from bridge.envelope.records import OutboundRecord
 from bridge.relay.journal_lane import JournalLane
@@ -51,7 +52,6 @@ class RelayDriver:
 
     Attributes:
         released: whether its producer is gone, at its end.
-        progress_ms: when it last got something done, on the machine's clock.
         detached_at_ms: since when the journal cannot be reached; None: it can be.
     """
 
@@ -70,7 +70,8 @@ class RelayDriver:
         self._inbox: Inbox[Message] = runtime.inbox()
         self._stopping = False
         self.released = False
-        self.progress_ms = self._clock_ms()
+        self._turn_ms = self._clock_ms()
+        self._worker: Worker | None = None
         self.detached_at_ms: float | None = None
         self._reported = self._reported_parkings = (0, 0)
         self._reported_stall: str | None = None
@@ -81,6 +82,14 @@ class RelayDriver:
         self._stopping = True
         self._publisher.hurry()
         self._inbox.put(())
+
+    @property
+    def progress_ms(self) -> float:
+        """When the slower of its two lanes last got something done, on the machine's clock."""
+        running = self._worker.running if self._worker else None
+        if running is None or _takes_its_time(running[0]):
+            return self._turn_ms
+        return min(self._turn_ms, running[1])
 
     @property
     def topics(self) -> list[str]:
@@ -99,7 +108,7 @@ class RelayDriver:
         Raises:
             BridgeError: why it cannot go on.
         """
-        worker = LaneWorker(
+        self._worker = worker = LaneWorker(
             self._runtime, self._journal.perform, self._deliver, self._journal.interrupt
         )
         try:
@@ -116,8 +125,8 @@ class RelayDriver:
             self._take_outcomes(wait_ms=0)
             if self._stopping:
                 self._machine.stop()
-            self.progress_ms = self._clock_ms()
-            effect = self._machine.next_effect(self.progress_ms)
+            self._turn_ms = self._clock_ms()
+            effect = self._machine.next_effect(self._turn_ms)
             match effect:
                 case Stop():
                     if effect.error is not None:
@@ -210,3 +219,10 @@ class RelayDriver:
         self._fenced_ms.append(now_ms)
         if len(self._fenced_ms) == FENCED_ALARM and now_ms - self._fenced_ms[0] <= MINUTE_MS:
             _log.error("fenced_repeatedly", times=FENCED_ALARM, within_s=MINUTE_MS // 1000)
+
+
+def _takes_its_time(effect: JournalEffect) -> bool:
+    """Sorting a history and recalling all heads grow with the journal: no limit fits all."""
+    if isinstance(effect, ReadPage):
+        return isinstance(effect.position, HistoryPosition)
+    return isinstance(effect, AttachJournal)

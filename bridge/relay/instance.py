@@ -166,7 +166,7 @@ class RelayInstance:
             if self._purger is not None:
                 self._purger.close()
             for shard, run in self._runs.items():
-                run.join()
+                run.join(self._settings.stall_ms)
                 self._take_end(shard, run)
         if self._failures and not self._stopping:
             raise next(iter(self._failures.values())).error
@@ -299,7 +299,7 @@ class RelayInstance:
             f"journal {self._settings.journal}: shard {shard} got nothing done for "
             f"{idle_ms / 1000:.0f} s",
             "the process ends, so that another relay takes the shard over; if it comes again, see "
-            "what the brokers or the database answer",
+            "what the brokers or the database answer, or raise relay.stall_ms",
         )
 
 

@@ -31,9 +31,9 @@ class ShardRun:
         """Ask for a clean end; safe in a signal handler."""
         self._driver.stop()
 
-    def join(self) -> None:
-        """Wait for the end; a relay ends in bounded time once it is told to."""
-        while not self._task.join(_WAIT_MS):
+    def join(self, stall_ms: float) -> None:
+        """Wait for the end of a relay that was told to stop, unless it is idle for this long."""
+        while not self._task.join(_WAIT_MS) and self.idle_ms <= stall_ms:
             pass
 
     @property

@@ -25,6 +25,9 @@ class LaneWorker(Generic[E, O]):
         perform: carries out one effect.
         deliver: takes an effect and its outcome, or the exception that it raised.
         interrupt: makes a running effect fail soon.
+
+    Attributes:
+        running: the effect that is being performed, and since when on the runtime's clock.
     """
 
     def __init__(
@@ -34,6 +37,8 @@ class LaneWorker(Generic[E, O]):
         deliver: Callable[[E, O | BaseException], None],
         interrupt: Callable[[], None],
     ) -> None:
+        self.running: tuple[E, float] | None = None
+        self._clock_ms = runtime.clock_ms
         self._perform = perform
         self._deliver = deliver
         self._interrupt = interrupt
@@ -63,8 +68,10 @@ class LaneWorker(Generic[E, O]):
 
     def _perform_one(self, effect: E) -> None:
         outcome: O | BaseException
+        self.running = (effect, self._clock_ms())
         try:
             outcome = self._perform(effect)
         except BaseException as e:  # noqa: BLE001 - raised again by whoever takes it
             outcome = e
+        self.running = None
         self._deliver(effect, outcome)

@@ -71,7 +71,8 @@ class CassandraSource(UnorderedSource):
     def _known_partition(self, pid: str) -> int:
         """One that the entity has reached, though those before it may be empty by now."""
         column = "deleted_to" if self._table.is_akka else "max_sequence_nr"
-        query = f"SELECT {column} FROM {self._table.keyspace}.metadata WHERE persistence_id = %s"
+        table = f"{self._table.keyspace}.{self._table.metadata_table}"
+        query = f"SELECT {column} FROM {table} WHERE persistence_id = %s"
         numbers: list[int] = [number or 0 for (number,) in self._stream(query, (pid,))]
         return max(numbers, default=0) // self._table.partition_size
 

@@ -69,6 +69,8 @@ class UnorderedWorld:
         feed: events in the order in which they were shown; None for a write to something else.
         feed_kept_from: the oldest place of the feed that can be read on from.
         read_ms: how long the next read of events takes.
+        list_ms, listing_ms: how long a listing of entities takes; all of them so far.
+        deleted_to: by entity, up to which number the application has noted a deletion.
     """
 
     has_index: bool = True
@@ -77,6 +79,9 @@ class UnorderedWorld:
     feed: list[Key | None] = field(default_factory=list)
     feed_kept_from: int = 0
     read_ms: int = 0
+    list_ms: int = 0
+    listing_ms: int = 0
+    deleted_to: dict[str, int] = field(default_factory=dict)
     now_ms: int = 1_000_000
     events: dict[Key, Event] = field(default_factory=dict)
     published: list[tuple[Key, bool]] = field(default_factory=list)
@@ -174,6 +179,8 @@ class UnorderedWorld:
             case ReadHeads(persistence_ids):
                 return {pid: self.heads[pid] for pid in persistence_ids if pid in self.heads}
             case ListEntities(after):
+                self.now_ms += self.list_ms
+                self.listing_ms += self.list_ms
                 return self._list(after)
             case ReadEvents(ranges, thorough):
                 self.thorough += thorough
@@ -212,7 +219,7 @@ class UnorderedWorld:
                 for (known, number), event in sorted(self.events.items())
                 if known == pid and first <= number <= last and event.seen_at_ms is not None
             ]
-            answers.append(EventsRead(*cut_page(rows, _LIMITS)))
+            answers.append(EventsRead(*cut_page(rows, _LIMITS), self.deleted_to.get(pid, 0)))
             if sum(len(answer.rows) for answer in answers) >= _LIMITS.max_rows:
                 break
         return answers

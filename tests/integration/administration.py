@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from confluent_kafka import ElectionType
+from confluent_kafka import OFFSET_END, ElectionType, TopicPartition
 from confluent_kafka.admin import (
     AclBinding,
     AclBindingFilter,
@@ -19,6 +19,7 @@ from confluent_kafka.admin import (
 
 from bridge.kafka.settings import KafkaSettings
 from bridge.kafka.topics import KafkaTopics, TopicDefaults
+from tests.waiting import wait_until
 
 __all__ = ["Administrator", "Right"]
 
@@ -49,6 +50,19 @@ class Administrator:
     def delete_topic(self, name: str) -> None:
         """Delete a topic."""
         self._admin.delete_topics([name], operation_timeout=_TIMEOUT_S)[name].result(_TIMEOUT_S)
+
+    def empty_topic(self, name: str) -> None:
+        """Delete all its records, though it is compacted; it keeps its id."""
+        self.set_topic(name, "cleanup.policy", "delete")
+        partitions = self._admin.list_topics(name, _TIMEOUT_S).topics[name].partitions
+        ends = [TopicPartition(name, number, OFFSET_END) for number in partitions]
+
+        def deleted() -> bool:
+            """Not before the leader has heard of the policy."""
+            requests = self._admin.delete_records(ends).values()
+            return all(request.exception(_TIMEOUT_S) is None for request in requests)
+
+        wait_until(deleted, _TIMEOUT_S, f"the records of {name} are deleted")
 
     def leader(self, topic: str) -> int:
         """The node that leads partition 0 of a topic."""

@@ -1,4 +1,4 @@
-"""A way to a server that can be cut for one of its clients, while others keep theirs."""
+"""A way to a server that can be cut or silenced for one client, while others keep theirs."""
 
 import socket
 import threading
@@ -27,7 +27,7 @@ class Forwarder:
         self._lock = threading.Lock()
         self._open: list[socket.socket] = []
         self._pumps: list[threading.Thread] = []
-        self._is_cut = self._closed = False
+        self._is_cut = self._is_silent = self._closed = False
         self._accepting = threading.Thread(target=self._accept, daemon=True)
         self._accepting.start()
 
@@ -38,6 +38,10 @@ class Forwarder:
             for one in self._open:
                 with suppress(OSError):
                     one.shutdown(socket.SHUT_RDWR)
+
+    def silence(self) -> None:
+        """Forward nothing any more, and keep all connections open."""
+        self._is_silent = True
 
     def __enter__(self) -> Self:
         return self
@@ -67,12 +71,12 @@ class Forwarder:
                     server = socket.create_connection(self._server)
                     self._open += [client, server]
                 for way in ((client, server), (server, client)):
-                    self._pumps.append(threading.Thread(target=_pump, args=way, daemon=True))
+                    self._pumps.append(threading.Thread(target=self._pump, args=way, daemon=True))
                     self._pumps[-1].start()
 
-
-def _pump(source: socket.socket, sink: socket.socket) -> None:
-    with suppress(OSError):
-        while data := source.recv(65_536):
-            sink.sendall(data)
-        sink.shutdown(socket.SHUT_WR)
+    def _pump(self, source: socket.socket, sink: socket.socket) -> None:
+        with suppress(OSError):
+            while data := source.recv(65_536):
+                if not self._is_silent:
+                    sink.sendall(data)
+            sink.shutdown(socket.SHUT_WR)

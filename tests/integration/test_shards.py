@@ -8,6 +8,7 @@ import pytest
 from bridge.core.sharding import Shard
 from tests.hostile.events import Event
 from tests.hostile.relays import Relay
+from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
 from tests.integration.stage import Stage, rows
 from tests.waiting import wait_until
@@ -83,6 +84,22 @@ def test_a_shard_that_is_stuck_stops_no_other(make_stage: StageFactory) -> None:
         stage.append(later)
         stage.wait_for([*known, *(e for e in later if _shard(e) != _shard(big))])
         relay.check_alive()
+        assert relay.terminate() == 0
+
+
+def test_a_topic_that_is_gone_stops_only_the_shard_that_wrote_to_it(
+    make_stage: StageFactory,
+) -> None:
+    stage = _stage(make_stage, 2)
+    [rare] = rows("rare", 1, tags=["rare"])
+    stage.append([rare, *_backlog("a", 2)])
+    with stage.relay() as relay:
+        stage.wait_for(stage.stored())
+        Administrator(stage.servers).delete_topic(stage.topic("rare"))
+        _wait_for_words(relay, "shard_failed")
+        later = _backlog("b", 2)
+        stage.append(later)
+        stage.wait_for([event for event in later if _shard(event) != _shard(rare)])
         assert relay.terminate() == 0
 
 

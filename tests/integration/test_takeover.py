@@ -1,11 +1,13 @@
 """Several relays of one journal: one works, the others stand by, and every event stays single."""
 
 import signal
+from collections.abc import Callable
 from urllib.parse import urlsplit
 
 import pytest
 
 from tests.hostile.relays import Relay
+from tests.integration.conftest import StageFactory
 from tests.integration.forwarder import Forwarder
 from tests.integration.stage import Stage, let_pass, rows
 from tests.waiting import wait_until
@@ -84,24 +86,33 @@ def test_a_frozen_relay_comes_back_stands_by_and_takes_over_again(stage: Stage) 
     stage.judge()
 
 
-@pytest.mark.slow
-def test_a_relay_that_cannot_reach_the_database_leaves_its_shard_to_one_that_can(
-    stage: Stage,
+@pytest.mark.parametrize(
+    ("harm", "stall_ms", "words"),
+    [
+        pytest.param(Forwarder.silence, 8_000, "shard 0 got nothing done", id="hangs"),
+        pytest.param(
+            Forwarder.cut, 120_000, "has not reached the database", id="cut", marks=pytest.mark.slow
+        ),
+    ],
+)
+def test_a_relay_without_its_database_leaves_its_shard_to_one_that_has_it(
+    make_stage: StageFactory, harm: Callable[[Forwarder], None], stall_ms: int, words: str
 ) -> None:
-    _write_backlog(stage)
+    stage = make_stage(more={"relay": {"stall_ms": stall_ms}})
+    stage.append(rows("before", 100))
     where = urlsplit(stage.url)
     with Forwarder(where.hostname or "", where.port or 5432) as way:
         user, _ = where.netloc.split("@")
         url = where._replace(netloc=f"{user}@127.0.0.1:{way.port}").geturl()
         with stage.relay_by(url, "first") as first:
-            _wait_for_records(stage, first, _BACKLOG)
+            stage.wait_for(stage.stored())
             with stage.relay("second") as second:
                 _wait_for_words(second, "stands_by")
-                way.cut()
+                harm(way)
                 stage.append(rows("meanwhile", 100))
                 stage.wait_for(stage.stored(), timeout_s=90)
                 assert first.wait(30) == _UNAVAILABLE
-                assert "has not reached the database" in first.printed()
+                assert words in first.printed()
     stage.judge()
 
 

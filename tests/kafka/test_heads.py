@@ -3,6 +3,8 @@
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from dataclasses import replace
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -11,13 +13,18 @@ from structlog.testing import capture_logs
 
 from bridge.core.published import PublishedHead
 from bridge.envelope.heads import HeadRecords, encode_head
+from bridge.errors import OperatorError
 from bridge.kafka.heads import KafkaHeads
 from bridge.kafka.heads_cache import HeadsCache, ReadUpTo
+from bridge.kafka.partition_logs import PartitionLogs
 from bridge.kafka.publisher import KafkaPublisher
 from bridge.kafka.settings import KafkaSettings
 from bridge.kafka.topics import COMPACTED_TOPIC_CONFIG, KafkaTopics, TopicDefaults
 from tests.contracts.heads import HeadsContract, HeadsSubject
-from tests.services import KafkaBroker
+from tests.hostile.consumer import TopicReader
+from tests.integration.administration import Administrator
+from tests.services import KafkaBroker, KafkaFactory
+from tests.waiting import wait_until
 
 PARTITIONS = 2
 
@@ -104,6 +111,46 @@ def test_a_cache_that_stands_for_something_else_is_built_anew(
         cache.store(partition, ReadUpTo(topic_id, offset, None), [(b"a", b"wrong")])
         cache.close()
     assert _recalled(subject, "a") == {"a": 3}
+
+
+def test_a_cache_of_records_that_a_new_leader_has_replaced_is_built_anew(
+    subject: RealHeads, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    subject.commit({"a": PublishedHead(3)})
+    assert _recalled(subject, "a") == {"a": 3}
+    with closing(HeadsCache(subject.cache)) as cache:
+        for partition, up_to in cache.read_up_to().items():
+            earlier = replace(up_to, leader_epoch=-2)
+            cache.store(partition, earlier, [(b"a", encode_head(PublishedHead(9)))])
+    monkeypatch.setattr(PartitionLogs, "was_truncated", lambda *_: True)
+    assert _recalled(subject, "a") == {"a": 3}
+
+
+def test_heads_that_were_deleted_are_not_taken_for_unpublished(
+    subject: RealHeads, kafka: KafkaBroker
+) -> None:
+    subject.commit({"a": PublishedHead(3)})
+    Administrator(kafka.bootstrap_servers).empty_topic(subject.topic)
+    with closing(subject.view()) as view, pytest.raises(OperatorError, match="were deleted"):
+        view.recall()
+
+
+@pytest.mark.slow
+def test_heads_outlive_the_compaction_of_their_topic(
+    private_kafka: KafkaFactory, app: str, tmp_path: Path
+) -> None:
+    broker = private_kafka(1, {"log.cleaner.backoff.ms": "100"})
+    subject = RealHeads(broker, app, tmp_path / "heads")
+    Administrator(broker.bootstrap_servers).set_topic(subject.topic, "segment.ms", "1")
+    reader, numbers = TopicReader(broker.bootstrap_servers, subject.topic), count(1)
+
+    def compacted() -> int | None:
+        last = next(numbers)
+        subject.commit({"a": PublishedHead(last)})
+        return last if len(list(reader.read())) < last - 3 else None
+
+    last = wait_until(compacted, 120, "the first records are compacted away")
+    assert _recalled(subject, "a") == {"a": last}
 
 
 def test_a_cache_that_another_relay_holds_is_left_to_it(subject: RealHeads) -> None:

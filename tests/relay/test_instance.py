@@ -42,9 +42,11 @@ class _Driver:
         self.detached_at_ms: float | None = None
         self.started, self._stop = threading.Event(), threading.Event()
         self._error, self._finishes = error, finishes
+        self.frozen = False
 
     def stop(self) -> None:
-        self._stop.set()
+        if not self.frozen:
+            self._stop.set()
 
     def run(self) -> None:
         self.started.set()
@@ -283,14 +285,20 @@ def test_overtaken_where_nobody_shares_out_shards_it_ends() -> None:
     assert isinstance(scene.end(), FencedError)
 
 
-def test_a_shard_that_gets_nothing_done_ends_the_process(scene: _Scene) -> None:
+def test_a_shard_whose_thread_is_frozen_ends_the_process(scene: _Scene) -> None:
+    def left_as_time_passes() -> bool:
+        scene.runtime.now_ms += 1_000
+        return scene.group.left
+
     scene.start()
     scene.group.give(0)
     wait_until(lambda: scene.maker.running() == {0})
+    scene.maker.made[0][0].frozen = True
     scene.runtime.now_ms += 130_000
+    wait_until(left_as_time_passes)
     error = scene.end()
     assert isinstance(error, UnavailableError)
-    assert "shard 0 got nothing done for 130 s" in error.what
+    assert "shard 0 got nothing done for" in error.what
 
 
 def test_a_shard_whose_journal_is_out_of_reach_is_left_to_others_if_there_are_any(

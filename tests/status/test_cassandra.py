@@ -2,6 +2,9 @@
 
 import pytest
 
+from bridge.kafka.settings import KafkaSettings
+from bridge.kafka.topics import KafkaTopics, TopicDefaults, heads_topic_name
+from tests.integration.administration import Administrator
 from tests.journals.cassandra.subject import SUBJECTS, BridgeSubject
 from tests.services.cassandra import CassandraServer
 from tests.status.shop import Shop
@@ -44,6 +47,29 @@ def test_events_are_published_once_however_late_they_appear(
     assert bare_shop.bridge("verify", "--sample", "99%").code == 0
     journal.run("TRUNCATE {}.bridge_state")
     assert "witness" in bare_shop.status(code=6)["problems"][0]
+
+
+def test_heads_and_cursor_belong_together(
+    bare_shop: Shop, cassandra: CassandraServer, cassandra_url: str
+) -> None:
+    """Without heads all would be published twice; without a cursor they would hide all."""
+    journal = BridgeSubject(cassandra, cassandra_url)
+    bare_shop.configure(journal={"url": cassandra_url, "watermark": _PROMPT})
+    journal.commit(("p", 1), ("p", 2))
+    bare_shop.relay()
+    administrator = Administrator(bare_shop.bootstrap_servers)
+    topics = KafkaTopics(KafkaSettings(bare_shop.bootstrap_servers, {}), TopicDefaults(1, 1))
+    heads = heads_topic_name(bare_shop.app, "orders")
+    for name in topics.existing():
+        if name.startswith(bare_shop.app) and name != heads:
+            administrator.delete_topic(name)
+    assert "to begin anew delete this topic, too" in bare_shop.relay(code=6)
+    assert heads in bare_shop.status(code=6)["problems"][0]
+    administrator.delete_topic(heads)
+    bare_shop.relay()
+    assert bare_shop.differences() == {}
+    administrator.delete_topic(heads)
+    assert f"topic {heads} was deleted" in bare_shop.relay(code=6)
 
 
 @pytest.mark.slow

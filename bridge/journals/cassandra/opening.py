@@ -15,7 +15,14 @@ __all__ = ["cassandra_table", "open_installer", "open_store"]
 def cassandra_table(journal: Journal) -> CassandraTable:
     """What to read."""
     keyspace = urlsplit(journal.read_url()).path.strip("/")
-    return CassandraTable(journal.layout, keyspace, journal.table, journal.watermark.partition_size)
+    return CassandraTable(
+        journal.layout,
+        keyspace,
+        journal.table,
+        journal.watermark.partition_size,
+        journal.metadata_table,
+        journal.index_table,
+    )
 
 
 def open_store(relay: tuple[str, str], journal: Journal, shard: int) -> SampledStore:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import count
 
 import structlog
 from cassandra import ReadFailure
@@ -10,8 +11,9 @@ from cassandra.cluster import ResponseFuture, Session
 from bridge.core.paging import PageLimits
 from bridge.core.rows import JournalRow
 from bridge.core.store_questions import EventRange, EventsRead
+from bridge.errors import SetupError
 from bridge.journals.cassandra.session import cassandra_errors
-from bridge.journals.cassandra.table import CassandraTable, Slice
+from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable, Slice
 from bridge.writer.cassandra_driver import bound
 
 __all__ = ["EventReader"]
@@ -45,6 +47,9 @@ class EventReader:
 
         An entity that replicas refuse to read, as its partition is damaged, has no events for now:
         it waits, and nobody else does. Replicas that do not answer are an error.
+
+        Raises:
+            SetupError: an event is in a partition where it would not be looked for.
         """
         answers: list[EventsRead] = []
         rows = size = 0
@@ -91,9 +96,20 @@ class EventReader:
                     return EventsRead(rows, True)
                 rows.append(row)
                 size += len(row.payload or b"")
+            self._require_not_elsewhere(wanted, rows)
         except ReadFailure as e:
             _log.error("entity_cannot_be_read", entity=wanted.persistence_id, error=str(e))
         return EventsRead(rows, False)
+
+    def _require_not_elsewhere(self, wanted: EventRange, rows: Sequence[JournalRow]) -> None:
+        """An event in an unexpected partition looks like one that was claimed and never written."""
+        there = {row.sequence_nr for row in rows}
+        missing = next(number for number in count(wanted.first) if number not in there)
+        if missing > wanted.last or not (part := self._table.elsewhere(wanted[0], missing)):
+            return
+        for row in self._of_slice(part, self._ask(part)):
+            problem = self._table.misplaced(row.sequence_nr, part.partition_nr)
+            raise SetupError(f"Cassandra: entity {row[0]!r}: {problem}", SET_PARTITION_SIZE)
 
     def _of_entity(self, wanted: EventRange, first: ResponseFuture) -> Iterator[JournalRow]:
         """One partition after the other: a gap may be at their boundary."""

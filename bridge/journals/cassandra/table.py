@@ -91,12 +91,15 @@ class CassandraTable:
         layout: ``bridge``, ``actor-ts``, ``akka-cassandra`` or ``pekko-cassandra``.
         keyspace: where it is, with what relays keep.
         partition_size: in all but our own layout, how many numbers of an entity make a partition.
+        metadata_name, index_name: other names than the layout's own for the tables beside it.
     """
 
     layout: str
     keyspace: str
     table: str
     partition_size: int
+    metadata_name: str | None = None
+    index_name: str | None = None
 
     @property
     def is_akka(self) -> bool:
@@ -106,13 +109,21 @@ class CassandraTable:
     @property
     def index_table(self) -> str:
         """The table that has its events by time, if it exists."""
-        return _LAYOUTS[self.layout].index_table
+        return self.index_name or _LAYOUTS[self.layout].index_table
+
+    @property
+    def metadata_table(self) -> str:
+        """The table in which another framework keeps a number for each entity."""
+        return self.metadata_name or "metadata"
 
     @property
     def columns(self) -> Mapping[str, set[str]]:
         """Those that it cannot be read without, by table."""
         layout = _LAYOUTS[self.layout]
-        named = {self.table: f"sequence_nr {layout.columns}", "metadata": layout.metadata_columns}
+        named = {
+            self.table: f"sequence_nr {layout.columns}",
+            self.metadata_table: layout.metadata_columns,
+        }
         return {table: {"persistence_id", *some.split()} for table, some in named.items() if some}
 
     @property
@@ -128,7 +139,8 @@ class CassandraTable:
     def statement(self, name: str) -> str:
         """A statement of the layout, by its name."""
         found = named_statements(_PACKAGE, _LAYOUTS[self.layout].statements)
-        return found[name].format(keyspace=self.keyspace, table=self.table)
+        beside = {"metadata": self.metadata_table, "index": self.index_table}
+        return found[name].format(keyspace=self.keyspace, table=self.table, **beside)
 
     def state(self, name: str) -> str:
         """A statement about what relays keep, by its name."""
@@ -146,6 +158,20 @@ class CassandraTable:
         return (
             f"event number {number} is in partition {partition}: the application does not put "
             f"{self.partition_size} events into one"
+        )
+
+    def elsewhere(self, persistence_id: str, missing: int) -> Slice | None:
+        """Where a number is, with those behind it, if the application has another partition size.
+
+        Each partition follows the one before, so it is beside the one in which it was looked for.
+        None for layouts whose sweep sees every partition.
+        """
+        if self.layout != "actor-ts" or missing == 1:
+            return None
+        size = self.partition_size
+        partition, place = divmod(missing - 1, size)
+        return Slice(
+            persistence_id, partition + (1 if place else -1), missing, (partition + 1) * size
         )
 
     def _partitions(self, first: int, last: int) -> range:

@@ -40,10 +40,17 @@ class MongodbCollection:
 
     Attributes:
         layout: ``bridge`` or ``actor-ts``.
+        metadata_name: another name than actor-ts's own for the collection beside it.
     """
 
     layout: str
     name: str
+    metadata_name: str | None = None
+
+    @property
+    def metadata(self) -> str:
+        """The collection in which actor-ts notes what it has deleted."""
+        return self.metadata_name or "events_meta"
 
     @property
     def fields(self) -> Fields:

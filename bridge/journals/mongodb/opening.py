@@ -12,7 +12,7 @@ __all__ = ["mongodb_collection", "open_installer", "open_store"]
 
 def mongodb_collection(journal: Journal) -> MongodbCollection:
     """What to read."""
-    return MongodbCollection(journal.layout, journal.table)
+    return MongodbCollection(journal.layout, journal.table, journal.metadata_table)
 
 
 def open_store(relay: tuple[str, str], journal: Journal, shard: int) -> SampledStore:

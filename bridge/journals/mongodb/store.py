@@ -159,7 +159,7 @@ class MongodbStore:
             return {}
         entities = [wanted.persistence_id for wanted in ranges]
         with mongodb_errors("asking for deleted events"):
-            found = self._connected()["events_meta"].find({"_id": {"$in": entities}})
+            found = self._connected()[self._collection.metadata].find({"_id": {"$in": entities}})
             return {one["_id"]: int(one.get("deletedTo") or 0) for one in found}
 
     def interrupt(self) -> None:

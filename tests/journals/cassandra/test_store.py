@@ -7,12 +7,13 @@ from typing import Any
 
 import pytest
 from cassandra import ConsistencyLevel, ReadFailure
+from cassandra.cluster import ControlConnection
 
 from bridge.core.paging import PageLimits
 from bridge.core.rows import JournalRow
 from bridge.core.sharding import Shard
 from bridge.core.store_questions import EventRange
-from bridge.errors import UnavailableError
+from bridge.errors import SetupError, UnavailableError
 from bridge.journals.cassandra.reading import EventReader
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.cassandra.table import Slice
@@ -72,6 +73,63 @@ def test_every_entity_is_in_a_sweep_however_it_is_cut(
     found += listed.entities
     assert len(found) == len(set(found))
     assert {(f"swept-{number}", number) for number in range(8)} <= set(found)
+
+
+@pytest.mark.parametrize(("configured", "first", "last"), [(2, 3, 4), (4, 2, 4), (500_000, 1, 6)])
+def test_another_partition_size_than_the_applications_is_not_taken_for_missing_events(
+    journal: ActorTsSubject, configured: int, first: int, last: int
+) -> None:
+    pid = f"sized-{configured}"
+    journal.commit(*((pid, nr) for nr in range(1, 7)))
+    table = replace(journal.table, partition_size=configured)
+    with closing(CassandraStore((APP, NAME), journal.url, table)) as store:
+        store.connect()
+        with pytest.raises(SetupError, match=f"does not put {configured} events into one"):
+            store.read([EventRange(pid, first, last)], _LIMITS, thorough=False)
+
+
+def test_a_journal_beside_another_one_is_swept_by_its_own_table(journal: ActorTsSubject) -> None:
+    journal.claim("of-the-other-journal", 1)
+    journal.run("CREATE TABLE {}.own (persistence_id text PRIMARY KEY, max_sequence_nr bigint)")
+    journal.insert("own", persistence_id="mine", max_sequence_nr=2)
+    table = replace(journal.table, metadata_name="own")
+    with closing(CassandraStore((APP, NAME), journal.url, table)) as store:
+        store.connect()
+        assert store.entities("").entities == [("mine", 2)]
+
+
+@pytest.mark.parametrize(
+    ("option", "usual", "thorough"),
+    [
+        ("", ConsistencyLevel.LOCAL_QUORUM, ConsistencyLevel.LOCAL_SERIAL),
+        ("?consistency=QUORUM", ConsistencyLevel.QUORUM, ConsistencyLevel.SERIAL),
+    ],
+)
+def test_events_are_read_by_a_quorum_and_doubted_ones_serially(
+    journal: ActorTsSubject, option: str, usual: int, thorough: int
+) -> None:
+    levels: list[int] = []
+    with closing(CassandraStore((APP, NAME), journal.url + option, journal.table)) as store:
+        store.connect()
+        store._connected().add_request_init_listener(
+            lambda request: levels.append(request.message.consistency_level)
+        )
+        for doubted in (False, True):
+            store.read([EventRange("doubted", 1, 1)], _LIMITS, thorough=doubted)
+    assert levels == [usual, thorough]
+
+
+def test_init_fails_while_the_nodes_do_not_agree_on_the_schema(
+    cassandra: CassandraServer, cassandra_url: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    installer = ActorTsSubject(cassandra, cassandra_url).installer()
+    installer.uninstall(None, drop_events=False)
+    with monkeypatch.context() as nodes:
+        nodes.setattr(ControlConnection, "wait_for_schema_agreement", lambda *_, **__: False)
+        with pytest.raises(UnavailableError, match="do not agree on the schema"):
+            installer.install(None)
+    installer.install(None)
+    assert installer.inspect().errors == ()
 
 
 def _pages(journal: WatermarkJournal, heads: KeptHeads, count: int) -> list[JournalRow]:

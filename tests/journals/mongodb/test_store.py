@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 from pymongo.errors import BulkWriteError
@@ -56,6 +57,16 @@ def test_nothing_is_waited_for_that_the_application_has_deleted(journal: ActorTs
     reading = Reading(journal)
     found = wait_until(lambda: keys(reading.poll()), 60, "what is behind them is published")
     assert found == [("p", 4)]
+
+
+def test_what_another_journal_has_deleted_does_not_count(journal: ActorTsSubject) -> None:
+    journal.database["events_meta"].insert_one({"_id": "p", "deletedTo": 3.0})
+    journal.database["own"].insert_one({"_id": "p", "deletedTo": 1.0})
+    journal.collection = replace(journal.collection, metadata_name="own")
+    store = journal.closed_later(journal.make_store())
+    store.connect()
+    [found] = store.read([EventRange("p", 1, 4)], _LIMITS, thorough=True)
+    assert found.deleted_to == 1
 
 
 def test_every_entity_is_in_a_sweep_however_it_is_cut(

@@ -2,7 +2,7 @@
 -- ahead of them, for ever if the writer has died.
 
 -- name: entities
-SELECT persistence_id, max_sequence_nr, token(persistence_id) FROM {keyspace}.metadata
+SELECT persistence_id, max_sequence_nr, token(persistence_id) FROM {keyspace}.{metadata}
 WHERE token(persistence_id) > ? LIMIT ?
 
 -- name: events
@@ -11,8 +11,8 @@ WHERE persistence_id = :persistence_id AND partition_nr = :partition_nr
 AND sequence_nr >= :first AND sequence_nr <= :last
 
 -- name: tags
-SELECT DISTINCT tag FROM {keyspace}.events_by_tag LIMIT 500
+SELECT DISTINCT tag FROM {keyspace}.{index} LIMIT 500
 
 -- name: index
-SELECT timestamp, persistence_id, sequence_nr FROM {keyspace}.events_by_tag
+SELECT timestamp, persistence_id, sequence_nr FROM {keyspace}.{index}
 WHERE tag = :lane AND timestamp >= :from_ms AND timestamp <= :until_ms

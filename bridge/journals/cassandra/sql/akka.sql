@@ -10,7 +10,7 @@ SELECT sequence_nr FROM {keyspace}.{table} WHERE persistence_id = ? AND partitio
 ORDER BY sequence_nr DESC LIMIT 1
 
 -- name: deleted
-SELECT deleted_to FROM {keyspace}.metadata WHERE persistence_id = ?
+SELECT deleted_to FROM {keyspace}.{metadata} WHERE persistence_id = ?
 
 -- name: events
 SELECT persistence_id, sequence_nr, event, tags, toUnixTimestamp(timestamp), ser_manifest, ser_id,
@@ -19,9 +19,9 @@ WHERE persistence_id = :persistence_id AND partition_nr = :partition_nr
 AND sequence_nr >= :first AND sequence_nr <= :last
 
 -- name: tags
-SELECT DISTINCT tag_name, timebucket FROM {keyspace}.tag_views LIMIT 500
+SELECT DISTINCT tag_name, timebucket FROM {keyspace}.{index} LIMIT 500
 
 -- name: index
-SELECT toUnixTimestamp(timestamp), persistence_id, sequence_nr FROM {keyspace}.tag_views
+SELECT toUnixTimestamp(timestamp), persistence_id, sequence_nr FROM {keyspace}.{index}
 WHERE tag_name = :lane AND timebucket = :bucket_ms
 AND timestamp >= minTimeuuid((timestamp) :from_ms) AND timestamp <= maxTimeuuid((timestamp) :until_ms)
