@@ -13,16 +13,18 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
   && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$$@"; \
   else echo "missing, please install: $$*" >&2; fi
 
-.PHONY: setup python packages demo quickstart lint compiled test test-full simulate chaos benchmark
+.PHONY: setup python packages demo quickstart lint compiled test test-full test-mysqlclient simulate chaos benchmark
 
-setup: packages $(VENV)/.ready
+# Side by side: each keeps one core busy.
+setup: python
+	@$(MAKE) --no-print-directory -j2 packages $(VENV)/.ready
 
 python:
 	@[ -n "$(PYTHON)" ] || { set -- python3 python3-venv; $(INSTALL); }
 
 # The test servers: PostgreSQL, MariaDB, and Java with Maven for Kafka. Only what is missing, only as
 # root. Services that the packages start are not used: each test run starts servers of its own.
-packages: python
+packages:
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || set -- postgresql; \
 	PATH="$$PATH:/usr/sbin" command -v mariadbd >/dev/null || set -- "$$@" mariadb-server; \
 	command -v java >/dev/null || set -- "$$@" default-jre-headless; \
@@ -50,10 +52,11 @@ lint: setup
 	$(BIN)/mypy
 
 # Four at a time, each with servers of its own: most tests wait for servers.
-# In the order of the files: else the longest ones, which have few tests, would be left for last.
+# In the order of the files (tests/conftest.py groups them): else the longest ones, which have few
+# tests, would be left for last.
 # A test that only ran out of time gets a second try, and is listed (RERUN): machines are sometimes
 # slow. One that saw a wrong result gets none.
-PYTEST := $(BIN)/pytest -n 4 --dist loadfile --no-loadscope-reorder \
+PYTEST := $(BIN)/pytest -n 4 --dist loadgroup --no-loadscope-reorder \
   --reruns 1 --only-rerun 'not within [0-9.]+ s: ' --only-rerun 'Timeout' --only-rerun '_TIMED_OUT'
 
 # Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would compile it anew.
@@ -65,6 +68,12 @@ test: lint compiled
 
 test-full: lint compiled
 	$(PYTEST)
+
+# The tests of MariaDB with the other driver, which needs a compiler and is taken when it is there.
+test-mysqlclient: compiled
+	@pkg-config --exists libmariadb || { set -- gcc libmariadb-dev pkg-config python3-dev; $(INSTALL); }
+	$(BIN)/python -m pip install -q --upgrade --target $(VENV)/mysqlclient mysqlclient
+	PYTHONPATH=$(abspath $(VENV))/mysqlclient $(PYTEST) -m 'not slow' tests/journals/mysql tests/status/test_mysql.py
 
 # Worlds from SEEDS seeds, on all cores; a failing one prints the command that replays it.
 # `make simulate SEED=17` runs one; STEPS, RELAYS, SHARDS, ORDERING, WRITERS … narrow it down.

@@ -1,6 +1,7 @@
 """Fixtures of all tests: shared servers, disposable servers, fresh names."""
 
 import gc
+import logging
 import os
 import signal
 import uuid
@@ -40,13 +41,28 @@ T = TypeVar("T")
 # tests start and interrupt.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# Java servers of tests live too briefly for the optimising compiler to earn what it costs.
-os.environ.setdefault("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1")
+# Java servers of tests live too briefly for the optimising compiler to earn what it costs, and
+# spend much of their start on checking their own classes.
+os.environ.setdefault(
+    "JDK_JAVA_OPTIONS",
+    "-XX:TieredStopAtLevel=1 -XX:-UsePerfData "
+    "-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote",
+)
+
+_DEAR_SERVERS = ("cassandra", "fragile_kafka")
 
 
 def pytest_report_header() -> list[str]:
     """Say which servers this run uses."""
     return describe_services()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
+    """One worker takes a whole file; and one all tests of a server that is dear to start."""
+    for item in items:
+        dear = (name for name in _DEAR_SERVERS if name in item.fixturenames)
+        item.add_marker(pytest.mark.xdist_group(next(dear, item.nodeid.partition("::")[0])))
 
 
 def pytest_collection_finish() -> None:
@@ -59,6 +75,18 @@ def _or_fail(resolve: Callable[[], T]) -> T:
         return resolve()
     except ServiceMissingError as error:
         pytest.fail(str(error), pytrace=False)
+
+
+@pytest.fixture(autouse=True)
+def _own_logging() -> Iterator[None]:
+    """Commands that run in this process set up logging; that ends with the test."""
+    root = logging.getLogger()
+    handlers, level = root.handlers[:], root.level
+    yield
+    root.handlers[:] = handlers
+    root.setLevel(level)
+    logging.getLogger("bridge").setLevel(logging.NOTSET)
+    logging.captureWarnings(False)
 
 
 @pytest.fixture(scope="session")

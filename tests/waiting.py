@@ -7,6 +7,7 @@ from typing import TypeVar
 __all__ = ["wait_until"]
 
 _PAUSE_S = 0.01
+_LONGEST_PAUSE_S = 0.2
 
 T = TypeVar("T")
 
@@ -21,9 +22,11 @@ def wait_until(
     """
     deadline = time.monotonic() + timeout_s
     while True:
+        asked_s = time.monotonic()
         value = predicate()
         if value:
             return value
         if time.monotonic() > deadline:
             raise AssertionError(f"not within {timeout_s} s: {what}")
-        time.sleep(_PAUSE_S)
+        # A question that is dear must leave the processors to what it asks about.
+        time.sleep(min(max(_PAUSE_S, 2 * (time.monotonic() - asked_s)), _LONGEST_PAUSE_S))

@@ -18,13 +18,7 @@ class Terminal(io.StringIO):
 
 @pytest.fixture(autouse=True)
 def _restored() -> Iterator[None]:
-    root = logging.getLogger()
-    handlers, level = root.handlers[:], root.level
     yield
-    root.handlers[:] = handlers
-    root.setLevel(level)
-    logging.getLogger("bridge").setLevel(logging.NOTSET)
-    logging.captureWarnings(False)
     structlog.reset_defaults()
 
 

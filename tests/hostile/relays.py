@@ -8,13 +8,16 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Mapping
+from contextlib import redirect_stderr, redirect_stdout
 from dataclasses import dataclass
+from io import StringIO
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
 from ruamel.yaml import YAML
 
+from bridge.cli.exits import run
 from tests.waiting import wait_until
 
 __all__ = ["Bridge", "Moment", "Relay", "draw_moment", "write_config"]
@@ -83,9 +86,17 @@ class Bridge:
         assert done.returncode == 0, f"{arguments} ended with {done.returncode}:\n{said}"
         return done.stdout
 
-    def verify(self, timeout_s: float = 60.0) -> dict[str, Any]:
+    def call(self, *arguments: str) -> str:
+        """As `run`, in this process: most of a short command's time is its start."""
+        with redirect_stdout(StringIO()) as out, redirect_stderr(StringIO()) as err:
+            code = run(["-c", str(self.config), *arguments])
+        said = f"{out.getvalue()}\n{err.getvalue()}"[-_LOG_TAIL:]
+        assert code == 0, f"{arguments} ended with {code}:\n{said}"
+        return out.getvalue()
+
+    def verify(self) -> dict[str, Any]:
         """The report of `verify --json`; it has found no difference."""
-        report = json.loads(self.run("verify", "--json", timeout_s=timeout_s))
+        report = json.loads(self.call("verify", "--json"))
         assert isinstance(report, dict)
         return report
 

@@ -72,7 +72,7 @@ class Scenario:
             partitions=self.partitions,
         )
         with self.target.writer(database_url) as writer_url:
-            bridge.run("init")
+            bridge.call("init")
             self.target.grant(database_url, writer_url)
             writers = HostileWriters(writer_url, self.target, self.rows, seed=self.seed)
             written, writing_s = _Killer(self, bridge, reader, app).accompany(writers)

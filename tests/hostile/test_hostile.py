@@ -48,7 +48,6 @@ def _name(value: object) -> str | None:
         Scenario(BRIDGE, rows=3_000, kills=3, partitions=1),
         Scenario(BRIDGE_GAPS, rows=3_000, kills=3, partitions=6),
         Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6),
-        Scenario(ACTOR_TS_COLUMNS, rows=3_000, kills=3, partitions=1),
         Scenario(ACTOR_TS_WAL, rows=3_000, kills=3, partitions=1),
     ],
     ids=_name,

@@ -57,7 +57,7 @@ def test_the_read_model_is_the_fold_of_the_journal(
     monkeypatch.setenv(read_model.DATABASE, model)
     read_model.prepare(model)
     with BRIDGE.writer(database_url) as writer_url:
-        bridge.run("init")
+        bridge.call("init")
         BRIDGE.grant(database_url, writer_url)
         writers = HostileWriters(writer_url, BRIDGE, rows, seed=3)
         writers.start()

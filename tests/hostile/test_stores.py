@@ -45,7 +45,7 @@ _LIMIT_S = 240.0
 @pytest.mark.parametrize(
     ("name", "kills"),
     [
-        ("cassandra-actor-ts", 3),
+        ("cassandra-actor-ts-by-tag", 3),
         *(pytest.param(name, 20, marks=pytest.mark.slow) for name in STORES),
     ],
 )
@@ -63,8 +63,8 @@ def test_nothing_is_lost_doubled_or_inverted(
             relay.check_alive()
         run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
         _judge(writers.written, list(run.reader.read()), app)
-        verified = run.bridge.verify(_LIMIT_S)
-        [status] = json.loads(run.bridge.run("status", "--json", timeout_s=_LIMIT_S))["journals"]
+        verified = run.bridge.verify()
+        [status] = json.loads(run.bridge.call("status", "--json"))["journals"]
     assert (verified["rows"], verified["not_published_yet"]) == (len(writers.written), 0)
     counted = status["discovery"]
     assert sum(counted["found_by"].values()) == len(writers.written), "each event is counted once"
@@ -91,7 +91,7 @@ class _Run:
             partitions=_PARTITIONS,
             more={"relay": {"cache_dir": str(self._cache)}},
         )
-        self.bridge.run("init")
+        self.bridge.call("init")
         if store.fed:  # so that the first relay already dies while it follows the stream
             self.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
 

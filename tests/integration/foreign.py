@@ -108,7 +108,7 @@ class ForeignStage:
 
     def attach(self) -> None:
         """Install what the relay needs and let the writer use it."""
-        self.bridge.run("init")
+        self.bridge.call("init")
         self.target.grant(self.url, self.writer_url)
 
     def connect(self, *, autocommit: bool = False) -> Connection:

@@ -65,7 +65,7 @@ class Stage:
             partitions=partitions,
             more=more,
         )
-        self.bridge.run("init")
+        self.bridge.call("init")
 
     def set_shards(self, shards: int) -> None:
         """Write another number of shards into the configuration."""

@@ -98,7 +98,14 @@ def _freeze_inside_a_transaction(stage: Stage, relay: Relay) -> bool:
     return False
 
 
-@pytest.mark.parametrize("api", list(Api), ids=lambda api: api.name.lower())
+@pytest.mark.parametrize(
+    "api",
+    [
+        api if api in (Api.PRODUCE, Api.END_TXN) else pytest.param(api, marks=pytest.mark.slow)
+        for api in Api
+    ],
+    ids=lambda api: api.name.lower(),
+)
 def test_answers_lost_after_the_broker_acted_lose_and_double_nothing(
     api: Api, make_stage: StageFactory, kafka: KafkaBroker
 ) -> None:

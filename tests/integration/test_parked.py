@@ -108,6 +108,7 @@ def _show(stage: Stage, pid: str) -> list[str]:
     return _dlq(stage, "show", pid, "--payload", "--json").splitlines()
 
 
+@pytest.mark.slow
 def test_ten_poisonous_events_among_ten_thousand_hold_up_their_entities_only(
     narrow: Stage, administrator: Administrator
 ) -> None:

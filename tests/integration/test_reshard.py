@@ -56,7 +56,7 @@ def _reshard(stage: Stage, shards: int) -> int:
 
 
 def _parked(stage: Stage) -> dict[str, int]:
-    found = json.loads(stage.bridge.run("dlq", "list", "--json"))["orders"]["parked"]
+    found = json.loads(stage.bridge.call("dlq", "list", "--json"))["orders"]["parked"]
     return {entity["persistence_id"]: entity["events"] for entity in found}
 
 
@@ -65,14 +65,8 @@ def _relay(stage: Stage, shards: int) -> None:
     stage.bridge.run("relay", "--until-caught-up")
 
 
-@pytest.mark.parametrize(
-    ("before", "after"),
-    [
-        (2, 3),
-        pytest.param(3, 2, marks=pytest.mark.slow),
-        pytest.param(1, 6, marks=pytest.mark.slow),
-    ],
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("before", "after"), [(2, 3), (3, 2), (1, 6)])
 def test_broken_off_anywhere_it_goes_on_and_parked_entities_move_along(
     make_stage: StageFactory, kafka: KafkaBroker, before: int, after: int
 ) -> None:
@@ -94,7 +88,7 @@ def test_broken_off_anywhere_it_goes_on_and_parked_entities_move_along(
     assert _parked(stage) == dict.fromkeys(parked, 3)
     administrator.set_topic(stage.topic(), "max.message.bytes", "20000")
     with stage.relay() as relay:
-        stage.bridge.run("dlq", "replay", "--all")
+        stage.bridge.call("dlq", "replay", "--all")
         assert relay.terminate() == 0
     assert _parked(stage) == {}
     stage.judge()

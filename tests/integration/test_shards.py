@@ -26,7 +26,7 @@ def _backlog(name: str, each: int = 20) -> list[Event]:
 
 
 def _status(stage: Stage) -> dict[str, Any]:
-    [journal] = json.loads(stage.bridge.run("status", "--json"))["journals"]
+    [journal] = json.loads(stage.bridge.call("status", "--json"))["journals"]
     assert isinstance(journal, dict)
     return journal
 

@@ -119,6 +119,7 @@ def test_a_standby_is_refused_by_name(primary: PostgresServer, places: Places) -
     assert stage.reader.log_length(stage.topic(), 1) == 0
 
 
+@pytest.mark.slow
 def test_a_promoted_standby_is_another_history(primary: PostgresServer, places: Places) -> None:
     """Rows that had been published before may be missing there, others have their numbers."""
     stage = places.stage(primary.create_database())

@@ -54,7 +54,7 @@ def test_a_lost_slot_costs_nothing(log_stage: LogStage) -> None:
     _append(stage, 4, 5)
     refused = end_of(stage.bridge, "relay", "--until-caught-up")
     assert (refused.code, "replication slot" in refused.err) == (6, True), refused
-    stage.bridge.run("init")
+    stage.bridge.call("init")
     stage.bridge.run("cursors", "reanchor", "--yes")
     _append(stage, 6, 6)
     stage.bridge.run("relay", "--until-caught-up")
@@ -119,7 +119,7 @@ def test_a_large_transaction_passes_in_bounded_memory(log_stage: LogStage) -> No
         assert relay.peak_bytes() - small < 150_000_000
         relay.kill()
     stage.bridge.run("relay", "--until-caught-up", timeout_s=600)
-    report = stage.bridge.verify(timeout_s=600)
+    report = stage.bridge.verify()
     differences = {kind: report[kind] for kind in ("missing", "duplicated", "inverted")}
     assert differences == dict.fromkeys(differences, 0)
     assert report["rows"] == _MANY_BYTES // 1_000 + 2
@@ -177,5 +177,5 @@ def _kept_after_more_log(stage: Stage) -> int:
     _write_other_log(stage.url, KEPT_BYTES)
     stage.append(rows(f"after-{uuid.uuid4()}", 1))
     stage.bridge.run("relay", "--until-caught-up", timeout_s=600)
-    status = json.loads(stage.bridge.run("status", "--json"))
+    status = json.loads(stage.bridge.call("status", "--json"))
     return int(status["journals"][0]["kept_log"]["bytes"])

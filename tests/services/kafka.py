@@ -198,6 +198,7 @@ def kafka_properties(
         "transaction.state.log.num.partitions": "1",
         "group.initial.rebalance.delay.ms": "0",
         "group.min.session.timeout.ms": "500",
+        "metadata.max.idle.interval.ms": "0",  # else an idle one writes twice a second
         # a broker that crashed may register again only when its last session has expired
         "broker.session.timeout.ms": "4000",
         "broker.heartbeat.interval.ms": "500",

@@ -4,6 +4,7 @@ import os
 import uuid
 from collections.abc import Mapping
 from contextlib import suppress
+from importlib.util import find_spec
 from types import TracebackType
 from typing import Any, Protocol, Self, TypeAlias
 from urllib.parse import unquote, urlsplit, urlunsplit
@@ -41,8 +42,8 @@ MysqlConnection: TypeAlias = "pymysql.Connection[Any]"
 
 
 def local_url(port: int) -> str:
-    """Address of a local server. The driver would read all certificates for each connection."""
-    return f"mysql://root@127.0.0.1:{port}?ssl_disabled=true"
+    """Address of a local server. PyMySQL would read all certificates for each connection."""
+    return f"mysql://root@127.0.0.1:{port}" + ("" if find_spec("MySQLdb") else "?ssl_disabled=true")
 
 
 def database_of(url: str) -> str:

@@ -1,7 +1,5 @@
 """A shop on the shared servers."""
 
-import logging
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -17,17 +15,11 @@ def bare_shop(
     database_url: str,
     kafka: KafkaBroker,
     capsys: pytest.CaptureFixture[str],
-) -> Iterator[Shop]:
-    """Configured, nothing installed. Its commands set up logging, which ends with the test."""
+) -> Shop:
+    """Configured, nothing installed."""
     shop = Shop(tmp_path, app, database_url, kafka.bootstrap_servers, capsys)
     shop.configure()
-    root = logging.getLogger()
-    handlers, level = root.handlers[:], root.level
-    yield shop
-    root.handlers[:] = handlers
-    root.setLevel(level)
-    logging.getLogger("bridge").setLevel(logging.NOTSET)
-    logging.captureWarnings(False)
+    return shop
 
 
 @pytest.fixture
