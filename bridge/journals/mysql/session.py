@@ -83,7 +83,7 @@ class Session:
         except TypeError as e:
             raise ConfigError(
                 f"an option in the journal's url is not for {self._url.drivername}: {e}",
-                "correct what is behind the question mark",
+                "correct what is behind the question mark; mysql+pymysql:// chooses PyMySQL",
             ) from None
 
     def rows(self, statement: str, params: Mapping[str, object] | None = None) -> Rows:
