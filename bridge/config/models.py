@@ -319,7 +319,7 @@ class Relay(Section):
         shards: how many relays can publish a journal's events side by side; it has to divide the
             partitions of every topic. Changed by `bridge cursors reshard` only.
         session_timeout_ms: how long a relay may give no sign of life before others take its shards.
-        stall_ms: how long a shard may wait for one answer before its relay ends.
+        stall_ms: how long one step of a shard may take before its relay ends.
         batch_max_records: records of one transaction at most.
         batch_max_bytes: bytes of one transaction at most; a single larger record still fits.
         transaction_max_ms: a transaction is committed after this time at the latest.

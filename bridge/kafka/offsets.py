@@ -63,15 +63,25 @@ class KafkaOffsets:
         # One that fails is not asked again: it may wait for a broker long gone, or go on denying a
         # partition that it was once told does not exist.
         self._admin = None
-        found = {}
-        for place, requests in _requests(admin, places, edges).items():
-            try:
-                found[place] = [answer_of(request) for request in requests]
-            except KafkaException as e:
-                if e.args[0].code() not in gone:
-                    raise _naming(place, e.args[0]) from e
-        self._admin = admin
-        return found
+        try:
+            found = _answers(_requests(admin, places, edges), gone)
+            self._admin = admin
+            return found
+        finally:
+            # A failed request and its error hold each other, and this frame, until garbage is
+            # collected. The client's threads and sockets must not wait for that.
+            del admin
+
+
+def _answers(asked: dict[Place, _Requests], gone: Collection[int]) -> _Answers:
+    found = {}
+    for place, requests in asked.items():
+        try:
+            found[place] = [answer_of(request) for request in requests]
+        except KafkaException as e:
+            if e.args[0].code() not in gone:
+                raise _naming(place, e.args[0]) from e
+    return found
 
 
 def _requests(

@@ -22,7 +22,7 @@ from bridge.core.effects import (
     Verdict,
     WaitUntil,
 )
-from bridge.core.positions import HistoryPosition
+from bridge.core.positions import BinlogPosition, HistoryPosition
 from bridge.core.relay_machine import RelayMachine
 from bridge.envelope.records import OutboundRecord
 from bridge.relay.journal_lane import JournalLane
@@ -133,6 +133,7 @@ class RelayDriver:
                         raise effect.error
                     return
                 case WaitUntil():
+                    self._turn_ms = max(self._turn_ms, effect.at_ms)  # a pause is no stall
                     self._take_outcomes(wait_ms=effect.at_ms - self._clock_ms())
                 case AttachJournal() | CheckTopics() | ReadPage() | ReadParked() | RenewWitness():
                     worker.submit(effect)
@@ -222,7 +223,7 @@ class RelayDriver:
 
 
 def _takes_its_time(effect: JournalEffect) -> bool:
-    """Sorting a history and recalling all heads grow with the journal: no limit fits all."""
+    """No limit fits a history's sorting, the recall of all heads, a binary log's transactions."""
     if isinstance(effect, ReadPage):
-        return isinstance(effect.position, HistoryPosition)
+        return isinstance(effect.position, HistoryPosition | BinlogPosition)
     return isinstance(effect, AttachJournal)

@@ -144,8 +144,7 @@ class _JournalTopics:
             yield Checked("error", self._about, problem, REANCHOR)
             return
         yield Checked("ok", self._about, "the database is the one that the cursor names")
-        refusals = (numbering_problem(self._config, self._name, one.cursor) for one in found)
-        if refusal := next(filter(None, refusals), None):
+        if refusal := numbering_problem(self._config, self._name, health, found[0].cursor):
             yield trouble(self._about, refusal)
 
     def _check_tag_topics(self, cursor: Cursor | None, health: JournalHealth) -> Iterator[Checked]:

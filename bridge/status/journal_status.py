@@ -217,7 +217,7 @@ class _Collector:
         if seen.bypassed:
             self._problems.append(bypassed_problem(self._journal, seen.bypassed)[0])
         if cursor is not None and not self._problems:
-            refusal = numbering_problem(self._config, self._journal, cursor)
+            refusal = numbering_problem(self._config, self._journal, health, cursor)
             self._problems += [refusal.what] if refusal else []
 
 

@@ -1,13 +1,17 @@
 """Brokers that have not caught up with the controller are asked again."""
 
+import gc
 import time
+import weakref
 from collections.abc import Callable
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient
 
-from bridge.kafka import hearsay
+from bridge.kafka import hearsay, offsets
 from bridge.kafka.hearsay import patiently
 from bridge.kafka.offsets import Edge, KafkaOffsets
 from bridge.kafka.partition_log import PartitionLog
@@ -99,3 +103,24 @@ def test_a_partition_that_never_appears_is_named(
     monkeypatch.setattr(hearsay, "_LIMIT_S", 0)
     with pytest.raises(KafkaException, match=rf"{app}\[1\]"):
         KafkaOffsets(settings).of([(app, 0), (app, 1)], Edge.END)
+
+
+def test_clients_that_have_failed_are_let_go_at_once(
+    settings: KafkaSettings, app: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each has threads and sockets, and a relay seldom collects garbage."""
+    clients: list[weakref.ref[AdminClient]] = []
+
+    def noted(properties: dict[str, Any]) -> AdminClient:
+        client = AdminClient(properties)
+        clients.append(weakref.ref(client))
+        return client
+
+    monkeypatch.setattr(offsets, "AdminClient", noted)
+    gc.disable()
+    try:
+        with pytest.raises(KafkaException):
+            KafkaOffsets(settings).at_once([(app, 0)], Edge.END)
+        assert [client() for client in clients] == [None]
+    finally:
+        gc.enable()

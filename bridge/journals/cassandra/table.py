@@ -166,13 +166,12 @@ class CassandraTable:
         Each partition follows the one before, so it is beside the one in which it was looked for.
         None for layouts whose sweep sees every partition.
         """
-        if self.layout != "actor-ts" or missing == 1:
+        if self.layout != "actor-ts":
             return None
         size = self.partition_size
         partition, place = divmod(missing - 1, size)
-        return Slice(
-            persistence_id, partition + (1 if place else -1), missing, (partition + 1) * size
-        )
+        beside = partition - 1 if partition and not place else partition + 1
+        return Slice(persistence_id, beside, missing, (partition + 1) * size)
 
     def _partitions(self, first: int, last: int) -> range:
         if self.layout == "bridge":

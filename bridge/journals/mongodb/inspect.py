@@ -53,8 +53,8 @@ def _findings(
             "run `bridge init`",
         )
     if collection.layout == "actor-ts":
-        if database["events_meta"].find_one({"deletedTo": {"$gt": 0}}) is not None:
-            yield compacted(collection.name, "events_meta says so")
+        if database[collection.metadata].find_one({"deletedTo": {"$gt": 0}}) is not None:
+            yield compacted(collection.name, f"{collection.metadata} says so")
         yield warning(
             "an append of several events that fails for the application may have stored the first "
             "ones, which are published",

@@ -116,7 +116,7 @@ def test_events_are_read_by_a_quorum_and_doubted_ones_serially(
         )
         for doubted in (False, True):
             store.read([EventRange("doubted", 1, 1)], _LIMITS, thorough=doubted)
-    assert levels == [usual, thorough]
+    assert list(dict.fromkeys(levels)) == [usual, thorough]
 
 
 def test_init_fails_while_the_nodes_do_not_agree_on_the_schema(

@@ -139,6 +139,8 @@ class WalReader:
                     size += self._hold(self._place(), message)
                 else:
                     self._take(stream, message)
+                    if not self._held and time.monotonic() > deadline:
+                        return  # before version 15 it tells of each transaction of other tables
                 continue
             if reached or self._held or time.monotonic() > deadline:
                 return
