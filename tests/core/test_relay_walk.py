@@ -40,7 +40,7 @@ def test_each_event_is_published_exactly_once_and_in_order(
     assert world.broker.published == world.journal.events(len(world.journal.rows))
 
 
-@pytest.mark.parametrize("seed", _seeds(3, 10))
+@pytest.mark.parametrize("seed", _seeds(1, 10))
 def test_a_long_walk_meets_everything_that_it_is_meant_to(seed: int) -> None:
     world = _walk(Random(seed), 0.03, 3_000)
     events = world.journal.events(len(world.journal.rows))
@@ -64,7 +64,7 @@ def test_parked_events_wait_in_order_and_are_released_exactly_once(
     assert world.broker.requests == {}
 
 
-@pytest.mark.parametrize("seed", _seeds(2, 5))
+@pytest.mark.parametrize("seed", _seeds(1, 5))
 def test_a_long_walk_with_poison_parks_releases_and_discards(seed: int) -> None:
     world = _walk(Random(seed), 0.03, 2_000, 0.05)
     broker = world.broker

@@ -5,6 +5,7 @@ import pty
 import signal
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -61,6 +62,16 @@ def test_without_a_terminal_there_are_plain_lines(tmp_path: Path) -> None:
     assert max(map(len, answer.out.splitlines())) <= 92
 
 
+def _all_shown(terminal: int) -> str:
+    """A read gives 4 KiB at most; behind the last one comes an error, not an empty one."""
+    shown = b""
+    with suppress(OSError):
+        while more := os.read(terminal, 4_096):
+            shown += more
+    os.close(terminal)
+    return shown.decode()
+
+
 def test_a_terminal_shows_one_moving_line(tmp_path: Path) -> None:
     ours, theirs = pty.openpty()
     done = subprocess.run(
@@ -73,8 +84,7 @@ def test_a_terminal_shows_one_moving_line(tmp_path: Path) -> None:
         check=False,
     )
     os.close(theirs)
-    shown = os.read(ours, 65_536).decode()
-    os.close(ours)
+    shown = _all_shown(ours)
     assert done.returncode == 0, shown
     assert shown.count("\r") > 1
     assert shown.endswith("\r\x1b[K")

@@ -81,7 +81,7 @@ class _Run:
         self._cache = folder / "cache"
         self._topic = f"{app}.{ALL_EVENTS}"
         self._most_records = 20 if store.slow else 100
-        pause_s = 3.0 if store.slow else 0.05
+        pause_s = 3.0 if store.slow else 0.3
         self._writers = StoreWriters(store.subject, pause_s, 10 * _DELAY_MS / 1_000)
         write_config(
             self.bridge.config,

@@ -65,6 +65,7 @@ _BY_IDS = {
     "ordering": "gaps",
     "writers": 4,
 }
+_PREPARED = {**_BY_IDS, "faults": frozenset({"prepared", "database_crash"})}
 _WORKERS = {
     "faults": frozenset({"zombie", "cut_off", "rebalance"}),
     "relays": 1,
@@ -93,7 +94,7 @@ class Mutation:
         """The worlds in which it has to be found."""
         for seed in range(self.within):
             plan = Plan.of_seed(seed)
-            faults = plan.faults | self.trouble
+            faults = plan.faults - {"prepared"} | self.trouble
             usual = {"faults": faults, "projections": 0, "ordering": "snapshot"}
             yield replace(plan, **{**usual, **self.world})
 
@@ -362,6 +363,14 @@ def _nobody_fenced() -> AbstractContextManager[object]:
     return patch.object(MemoryFence, "has_passed", lambda fence: True)  # noqa: ARG005
 
 
+def _prepared_not_fenced() -> AbstractContextManager[object]:
+    def has_passed(fence: MemoryFence) -> bool:
+        left = fence._open & fence._database.open_transactions()
+        return all(map(fence._database.is_prepared, left))
+
+    return patch.object(MemoryFence, "has_passed", has_passed)
+
+
 def _missing_not_in_cursor() -> AbstractContextManager[object]:
     return patch.object(cursor_codec, "_distances", lambda ids: [])  # noqa: ARG005
 
@@ -423,6 +432,7 @@ MUTATIONS = (
     Mutation("ids-given-up-without-second-read", 200, _no_second_read, world=_BY_IDS),
     Mutation("fence-before-first-read", 200, _fence_before_first_read, world=_BY_IDS),
     Mutation("ids-given-up-without-fence", 100, _nobody_fenced, world=_BY_IDS),
+    Mutation("prepared-not-waited-for", 100, _prepared_not_fenced, world=_PREPARED),
     Mutation("missing-ids-not-in-cursor", 100, _missing_not_in_cursor, world=_BY_IDS),
     Mutation("marks-believed", 100, _marks_believed, world=_OUTAGES),
     Mutation("committed-and-unseen-left-so", 200, _nothing_restored, world=_OUTAGES),

@@ -29,6 +29,15 @@ _ONCE_FAILED = {
 }
 """Worlds that found a fault, by the fault."""
 
+_SELDOM_HARMFUL = {
+    "cursor-kept-across-producers",
+    "no-fence-between-workers",
+    "read-ahead-kept-when-starting-over",
+    "unknown-outcome-is-committed",
+    "unknown-outcome-is-resent",
+}
+"""Deliberate faults that take dozens of worlds, or long ones, to show."""
+
 _BLOCKS = [range(first, first + 25) for first in range(0, 100, 25)]
 
 
@@ -57,7 +66,10 @@ def test_worlds_that_once_failed_hold(plan: Plan) -> None:
 
 @pytest.mark.parametrize(
     "mutation",
-    [*MUTATIONS, *UNORDERED_MUTATIONS, *COUNTING_MUTATIONS],
+    [
+        pytest.param(one, marks=pytest.mark.slow) if one.name in _SELDOM_HARMFUL else one
+        for one in (*MUTATIONS, *UNORDERED_MUTATIONS, *COUNTING_MUTATIONS)
+    ],
     ids=lambda mutation: mutation.name,
 )
 def test_deliberate_faults_are_found(mutation: Mutation) -> None:

@@ -15,7 +15,8 @@ _PROMPT = {"eventual_consistency_delay_ms": 100, "hole_timeout_ms": 600_000, "sw
 
 
 @pytest.mark.parametrize(
-    "name", ["bridge", pytest.param("actor-ts", marks=pytest.mark.slow), "pekko"]
+    "name",
+    ["bridge", *(pytest.param(one, marks=pytest.mark.slow) for one in ("actor-ts", "pekko"))],
 )
 def test_events_are_published_once_however_late_they_appear(
     bare_shop: Shop, cassandra: CassandraServer, cassandra_url: str, name: str

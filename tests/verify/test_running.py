@@ -14,7 +14,7 @@ from tests.waiting import wait_until
 PEAK_KIB = 200 * 1024
 
 
-@pytest.mark.parametrize("ordering", ["snapshot", "gaps"])
+@pytest.mark.parametrize("ordering", ["snapshot", pytest.param("gaps", marks=pytest.mark.slow)])
 def test_a_running_relay_and_writers_give_no_false_alarm(shop: Shop, ordering: str) -> None:
     shop.configure({"ordering": ordering})
     shop.init()

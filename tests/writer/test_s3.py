@@ -18,6 +18,7 @@ from tests.contracts.journal_subject import Reading, keys
 from tests.journals.requests import Send, intercepted, refused
 from tests.journals.s3.subject import S3Subject
 from tests.services.s3 import S3Server
+from tests.waiting import wait_until
 
 
 @pytest.fixture
@@ -49,7 +50,8 @@ def test_the_example_of_the_guide_runs(s3: S3Server, monkeypatch: pytest.MonkeyP
     with closing(S3Subject(s3)) as journal:
         here = example.replace("shop-events", journal.bucket)
         exec(here.replace('prefix="orders"', f"prefix={journal.prefix!r}"), {})
-        assert keys(Reading(journal).poll()) == [("order-1", 1)]
+        # Its time is that of now, and the server's clock tells whole seconds only.
+        assert keys(wait_until(Reading(journal).poll)) == [("order-1", 1)]
 
 
 def test_what_cannot_be_stored_is_refused(journal: S3Subject) -> None:

@@ -17,6 +17,7 @@ from tests.journals.generic.subject import (
 )
 
 
+@pytest.mark.slow
 class TestPostgres(JournalContract, InspectedContract, RenumberedContract):
     @pytest.fixture
     def subject(self, database_url: str) -> PostgresGenericSubject:

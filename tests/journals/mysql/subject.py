@@ -27,7 +27,7 @@ __all__ = [
 ]
 
 ON_MARIADB = pytest.mark.parametrize("mysql_product", ["mariadb"])
-ON_MYSQL = pytest.mark.parametrize("mysql_product", ["mysql"])
+ON_MYSQL = pytest.mark.parametrize("mysql_product", [pytest.param("mysql", marks=pytest.mark.slow)])
 
 BRIDGE = MysqlTable("bridge", None, "bridge_events")
 ACTOR_TS = MysqlTable("actor-ts", "outbox", "events")

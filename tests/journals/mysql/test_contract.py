@@ -15,7 +15,6 @@ from tests.journals.mysql.subject import (
     ACTOR_TS_LOG,
     BRIDGE,
     BRIDGE_LOG,
-    ON_MYSQL,
     MysqlSubject,
 )
 
@@ -80,7 +79,7 @@ class TestMysqlBinlogForeign(BinlogContract):
         return subject
 
 
-@ON_MYSQL
+@pytest.mark.parametrize("mysql_product", ["mysql"])
 @pytest.mark.parametrize("table", [BRIDGE, ACTOR_TS, BRIDGE_LOG], ids=["gaps", "outbox", "binlog"])
 def test_mysql_delivers_a_late_commit(logged_url: str, table: MysqlTable) -> None:
     """What the everyday run does of the suites above on MySQL."""
