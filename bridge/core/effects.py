@@ -132,9 +132,17 @@ class ConfirmFencing:
 
     `known` holds this process and the owner of the cursor it found when it started: a producer
     fenced before its first commit must not take its predecessor for a rival.
+
+    `refused` is what that cursor named, if the journal has refused it. A cursor that names
+    something else shows that the predecessor has gone on meanwhile, and has renewed its witness.
     """
 
     known: tuple[str, ...]
+    refused: JournalIdentity | None = None
+
+    def is_superseded_by(self, cursor: Cursor) -> bool:
+        """Whether the last cursor shows that somebody else goes on."""
+        return cursor.owner not in self.known or self.refused not in (None, cursor.identity)
 
 
 @dataclass(frozen=True, slots=True)

@@ -91,8 +91,7 @@ class RelayMachine(Generic[R]):
         self._read_position: Position | None = None
         self._drained = False
         self._opened_bytes = batch_bytes
-        self._claimed = False
-        self._owned = False
+        self._claimed = self._owned = False
         self._suspect: BridgeError | None = None
         self._end: BridgeError | None = None
         self._failures = 0
@@ -150,7 +149,8 @@ class RelayMachine(Generic[R]):
                 cursor = self._held_cursor()
                 return Publish(Batch((Step(None, cursor.position, None),)), cursor)
             case _:
-                return ConfirmFencing(self._known_owners)
+                refused = self.cursor if self._suspect and not self._owned else None
+                return ConfirmFencing(self._known_owners, refused.identity if refused else None)
 
     def _running(self, now_ms: float) -> Effect[R]:
         if (effect := self.beside(now_ms)) is not None:

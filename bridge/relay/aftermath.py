@@ -61,6 +61,7 @@ class Aftermath:
 
     Args:
         internal: the shard's partitions of the topics of cursors and of parked entities.
+        heads: the topic of published heads, if there is one.
     """
 
     def __init__(
@@ -71,7 +72,9 @@ class Aftermath:
         internal: tuple[Place, Place],
         shard: Shard,
         runtime: Runtime,
+        heads: TopicIdentity | None = None,
     ) -> None:
+        self._heads = heads
         self._publisher = publisher
         self._cursors = cursors
         self._tails = tails
@@ -101,6 +104,9 @@ class Aftermath:
         if isinstance(ends, Failed):
             return ends
         self._clear = tuple(topics.values())
+        # Heads are read to their end before a cursor names their topic.
+        if self._heads is not None and (failure := self.vouch(_with(self._clear, self._heads))):
+            return failure
         last = None if seen is None else transaction_of(seen.headers)
         restored = last_seen(doubtful, self._transactions_seen(ends)) if doubtful else None
         if restored is not None:
@@ -228,3 +234,7 @@ def _begins(written: Written) -> TransactionId | None:
 
 def _committed(tail: Iterable[OutboundRecord], last: TransactionId) -> list[OutboundRecord]:
     return committed_unseen([Unseen(transaction_of(r.headers), r) for r in tail], last)
+
+
+def _with(topics: Sequence[TopicIdentity], one: TopicIdentity) -> Sequence[TopicIdentity]:
+    return topics if one in topics else (*topics, one)

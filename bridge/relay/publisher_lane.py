@@ -99,7 +99,7 @@ class PublisherLane:
             case Publish():
                 return self._publish(effect, meanwhile)
             case ConfirmFencing():
-                return self._confirm_fencing(effect.known)
+                return self._confirm_fencing(effect)
 
     def _open(self, effect: OpenPublisher) -> Opened | Failed:
         """Before it fences anybody, and after it has: a relay that was frozen in between fences."""
@@ -174,7 +174,7 @@ class PublisherLane:
             self._is_first = False
         return Published(sent, cursor)
 
-    def _confirm_fencing(self, known: Sequence[str]) -> Superseded | Failed:
+    def _confirm_fencing(self, effect: ConfirmFencing) -> Superseded | Failed:
         if self._ownership is not None:
             return self._not_held() or Superseded(None)
         deadline_ms = self._runtime.clock_ms() + self._fence_wait_ms
@@ -187,7 +187,7 @@ class PublisherLane:
                 cursor = None
             except BridgeError as e:
                 return failed(e)
-            if cursor is not None and cursor.owner not in known:
+            if cursor is not None and effect.is_superseded_by(cursor):
                 return Superseded(cursor.owner)
             if self._runtime.clock_ms() >= deadline_ms:
                 return Superseded(None)

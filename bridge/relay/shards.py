@@ -158,6 +158,7 @@ class RelayShards:
         publisher, cursors = clients.publisher, clients.cursors
         internal = (cursor_topic, shard), (parked_topic_name(config.app, journal), shard)
         owned = Shard(shard, self._shards)
+        heads = None if self._heads is None else self._heads.identity
         return RelayDriver(
             machine,
             JournalLane(
@@ -174,11 +175,13 @@ class RelayShards:
                 BATCH_BYTES,
                 runtime,
                 self._step.sieve if self._step else None,
-                heads=None if self._heads is None else self._heads.identity,
+                heads=heads,
             ),
             PublisherLane(
                 publisher,
-                Aftermath(publisher, cursors, KafkaTails(settings), internal, owned, runtime),
+                Aftermath(
+                    publisher, cursors, KafkaTails(settings), internal, owned, runtime, heads
+                ),
                 cursors,
                 KafkaSiblings(settings, cursor_topic, shard, self._shards),
                 parked_store(config, journal, shard, settings),

@@ -128,6 +128,7 @@ class SimShards:
                 ((CURSORS, shard), (PARKED, shard)),
                 Shard(shard, self.shards),
                 self.runtime,
+                None if heads is None else heads.identity,
             ),
             cursors,
             siblings,

@@ -26,6 +26,8 @@ _ONCE_FAILED = {
         Plan.of_seed(3808), marks=pytest.mark.slow
     ),
     "a heartbeat made the simulated member forget to join again": Plan.of_seed(4435),
+    "the first heads were left open where no cursor named their topic": Plan.of_seed(3805),
+    "a slow beginner took its predecessor's new witness for a restore": Plan.of_seed(4099),
 }
 """Worlds that found a fault, by the fault."""
 
