@@ -8,10 +8,14 @@ __all__ = ["Interruption", "StopRequest"]
 
 
 class StopRequest:
-    """The request to end, which may come before there is anything to be ended."""
+    """The request to end, which may come before there is anything to be ended.
+
+    Attributes:
+        asked: it has come.
+    """
 
     def __init__(self) -> None:
-        self._asked = False
+        self.asked = False
         self._then: Callable[[], None] | None = None
 
     def listen(self) -> None:
@@ -20,14 +24,14 @@ class StopRequest:
             signal.signal(number, self)
 
     def __call__(self, _signal: int, _frame: FrameType | None) -> None:
-        self._asked = True
+        self.asked = True
         if self._then is not None:
             self._then()
 
     def pass_to(self, then: Callable[[], None]) -> None:
         """Call `then` at the request, or now if it was made already."""
         self._then = then
-        if self._asked:
+        if self.asked:
             then()
 
 

@@ -44,6 +44,8 @@ def watch_journal(
                     clean = clean and found.report.clean
                     view.clear()
                     click.echo("\n".join(lines(found)))
+                    if stop.asked:  # the interrupt has struck a finalizer, which swallows it
+                        break
         except KeyboardInterrupt:
             pass  # the way it is meant to end
     return clean

@@ -26,7 +26,7 @@ __all__ = ["Options", "run_demo"]
 JOURNAL = "journal"
 
 _LOOK_S = 0.2
-_STALLED_S = 10.0
+_STALLED_S = 60.0
 """How long bridge may deliver nothing while events are still due; then they count as lost."""
 
 

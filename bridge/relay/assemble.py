@@ -96,8 +96,11 @@ def require_nobody(config: Config, journal: str, brokers: Brokers) -> None:
     """
     group = RelayGroup(brokers.settings, relay_group_name(config.app, journal))
     deadline = time.monotonic() + config.relay.session_timeout_ms / 1000 + _LEAVE_MARGIN_S
-    while (members := group.members()) != []:
-        if time.monotonic() > deadline:
+    while True:
+        overdue = time.monotonic() > deadline  # when it is asked: a slow answer tells of the past
+        if (members := group.members()) == []:
+            return
+        if overdue:
             names = ", ".join(member.owner for member in members or ()) or "unknown ones"
             raise FencedError(
                 f"journal {journal}: relays are running for it: {names}",

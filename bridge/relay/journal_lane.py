@@ -19,6 +19,7 @@ from bridge.core.effects import (
     Verdict,
     WitnessRenewed,
 )
+from bridge.core.parking import ReleaseRequest
 from bridge.core.rows import JournalRow
 from bridge.core.sharding import Shard
 from bridge.envelope.parking import ParkingRecords
@@ -120,9 +121,15 @@ class JournalLane:
             if not self._is_overtaken(effect):
                 if (open_ := self._left_open.found(effect.stored)) is not None:
                     return Failed(Verdict.NEW_PRODUCER, open_)
-                return TopicsMatch(tuple(self._parked.follow().requests.values()))
+                return TopicsMatch(self._requests(effect))
         begun = UnavailableError("another shard of the journal has just begun")
         return Failed(Verdict.NEW_PRODUCER, begun)
+
+    def _requests(self, effect: CheckTopics) -> tuple[ReleaseRequest, ...]:
+        requests = tuple(self._parked.follow().requests.values())
+        if requests:  # who asks for a release has raised a limit, perhaps since they were learnt
+            self._parking.learn(self._catalog.check(effect.stored, fresh=False))
+        return requests
 
     def _is_overtaken(self, effect: CheckTopics) -> bool:
         """Whether another shard has begun since this one looked: it has to begin with that one.

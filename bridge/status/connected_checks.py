@@ -11,7 +11,6 @@ from bridge.journals.opening import open_installer
 from bridge.journals.witness import REANCHOR
 from bridge.kafka.cursors import CommittedCursor
 from bridge.kafka.from_config import kafka_topics, topic_names
-from bridge.kafka.topic_identity import require_untouched
 from bridge.kafka.topics import (
     KafkaTopics,
     cursor_topic_name,
@@ -22,7 +21,7 @@ from bridge.kafka.topics import (
 from bridge.status import broker_checks
 from bridge.status.checked import Checked, checked_finding, guarded, trouble
 from bridge.status.configuration_checks import colliding
-from bridge.status.cursors import read_cursors
+from bridge.status.cursors import foreign_database, kept_cursors
 from bridge.status.journal_status import BYPASSED_LIMIT, bypassed_problem, health_of, waiting_rows
 from bridge.status.kept_log import log_problems
 from bridge.status.numbering import numbering_problem
@@ -94,9 +93,7 @@ class _JournalTopics:
             yield from self._check_kept_log(health)
             yield from self._check_internal_topics()
             try:
-                found = read_cursors(self._config, self._name, self._topics)
-                if not found:
-                    require_untouched(self._topics, self._names, f"{self._config.app}--")
+                found = kept_cursors(self._config, self._name, self._topics)
             except OperatorError as e:
                 yield trouble(self._about, e)
                 return
@@ -138,7 +135,7 @@ class _JournalTopics:
             what = f"it has {found[0].cursor.shards} shards, the configuration says {shards}"
             hint = "set relay.shards to that, or change it by `bridge cursors reshard`"
             yield Checked("error", self._about, what, hint)
-        problems = (health.identity_problem(one.cursor.identity) for one in found)
+        problems = (foreign_database(self._config, self._name, health, one.cursor) for one in found)
         problem = next((one for one in problems if one is not None), None)
         if problem is not None:
             yield Checked("error", self._about, problem, REANCHOR)

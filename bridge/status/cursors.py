@@ -6,12 +6,22 @@ from datetime import UTC, datetime
 from typing import Any
 
 from bridge.config import Config
-from bridge.core.cursor import furthest_behind
+from bridge.core.cursor import Cursor, furthest_behind
+from bridge.errors import OperatorError
+from bridge.journals.health import JournalHealth
 from bridge.kafka.cursors import CommittedCursor
-from bridge.kafka.from_config import cursor_store
+from bridge.kafka.from_config import cursor_store, topic_names
+from bridge.kafka.topic_identity import require_untouched
 from bridge.kafka.topics import KafkaTopics, cursor_topic_name
 
-__all__ = ["cursor_json", "cursor_lines", "read_cursors", "slowest"]
+__all__ = [
+    "cursor_json",
+    "cursor_lines",
+    "foreign_database",
+    "kept_cursors",
+    "read_cursors",
+    "slowest",
+]
 
 
 def read_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[CommittedCursor]:
@@ -26,6 +36,34 @@ def read_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[Comm
     shards = range(facts.partitions if facts else 0)
     found = [cursor_store(config, journal, shard).latest_record() for shard in shards]
     return [one for one in found if one is not None and one.cursor.in_use]
+
+
+def kept_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[CommittedCursor]:
+    """As `read_cursors`; there are none only while nothing is published.
+
+    Raises:
+        OperatorError: topics of the journal hold records, and no cursor says which.
+    """
+    found = read_cursors(config, journal, topics)
+    try:
+        if not found:
+            require_untouched(topics, topic_names(config, journal), f"{config.app}--")
+    except OperatorError:
+        found = read_cursors(config, journal, topics)  # the first relay may have begun since
+        if not found:
+            raise
+    return found
+
+
+def foreign_database(
+    config: Config, journal: str, health: JournalHealth, cursor: Cursor
+) -> str | None:
+    """Why the database is not the one of a cursor's shard; None when it is."""
+    if health.identity_problem(cursor.identity) is None:
+        return None
+    # The database keeps two witnesses: a relay at work may have renewed both since it was read.
+    latest = cursor_store(config, journal, cursor.shard).latest() or cursor
+    return health.identity_problem(latest.identity)
 
 
 def slowest(found: list[CommittedCursor]) -> CommittedCursor | None:

@@ -15,17 +15,11 @@ from bridge.errors import BridgeError, OperatorError
 from bridge.journals.health import Blocker, JournalHealth, KeptLog, Lag, OutboxSize
 from bridge.journals.opening import open_health, open_installer
 from bridge.kafka.cursors import CommittedCursor
-from bridge.kafka.from_config import (
-    kafka_topics,
-    published_heads,
-    read_parked,
-    relay_group,
-    topic_names,
-)
+from bridge.kafka.from_config import kafka_topics, published_heads, read_parked, relay_group
 from bridge.kafka.membership import GroupMember
-from bridge.kafka.topic_identity import require_same, require_untouched
+from bridge.kafka.topic_identity import require_same
 from bridge.kafka.topics import KafkaTopics
-from bridge.status.cursors import read_cursors, slowest
+from bridge.status.cursors import foreign_database, kept_cursors, slowest
 from bridge.status.discovery import Discovery, discovery_of
 from bridge.status.kept_log import log_problems
 from bridge.status.numbering import numbering_problem
@@ -175,11 +169,8 @@ class _Collector:
         )
 
     def _cursors(self, topics: KafkaTopics) -> list[CommittedCursor]:
-        names = topic_names(self._config, self._journal)
         try:
-            found = read_cursors(self._config, self._journal, topics)
-            if not found:
-                require_untouched(topics, names, f"{self._config.app}--")
+            found = kept_cursors(self._config, self._journal, topics)
         except OperatorError as e:
             self._problems.append(e.what)
             return []
@@ -198,7 +189,7 @@ class _Collector:
 
     def _look(self, health: JournalHealth, cursor: Cursor | None, seen: "_JournalSide") -> None:
         if cursor is not None:
-            problem = health.identity_problem(cursor.identity)
+            problem = foreign_database(self._config, self._journal, health, cursor)
             seen.identity_ok = problem is None
             self._problems += [problem] if problem else []
         seen.kept_log = health.kept_log()

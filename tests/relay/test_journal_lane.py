@@ -1,15 +1,19 @@
-"""What a shard that begins has to notice of the others."""
+"""What a shard has to notice of others when it compares its topics."""
 
+from collections.abc import Iterable
+from dataclasses import replace
 from typing import cast
 
 import pytest
 
-from bridge.core.cursor import Cursor
+from bridge.core.cursor import Cursor, TopicIdentity
 from bridge.core.effects import CheckTopics, Failed, Outcome, TopicsMatch, Verdict
+from bridge.core.parking import ReleaseRequest
 from bridge.core.sharding import Shard
 from bridge.envelope.naming import TopicNames
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.parking import ParkingRecords
-from bridge.envelope.records import OutboundRecord, RowEncoder
+from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.base import Journal
 from bridge.kafka.memory import MemoryParkedStore, MemoryTopics
 from bridge.kafka.memory_broker import MemoryBroker
@@ -17,6 +21,7 @@ from bridge.kafka.memory_tails import MemoryTails
 from bridge.relay.catalog import TopicCatalog
 from bridge.relay.journal_lane import JournalLane
 from bridge.relay.left_open import LeftOpen
+from bridge.relay.ports import ParkedStore
 from bridge.relay.runtime import ThreadRuntime
 from tests.core.relay_desk import committed
 
@@ -34,23 +39,29 @@ class _Siblings:
         return self._cursor
 
 
-def _compared(sibling: Cursor | None, *, fresh: bool) -> Outcome[OutboundRecord]:
-    """What comes of comparing topics, none of which holds a record."""
-    broker = MemoryBroker()
-    topics = MemoryTopics(broker, 2)
-    facts = topics.ensure([_LETTERS, _PARKED])
-    lane = JournalLane(
+def _lane(
+    broker: MemoryBroker, catalog: TopicCatalog, parked: ParkedStore, sibling: Cursor | None
+) -> JournalLane:
+    facts = MemoryTopics(broker, 2).ensure([_LETTERS, _PARKED])
+    return JournalLane(
         cast(Journal, None),
         RowEncoder(_NAMES, "/shop/orders", late=True),
-        TopicCatalog(topics, _NAMES, "shop--", 50, 2),
+        catalog,
         ParkingRecords("/shop/orders", facts[_LETTERS], facts[_PARKED], 1),
-        MemoryParkedStore(broker, _PARKED, 1),
+        parked,
         _Siblings(sibling),
         Shard(1, 2),
         LeftOpen(MemoryTails(broker), Shard(1, 2), ThreadRuntime()),
         1_000_000,
         ThreadRuntime(),
     )
+
+
+def _compared(sibling: Cursor | None, *, fresh: bool) -> Outcome[OutboundRecord]:
+    """What comes of comparing topics, none of which holds a record."""
+    broker = MemoryBroker()
+    catalog = TopicCatalog(MemoryTopics(broker, 2), _NAMES, "shop--", 50, 2)
+    lane = _lane(broker, catalog, MemoryParkedStore(broker, _PARKED, 1), sibling)
     return lane.perform(CheckTopics(0, (), fresh))
 
 
@@ -66,3 +77,29 @@ def test_who_is_first_or_begins_with_the_others_goes_on(
     sibling: Cursor | None, fresh: bool
 ) -> None:
     assert isinstance(_compared(sibling, fresh=fresh), TopicsMatch)
+
+
+class _MendedMeanwhile(MemoryTopics):
+    """Just before what is parked is read, an operator raises a limit and asks for a release."""
+
+    limit = 2_000
+
+    def facts(self, names: Iterable[str]) -> dict[str, TopicFacts]:
+        found = super().facts(names).items()
+        return {name: replace(facts, max_message_bytes=self.limit) for name, facts in found}
+
+    def follow(self) -> ParkedLedger:
+        self.limit = 20_000
+        return ParkedLedger(requests={"p": ReleaseRequest("p", "request", None, "me", "", 1)})
+
+
+def test_a_release_is_judged_by_the_limits_that_were_set_before_it_was_asked_for() -> None:
+    broker = MemoryBroker()
+    mended = _MendedMeanwhile(broker, 2)
+    topic = mended.ensure(["shop.red"])["shop.red"]
+    catalog = TopicCatalog(mended, _NAMES, "shop--", 50, 2)
+    lane = _lane(broker, catalog, cast(ParkedStore, mended), None)
+    outcome = lane.perform(CheckTopics(0, (TopicIdentity(topic.name, topic.topic_id, 2),), False))
+    assert isinstance(outcome, TopicsMatch)
+    assert len(outcome.requests) == 1
+    assert catalog.usable([topic.name])[topic.name] == replace(topic, max_message_bytes=20_000)

@@ -1,0 +1,34 @@
+"""`verify --watch` ends when it is told to, wherever the signal strikes."""
+
+import signal
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+from unittest.mock import MagicMock
+
+import pytest
+
+from bridge.cli import watching
+
+
+@pytest.fixture(autouse=True)
+def _own_signals() -> Iterator[None]:
+    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
+    yield
+    for number, handler in before.items():
+        signal.signal(number, handler)
+
+
+def test_an_interrupt_that_is_swallowed_ends_it_behind_the_round(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def rounds(*_: Any) -> Iterator[Any]:
+        with suppress(KeyboardInterrupt):  # as in a finalizer
+            signal.raise_signal(signal.SIGTERM)
+        yield MagicMock()
+        pytest.fail("it went on")
+
+    monkeypatch.setattr("bridge.verify.watch.Watch", MagicMock())
+    monkeypatch.setattr(watching, "_rounds", rounds)
+    monkeypatch.setattr(watching, "json_lines", lambda _: [])
+    assert watching.watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)
