@@ -7,7 +7,7 @@ from unittest.mock import patch
 from bridge.journals.generic.assembling import Found
 from tests.simulation import statements
 from tests.simulation.cluster import CountingDatabase
-from tests.simulation.mutations import Mutation
+from tests.simulation.mutation import Mutation
 from tests.simulation.statements import GenericLink
 
 __all__ = ["COUNTING_MUTATIONS"]

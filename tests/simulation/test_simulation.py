@@ -9,12 +9,11 @@ from functools import cache
 
 import pytest
 
-from tests.simulation.counting_mutations import COUNTING_MUTATIONS
-from tests.simulation.mutations import MUTATIONS, Mutation
+from tests.simulation.mutation import Mutation
+from tests.simulation.mutations import MUTATIONS
 from tests.simulation.plan import FAULTS, Plan
 from tests.simulation.shrinking import shrink
 from tests.simulation.silence import silenced
-from tests.simulation.unordered_mutations import UNORDERED_MUTATIONS
 from tests.simulation.world import Result, run_plan
 
 _ONCE_FAILED = {
@@ -31,14 +30,20 @@ _ONCE_FAILED = {
 }
 """Worlds that found a fault, by the fault."""
 
-_SELDOM_HARMFUL = {
-    "cursor-kept-across-producers",
-    "no-fence-between-workers",
-    "read-ahead-kept-when-starting-over",
-    "unknown-outcome-is-committed",
-    "unknown-outcome-is-resent",
+_FOUND_BY = {
+    "cursor-kept-across-producers": 15,
+    "cursor-read-up-to-stable-offset": 12,
+    "ids-given-up-without-second-read": 36,
+    "late-events-forgotten": 38,
+    "late-outcomes-accepted": 15,
+    "missing-ids-not-in-cursor": 13,
+    "no-fence-between-workers": 1,
+    "read-ahead-kept-when-starting-over": 15,
+    "unknown-outcome-is-committed": 15,
+    "unknown-outcome-is-resent": 15,
+    "witness-of-a-successor-driven-out": 95,
 }
-"""Deliberate faults that take dozens of worlds, or long ones, to show."""
+"""Seeds that are tried first for faults that take many worlds to show; it only saves time."""
 
 _BLOCKS = [range(first, first + 25) for first in range(0, 100, 25)]
 
@@ -66,17 +71,11 @@ def test_worlds_that_once_failed_hold(plan: Plan) -> None:
     assert run_plan(plan).failure is None, plan.command
 
 
-@pytest.mark.parametrize(
-    "mutation",
-    [
-        pytest.param(one, marks=pytest.mark.slow) if one.name in _SELDOM_HARMFUL else one
-        for one in (*MUTATIONS, *UNORDERED_MUTATIONS, *COUNTING_MUTATIONS)
-    ],
-    ids=lambda mutation: mutation.name,
-)
+@pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.name)
 def test_deliberate_faults_are_found(mutation: Mutation) -> None:
+    plans = sorted(mutation.plans(), key=lambda plan: plan.seed != _FOUND_BY.get(mutation.name))
     with mutation.makes():
-        failures = (run_plan(plan).failure for plan in mutation.plans())
+        failures = (run_plan(plan).failure for plan in plans)
         assert any(failures), f"not found within {mutation.within} seeds"
 
 

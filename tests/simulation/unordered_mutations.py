@@ -12,7 +12,7 @@ from bridge.core.published import PublishedHead
 from bridge.core.sweeping import Sweep
 from bridge.envelope.heads import HeadRecords
 from bridge.journals.watermark.journal import WatermarkJournal
-from tests.simulation.mutations import Mutation
+from tests.simulation.mutation import Mutation
 
 __all__ = ["UNORDERED_MUTATIONS"]
 

@@ -1,0 +1,133 @@
+"""Deliberate faults in what a relay remembers of rows, entities and other shards."""
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
+from typing import Any
+from unittest.mock import patch
+
+from bridge.core import relay_beginning, relay_machine
+from bridge.core.batching import Batcher, EncodedRow
+from bridge.core.cursor import Cursor
+from bridge.core.effects import Attached
+from bridge.core.heads import Heads, Sighting, _Run
+from bridge.core.intake import Intake
+from bridge.core.relay_machine import RelayMachine, RelaySettings
+from bridge.core.sharding import Shard
+from bridge.envelope.parking import ParkingRecords
+from tests.simulation.mutation import Mutation
+
+__all__ = ["RELAY_MUTATIONS"]
+
+_INVERSION = frozenset({"inversion"})
+_BROKEN_CONNECTIONS = {"faults": frozenset({"unavailable"}), "relays": 2, "shards": 2}
+_LATE_TWICE = {
+    "faults": frozenset({"inversion", "repeated_row"}),
+    "relays": 1,
+    "shards": 0,
+    "entities": 2,
+}
+
+
+def _no_generations() -> AbstractContextManager[object]:
+    receive = RelayMachine.receive
+
+    def any_generation(machine: RelayMachine[Any], effect: Any, outcome: Any, now: float) -> None:
+        if getattr(effect, "generation", machine._generation) != machine._generation:
+            effect = replace(effect, generation=machine._generation)
+        receive(machine, effect, outcome, now)
+
+    return patch.object(RelayMachine, "receive", any_generation)
+
+
+def _no_put_back() -> AbstractContextManager[object]:
+    return patch.object(Intake, "put_back", lambda intake, steps: None)  # noqa: ARG005
+
+
+def _sightings(taken_for_next: set[Sighting]) -> AbstractContextManager[object]:
+    observe = Heads.observe
+
+    def blind(heads: Heads, persistence_id: str, sequence_nr: int) -> Sighting:
+        sighting = observe(heads, persistence_id, sequence_nr)
+        return Sighting.NEXT if sighting in taken_for_next else sighting
+
+    return patch.object(Heads, "observe", blind)
+
+
+def _heads_kept() -> AbstractContextManager[object]:
+    return patch.object(Heads, "clear", lambda heads: None)  # noqa: ARG005
+
+
+@contextmanager
+def _read_ahead_kept() -> Iterator[None]:
+    reset, clear = Intake.reset, Batcher.clear
+
+    def keeping(intake: Intake[Any], *args: Any) -> None:
+        with patch.object(Batcher, "clear", lambda batcher: None):  # noqa: ARG005
+            reset(intake, *args)
+
+    with patch.object(Intake, "reset", keeping), patch.object(Batcher, "clear", clear):
+        yield
+
+
+def _not_marked_late() -> AbstractContextManager[object]:
+    def unmarked(records: ParkingRecords, row: EncodedRow[Any]) -> EncodedRow[Any]:  # noqa: ARG001
+        return row
+
+    return patch.object(ParkingRecords, "mark_late", unmarked)
+
+
+def _inverted_as_next() -> AbstractContextManager[object]:
+    return _sightings({Sighting.INVERTED, Sighting.UNKNOWN})
+
+
+def _duplicates_as_next() -> AbstractContextManager[object]:
+    return _sightings({Sighting.DUPLICATE})
+
+
+def _forgets_what_came_late() -> AbstractContextManager[object]:
+    return patch.object(_Run, "_judge_below", lambda *_: Sighting.UNKNOWN)
+
+
+def _shards_not_told_apart() -> AbstractContextManager[object]:
+    return patch.object(Shard, "owns", lambda shard, persistence_id: True)  # noqa: ARG005
+
+
+def _begins_where_others_stand() -> AbstractContextManager[object]:
+    begin = relay_beginning.beginning
+
+    def at_sibling(settings: RelaySettings, attached: Attached, sibling: Cursor | None) -> Any:
+        return begin(settings, attached, sibling and replace(sibling, origin=sibling.position))
+
+    return patch.object(relay_machine, "beginning", at_sibling)
+
+
+def _goes_back_to_where_others_began() -> AbstractContextManager[object]:
+    published = RelayMachine._published
+
+    def remembering(machine: RelayMachine[Any], *outcome: Any) -> None:
+        sibling = machine._sibling
+        published(machine, *outcome)
+        machine._sibling = sibling
+
+    return patch.object(RelayMachine, "_published", remembering)
+
+
+RELAY_MUTATIONS = (
+    Mutation("late-outcomes-accepted", 100, _no_generations),
+    Mutation("cut-transaction-not-put-back", 100, _no_put_back),
+    Mutation("no-duplicate-filter", 100, _duplicates_as_next),
+    Mutation("no-inversion-guard", 100, _inverted_as_next, _INVERSION),
+    Mutation("late-not-marked", 100, _not_marked_late, _INVERSION),
+    Mutation("heads-kept-when-starting-over", 100, _heads_kept),
+    Mutation("read-ahead-kept-when-starting-over", 100, _read_ahead_kept),
+    Mutation("late-events-forgotten", 200, _forgets_what_came_late, world=_LATE_TWICE),
+    Mutation("shards-not-told-apart", 100, _shards_not_told_apart),
+    Mutation("shard-begins-where-others-stand", 100, _begins_where_others_stand),
+    Mutation(
+        "shard-goes-back-to-where-others-began",
+        100,
+        _goes_back_to_where_others_began,
+        world=_BROKEN_CONNECTIONS,
+    ),
+)

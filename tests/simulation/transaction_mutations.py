@@ -1,0 +1,130 @@
+"""Deliberate faults in the relay's use of Kafka's transactions."""
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
+from itertools import count
+from typing import Any
+from unittest.mock import patch
+
+from bridge.core.batching import rows_taken
+from bridge.core.cursor import Cursor
+from bridge.core.effects import CursorRead, Failed, Published
+from bridge.core.relay_machine import RelayMachine
+from bridge.core.unmarked import TransactionId
+from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
+from bridge.errors import UnavailableError
+from bridge.kafka.memory import MemoryCursorStore, MemoryPublisher
+from bridge.kafka.memory_broker import BrokerError, MemoryBroker
+from bridge.relay import aftermath
+from bridge.relay.aftermath import Aftermath, Recalled
+from bridge.relay.publisher_lane import PublisherLane
+from tests.simulation.mutation import Mutation
+
+__all__ = ["TRANSACTION_MUTATIONS"]
+
+_UNKNOWN = frozenset({"unknown_commit"})
+_OUTAGES = {"faults": frozenset({"lost_marks"}), "relays": 1, "shards": 0, "steps": 2_000}
+
+
+def _no_fence() -> AbstractContextManager[object]:
+    numbers, init = count(), MemoryBroker.init
+    return patch.object(
+        MemoryBroker, "init", lambda self, name: init(self, f"{name}-{next(numbers)}")
+    )
+
+
+def _cursor_outside(*, first: bool) -> AbstractContextManager[object]:
+    def publish(lane: PublisherLane, effect: Any, meanwhile: Callable[[], None]) -> Any:
+        steps, publisher = effect.batch.steps, lane.publisher
+        cursor = effect.cursor.moved(steps[-1].position, rows_taken(steps), 0)
+        records = [r for step in steps if step.row is not None for r in step.row.records]
+        behind: tuple[list[Any], Cursor] = ([], cursor)
+        before = (records, effect.cursor)
+        for sent, named in (behind, (records, cursor)) if first else (before, behind):
+            if failure := publisher.begin() or publisher.send(sent):
+                return failure
+            meanwhile()
+            if failure := publisher.commit(encode_cursor(named)):
+                return failure
+        return Published(len(steps), cursor)
+
+    return patch.object(PublisherLane, "_publish", publish)
+
+
+def _unknown_is_committed() -> AbstractContextManager[object]:
+    commit = MemoryPublisher.commit
+
+    def believing(publisher: MemoryPublisher, *cursor: Any) -> Failed | None:
+        failure = commit(publisher, *cursor)
+        if failure is not None and "committing" in failure.error.what:
+            return publisher.open(0)
+        return failure
+
+    return patch.object(MemoryPublisher, "commit", believing)
+
+
+def _unknown_is_resent() -> AbstractContextManager[object]:
+    publish = PublisherLane._publish
+
+    def again(lane: PublisherLane, effect: Any, meanwhile: Callable[[], None]) -> Any:
+        outcome = publish(lane, effect, meanwhile)
+        if isinstance(outcome, Failed) and "committing" in outcome.error.what:
+            return lane.publisher.open(0) or publish(lane, effect, meanwhile)
+        return outcome
+
+    return patch.object(PublisherLane, "_publish", again)
+
+
+def _cursor_kept() -> AbstractContextManager[object]:
+    recalled = RelayMachine._recalled
+
+    def keeping(machine: RelayMachine[Any], outcome: CursorRead) -> None:
+        recalled(machine, replace(outcome, cursor=machine.cursor or outcome.cursor))
+
+    return patch.object(RelayMachine, "_recalled", keeping)
+
+
+@contextmanager
+def _cursor_up_to_stable() -> Iterator[None]:
+    def ends(aftermath: Aftermath, places: Any) -> Any:
+        return aftermath._tails.ends(places)
+
+    def latest(store: MemoryCursorStore) -> Cursor | None:
+        try:
+            values = [record.value for record in store._broker.committed(*store._where)]
+        except BrokerError as e:
+            raise UnavailableError(e.name) from e
+        return decode_cursor(values[-1]) if values and values[-1] else None
+
+    with patch.object(MemoryCursorStore, "latest", latest), patch.object(Aftermath, "_ends", ends):
+        yield
+
+
+@contextmanager
+def _marks_believed() -> Iterator[None]:
+    def recall(aftermath: Aftermath) -> Recalled:
+        return Recalled(aftermath._cursors.latest(), TransactionId(1, 0))
+
+    with (
+        patch.object(Aftermath, "recall", recall),
+        patch.object(Aftermath, "vouch", lambda *_: None),
+    ):
+        yield
+
+
+def _nothing_restored() -> AbstractContextManager[object]:
+    return patch.object(aftermath, "committed_unseen", lambda *_: [])
+
+
+TRANSACTION_MUTATIONS = (
+    Mutation("no-fence", 100, _no_fence),
+    Mutation("cursor-before-records", 100, lambda: _cursor_outside(first=True)),
+    Mutation("cursor-after-records", 100, lambda: _cursor_outside(first=False)),
+    Mutation("unknown-outcome-is-committed", 100, _unknown_is_committed, _UNKNOWN),
+    Mutation("unknown-outcome-is-resent", 200, _unknown_is_resent, _UNKNOWN),
+    Mutation("cursor-kept-across-producers", 100, _cursor_kept, _UNKNOWN),
+    Mutation("cursor-read-up-to-stable-offset", 100, _cursor_up_to_stable),
+    Mutation("marks-believed", 100, _marks_believed, world=_OUTAGES),
+    Mutation("committed-and-unseen-left-so", 200, _nothing_restored, world=_OUTAGES),
+)
