@@ -57,14 +57,17 @@ lint: setup
 # A test that only ran out of time gets a second try, and is listed (RERUN): machines are sometimes
 # slow. One that saw a wrong result gets none.
 PYTEST := $(BIN)/pytest -n 4 --dist loadgroup --no-loadscope-reorder \
-  --reruns 1 --only-rerun 'not within [0-9.]+ s: ' --only-rerun 'Timeout' --only-rerun '_TIMED_OUT'
+  --reruns 1 --only-rerun 'not within [0-9.]+ s: ' \
+  --only-rerun 'Timeout|TimedOut|_TIMED_OUT|timeout (expired|exceeded)'
 
 # Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would compile it anew.
 compiled: setup
 	$(BIN)/python -m compileall -q bridge
 
+# Properties get the same examples each time, and commands are forked (tests/hostile/launching.py);
+# `test-full` draws new examples, and starts an interpreter for each command.
 test: lint compiled
-	$(PYTEST) -m 'not slow'
+	BRIDGE_TEST_FORK=1 $(PYTEST) -m 'not slow' --hypothesis-seed 0
 
 test-full: lint compiled
 	$(PYTEST)

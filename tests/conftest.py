@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from functools import cache
 from typing import TYPE_CHECKING, TypeVar
 
+import hypothesis
 import pytest
 
 from tests.services import (
@@ -48,6 +49,19 @@ os.environ.setdefault(
     "-XX:TieredStopAtLevel=1 -XX:-UsePerfData "
     "-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote",
 )
+
+# No time limits for properties: the machine may be busy with servers.
+hypothesis.settings.register_profile(
+    "patient", deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("patient")
+
+_SHARED_POSTGRES = {
+    # What it holds and reads in the background would count in tests of sizes and of plans.
+    "autovacuum": "off",
+    # This server is never killed, and each test makes and drops a database on it.
+    "fsync": "off",
+}
 
 _DEAR_SERVERS = ("cassandra", "fragile_kafka")
 
@@ -92,7 +106,7 @@ def _own_logging() -> Iterator[None]:
 @pytest.fixture(scope="session")
 def postgres() -> Iterator[PostgresServer]:
     """The PostgreSQL server that tests share. To break a server, take `private_postgres`."""
-    with _or_fail(resolve_postgres).start() as server:
+    with _or_fail(resolve_postgres).start(_SHARED_POSTGRES) as server:
         yield server
 
 

@@ -20,13 +20,14 @@ def wait_until(
     Raises:
         AssertionError: the condition did not become true in `timeout_s` seconds.
     """
-    deadline = time.monotonic() + timeout_s
+    began_s = time.monotonic()
     while True:
         asked_s = time.monotonic()
         value = predicate()
         if value:
             return value
-        if time.monotonic() > deadline:
+        if (now_s := time.monotonic()) > began_s + timeout_s:
             raise AssertionError(f"not within {timeout_s} s: {what}")
-        # A question that is dear must leave the processors to what it asks about.
-        time.sleep(min(max(_PAUSE_S, 2 * (time.monotonic() - asked_s)), _LONGEST_PAUSE_S))
+        # A dear question, or a long wait, must leave the processors to what is waited for.
+        pause_s = max(_PAUSE_S, 2 * (now_s - asked_s), (now_s - began_s) / 50)
+        time.sleep(min(pause_s, _LONGEST_PAUSE_S))

@@ -53,7 +53,8 @@ class ParkedStoreContract:
         key = entity_key(_ENTITY.persistence_id)
         assert publisher.send([_record(topic, key, encode_entity(_ENTITY))]) is None
         store = subject.parked_store(topic)
-        wait_until(lambda: _is_refused(subject.parked_store(topic)), what="the open record")
+        hasty = subject.parked_store(topic, patient=False)
+        wait_until(lambda: _is_refused(hasty), what="the open record")
         assert store.follow().entities == {}
         publisher.close()
         assert subject.publisher().open(BATCH_BYTES) is None

@@ -52,20 +52,24 @@ class KafkaSubject(ABC):
         """Make a publisher whose client queues at most so many records; None: its default."""
 
     @abstractmethod
-    def store(self) -> CursorStore:
-        """A cursor store; it waits for an open transaction briefly, if at all."""
+    def store(self, *, patient: bool = True) -> CursorStore:
+        """A cursor store; unless patient, it waits for an open transaction briefly, if at all."""
 
     @abstractmethod
-    def parked_store(self, topic: str) -> ParkedStore:
-        """A store of what is parked in a topic of one partition; it waits briefly, if at all."""
+    def parked_store(self, topic: str, *, patient: bool = True) -> ParkedStore:
+        """A store of what is parked in a topic of one partition; it waits as `store` does."""
 
     @abstractmethod
     def topic(self, partitions: int = 1, max_message_bytes: int = 1_048_588) -> str:
         """A new topic."""
 
     @abstractmethod
-    def committed(self, topic: str) -> Sequence[Seen]:
-        """What a ``read_committed`` consumer gets, partition by partition."""
+    def committed(self, topic: str, *, ended: bool = True) -> Sequence[Seen]:
+        """What a ``read_committed`` consumer gets, partition by partition.
+
+        Args:
+            ended: all transactions have; their marks, which are written later, are waited for.
+        """
 
     @abstractmethod
     def open_transaction(self) -> AbstractContextManager[None]:
@@ -138,7 +142,7 @@ class PublisherContract(_Contract):
         topic, publisher = subject.topic(), opened()
         assert publisher.begin() is None
         assert publisher.send([_record(topic, 1)]) is None
-        assert _values(subject.committed(topic)) == []
+        assert _values(subject.committed(topic, ended=False)) == []
         assert publisher.commit(encode_cursor(a_cursor(1))) is None
         assert _values(subject.committed(topic)) == [b"value 1"]
         assert subject.store().latest() == a_cursor(1)
@@ -253,14 +257,14 @@ class CursorStoreContract(_Contract):
     ) -> None:
         _publish(opened(), [], 1)
         with subject.open_transaction(), pytest.raises(UnavailableError, match="open transaction"):
-            subject.store().latest()
+            subject.store(patient=False).latest()
         assert subject.store().latest() == a_cursor(1)
 
     def test_an_open_transaction_on_a_partition_without_cursors_is_no_untouched_partition(
         self, subject: KafkaSubject
     ) -> None:
         with subject.open_transaction(), pytest.raises(UnavailableError, match="open transaction"):
-            subject.store().latest()
+            subject.store(patient=False).latest()
 
     def test_an_aborted_first_claim_is_no_cursor_and_no_loss(self, subject: KafkaSubject) -> None:
         with subject.open_transaction():

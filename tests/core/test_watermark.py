@@ -124,9 +124,7 @@ class UnorderedStore(RuleBasedStateMachine):
 
 
 TestUnorderedStore = UnorderedStore.TestCase
-TestUnorderedStore.settings = settings(
-    max_examples=150, stateful_step_count=40, deadline=None, derandomize=True
-)
+TestUnorderedStore.settings = settings(max_examples=150, stateful_step_count=40)
 
 
 def test_the_last_event_of_an_entity_comes_late_and_nothing_follows_it() -> None:

@@ -101,7 +101,7 @@ class Broker:
             for nr in range(first, last + 1)
         ]
         found = Counter([*self.published, *waiting, *self.discarded])
-        assert found == Counter(events)
+        assert dict(found) == dict.fromkeys(events, 1)
         assert self.cursor is None or self.cursor.rows == len(events)
         assert {key for key in waiting if key not in journal.untagged} <= set(self.letters)
         self._check_order(journal, events)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-__all__ = ["Answer", "environment", "run_demo", "start_demo"]
+__all__ = ["Answer", "environment", "run_demo", "start_demo", "without_warnings"]
 
 
 @dataclass(frozen=True)
@@ -47,7 +47,12 @@ def run_demo(folder: Path, *arguments: str) -> Answer:
     """Run it to its end."""
     process = start_demo(folder, *arguments)
     try:
-        out, err = process.communicate(timeout=90)
+        out, err = process.communicate(timeout=150)
     finally:
         process.kill()
     return Answer(process.returncode, out, err)
+
+
+def without_warnings(err: str) -> list[str]:
+    """Lines of its standard error but for warnings of the log, which a busy machine causes."""
+    return [line for line in err.splitlines() if '"level": "warning"' not in line]

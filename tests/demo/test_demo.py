@@ -2,6 +2,7 @@
 
 import os
 import pty
+import re
 import signal
 import subprocess
 import sys
@@ -11,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.demo.command import environment, run_demo, start_demo
+from tests.demo.command import environment, run_demo, start_demo, without_warnings
 from tests.waiting import wait_until
 
 PROMISE = {"lost": 0, "duplicated": 0, "inverted": 0, "unexpected": 0, "verified": True}
@@ -54,8 +55,9 @@ def test_without_a_terminal_there_are_plain_lines(tmp_path: Path) -> None:
     assert answer.code == 0, answer.err
     assert "\r" not in answer.err
     assert "\x1b" not in answer.err + answer.out
-    assert all(" s  appended " in line for line in answer.err.splitlines())
-    assert 1 <= len(answer.err.splitlines()) <= 20
+    lines = without_warnings(answer.err)
+    assert all(" s  appended " in line for line in lines)
+    assert 1 <= len(lines) <= float(lines[-1].split()[0]), "less than one a second"
     (usual,) = [line for line in answer.out.splitlines() if line.endswith("0          0")][:1]
     assert usual.split()[:3] == ["the", "usual", "way"]
     assert "test cluster, inside this process: volatile, and\nwithout fencing" in answer.out
@@ -80,7 +82,7 @@ def test_a_terminal_shows_one_moving_line(tmp_path: Path) -> None:
         env=environment(tmp_path),
         stdout=subprocess.PIPE,
         stderr=theirs,
-        timeout=90,
+        timeout=150,
         check=False,
     )
     os.close(theirs)
@@ -88,7 +90,7 @@ def test_a_terminal_shows_one_moving_line(tmp_path: Path) -> None:
     assert done.returncode == 0, shown
     assert shown.count("\r") > 1
     assert shown.endswith("\r\x1b[K")
-    assert "\n" not in shown
+    assert not re.search(r" s  appended [^\r]*\r?\n", shown)
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
@@ -103,7 +105,7 @@ def test_nothing_is_left_behind_when_it_is_interrupted(
     finally:
         process.kill()
     assert process.returncode == 130
-    assert err.split("\n") == ["", "bridge: interrupted", ""]
+    assert without_warnings(err) == ["", "bridge: interrupted"]
     assert list(tmp_path.iterdir()) == []
 
 

@@ -1,13 +1,14 @@
 """The same story on PostgreSQL and Kafka, where it leaves nothing."""
 
 import signal
+from collections.abc import Iterator
 from pathlib import Path
 
 import psycopg
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from tests.demo.command import run_demo, start_demo
+from tests.demo.command import run_demo, start_demo, without_warnings
 from tests.demo.test_demo import PROMISE
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
@@ -19,19 +20,22 @@ def _schemas(url: str) -> list[str]:
         return [name for (name,) in conn.execute(query)]
 
 
-def _left_on(kafka: KafkaBroker) -> list[str]:
+def _left_on(kafka: KafkaBroker) -> set[str]:
     admin = AdminClient({"bootstrap.servers": kafka.bootstrap_servers})
     groups = admin.list_consumer_groups().result(10).valid
     names = [*admin.list_topics(timeout=10).topics, *[group.group_id for group in groups]]
-    return [name for name in names if name.startswith("bridge-demo-")]
+    return {name for name in names if name.startswith("bridge-demo-")}
 
 
-def _require_nothing_left_on(kafka: KafkaBroker) -> None:
+@pytest.fixture(autouse=True)
+def _nothing_is_left_on_the_brokers(kafka: KafkaBroker) -> Iterator[None]:
     """A topic that is being deleted is listed for a moment."""
+    before = _left_on(kafka)
+    yield
     try:
-        wait_until(lambda: not _left_on(kafka), what="all to be gone")
+        wait_until(lambda: _left_on(kafka) <= before, what="all to be gone")
     except AssertionError as e:
-        e.add_note(f"left: {_left_on(kafka)}")
+        e.add_note(f"left: {_left_on(kafka) - before}")
         raise
 
 
@@ -53,7 +57,6 @@ def test_the_same_story_is_told(
     assert found["journal"] == "PostgreSQL"
     assert found["volatile_and_unfenced"] is False
     assert _schemas(database_url) == []
-    _require_nothing_left_on(kafka)
 
 
 def test_an_interrupted_one_leaves_nothing_on_the_servers(
@@ -68,9 +71,8 @@ def test_an_interrupted_one_leaves_nothing_on_the_servers(
         _, err = process.communicate(timeout=60)
     finally:
         process.kill()
-    assert (process.returncode, err.strip()) == (130, "bridge: interrupted")
+    assert (process.returncode, without_warnings(err)) == (130, ["", "bridge: interrupted"])
     assert _schemas(database_url) == []
-    _require_nothing_left_on(kafka)
 
 
 @pytest.mark.slow

@@ -40,11 +40,14 @@ class TopicReader:
     def __init__(self, bootstrap_servers: str, prefix: str) -> None:
         self._servers = bootstrap_servers
         self._prefix = prefix
+        self._seen: set[str] = set()
         self._admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
 
     def log_length(self, topic: str, partitions: int) -> int:
         """Offsets used in a topic, by markers and uncommitted records too; 0 until it exists."""
-        if topic not in self._topics():
+        if topic not in self._seen:  # to list all topics is dear on a broker that tests share
+            self._seen.update(self._topics())
+        if topic not in self._seen:
             return 0  # asked for by name, the client would remember that it is not there
         wanted = [TopicPartition(topic, n) for n in range(partitions)]
         ends = wait_until(

@@ -1,28 +1,28 @@
 """The relay as its users run it: a process with a configuration file. And its killer."""
 
 import json
-import os
 import random
 import signal
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import redirect_stderr, redirect_stdout
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import reduce
 from io import StringIO
+from operator import getitem
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import TracebackType
 from typing import Any, Self
 
 from ruamel.yaml import YAML
 
 from bridge.cli.exits import run
+from tests.hostile.launching import Process, launch
 from tests.waiting import wait_until
 
-__all__ = ["Bridge", "Moment", "Relay", "draw_moment", "write_config"]
+__all__ = ["Bridge", "Ended", "Moment", "Relay", "draw_moment", "write_config"]
 
-_ROOT = Path(__file__).parents[2]
 _LOG_TAIL = 4000
 _LONGEST_LIFE_S = 10.0
 
@@ -54,18 +54,30 @@ def write_config(
 
 
 @dataclass(frozen=True)
+class Ended:
+    """A command that has ended: its exit code and what it printed."""
+
+    code: int
+    out: str
+    err: str
+
+    @property
+    def json(self) -> Any:
+        """Its output as JSON."""
+        return json.loads(self.out)
+
+
+@dataclass(frozen=True)
 class Bridge:
     """The command `bridge -c FILE` as a subprocess.
 
     Attributes:
         config: its configuration file.
         log: where its relays write what they print.
-        root: folder whose `bridge` package is run.
     """
 
     config: Path
     log: Path
-    root: Path = _ROOT
 
     def run(self, *arguments: str, timeout_s: float = 60.0) -> str:
         """Run a command to its end; its standard output.
@@ -73,26 +85,37 @@ class Bridge:
         Raises:
             AssertionError: it ended with anything but 0; holds what it printed.
         """
-        done = subprocess.run(
-            self.command(*arguments),
-            cwd=self.root,
-            env=self.environment(),
-            capture_output=True,
-            text=True,
-            timeout=timeout_s,
-            check=False,
-        )
-        said = f"{done.stdout}\n{done.stderr}"[-_LOG_TAIL:]
-        assert done.returncode == 0, f"{arguments} ended with {done.returncode}:\n{said}"
-        return done.stdout
+        return _succeeded(arguments, self.end_of_run(*arguments, timeout_s=timeout_s))
 
     def call(self, *arguments: str) -> str:
         """As `run`, in this process: most of a short command's time is its start."""
+        return _succeeded(arguments, self.end_of_call(*arguments))
+
+    def end_of_run(self, *arguments: str, timeout_s: float = 60.0) -> Ended:
+        """As `run`, for a command that may end with any code."""
+        with TemporaryDirectory() as folder:
+            out, err = Path(folder, "out"), Path(folder, "err")
+            process = launch(["-c", str(self.config), *arguments], out, err)
+            try:
+                return Ended(process.wait(timeout_s), out.read_text(), err.read_text())
+            finally:
+                _discard(process)
+
+    def end_of_call(self, *arguments: str) -> Ended:
+        """As `call`, for a command that may end with any code."""
         with redirect_stdout(StringIO()) as out, redirect_stderr(StringIO()) as err:
             code = run(["-c", str(self.config), *arguments])
-        said = f"{out.getvalue()}\n{err.getvalue()}"[-_LOG_TAIL:]
-        assert code == 0, f"{arguments} ended with {code}:\n{said}"
-        return out.getvalue()
+        return Ended(code, out.getvalue(), err.getvalue())
+
+    def but_for(self, key: str, value: object, name: str) -> "Bridge":
+        """With a configuration file of this name, in which a dotted key has another value."""
+        yaml = YAML(typ="safe")
+        config = yaml.load(self.config)
+        *sections, last = key.split(".")
+        reduce(getitem, sections, config)[last] = value
+        file = self.config.with_stem(name)
+        yaml.dump(config, file)
+        return replace(self, config=file)
 
     def verify(self) -> dict[str, Any]:
         """The report of `verify --json`; it has found no difference."""
@@ -100,13 +123,16 @@ class Bridge:
         assert isinstance(report, dict)
         return report
 
-    def command(self, *arguments: str) -> list[str]:
-        """Its command line."""
-        return [sys.executable, "-m", "bridge", "-c", str(self.config), *arguments]
 
-    def environment(self) -> dict[str, str]:
-        """Ours without what would change its configuration."""
-        return {k: v for k, v in os.environ.items() if not k.startswith("BRIDGE_")}
+def _discard(process: Process) -> int:
+    process.send_signal(signal.SIGKILL)
+    return process.wait(30)
+
+
+def _succeeded(arguments: tuple[str, ...], ended: Ended) -> str:
+    said = f"{ended.out}\n{ended.err}"[-_LOG_TAIL:]
+    assert ended.code == 0, f"{arguments} ended with {ended.code}:\n{said}"
+    return ended.out
 
 
 class Relay:
@@ -120,15 +146,8 @@ class Relay:
 
     def __init__(self, bridge: Bridge, *command: str) -> None:
         self._log = bridge.log
-        with bridge.log.open("ab") as log:
-            self._process = subprocess.Popen(
-                bridge.command(*command or ("relay",)),
-                cwd=bridge.root,
-                env=bridge.environment(),
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-            )
+        arguments = ["-c", str(bridge.config), *(command or ("relay",))]
+        self._process = launch(arguments, bridge.log, bridge.log)
 
     @property
     def pid(self) -> int:
@@ -148,14 +167,13 @@ class Relay:
     def kill(self) -> None:
         """SIGKILL; it must have lived until then."""
         self.check_alive()
-        self._process.kill()
-        code = self._process.wait(timeout=30)
+        code = _discard(self._process)
         assert code == -signal.SIGKILL, f"the relay ended with {code}:\n{self._log_tail()}"
 
     def terminate(self, timeout_s: float = 30.0) -> int:
         """SIGTERM; its exit code. It must have lived until then."""
         self.check_alive()
-        self._process.terminate()
+        self.send(signal.SIGTERM)
         return self._process.wait(timeout_s)
 
     def wait(self, timeout_s: float = 30.0) -> int:
@@ -186,8 +204,7 @@ class Relay:
 
     def discard(self) -> None:
         """End it however it is; for a run that has failed."""
-        self._process.kill()
-        self._process.wait(timeout=30)
+        _discard(self._process)
 
     def __enter__(self) -> Self:
         return self

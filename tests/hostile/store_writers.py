@@ -11,13 +11,14 @@ from itertools import count
 from random import Random
 
 from tests.hostile.events import Event, EventId
-from tests.hostile.plans import draw_tags
+from tests.hostile.plans import ALL_EVENTS, draw_tags
 from tests.journals.unordered import UnorderedSubject
 
 __all__ = ["Hostility", "StoreWriters", "now_ms"]
 
 _WRITERS = 6
 _SKEW_MS = 5_000
+_LONG_AGO_MS = 86_400_000
 _APPENDS = (1, 3, 12)
 """Of an entity; then it never writes again."""
 
@@ -76,6 +77,12 @@ class StoreWriters:
                 for thread in threads:
                     thread.result()
         self.newest_ms = now_ms() + _SKEW_MS
+
+    def write_long_ago(self) -> None:
+        """The only event of an entity, with a time that no look back comes to."""
+        event = Event(EventId("long-ago", 1), (ALL_EVENTS,), None, _WRITERS)
+        self._subject.write((*event.id, event.payload, event.tags, now_ms() - _LONG_AGO_MS))
+        self.written[event] = 0
 
     def _run(self, writer: int) -> None:
         rng = Random(writer)

@@ -78,6 +78,7 @@ def _kill_all(bridge: Bridge, model: str, victims: Sequence[Command], rows: int)
     rng = random.Random(len(victims))
     with ExitStack() as lives:
         living = {c: lives.enter_context(Relay(bridge, *c)) for c in (_RELAY, _PROJECTION)}
+        claims = 0
         for life, victim in enumerate(victims):
             enough = rows * (life + 1) // (len(victims) + 1) + rng.randint(0, 50)
 
@@ -88,5 +89,12 @@ def _kill_all(bridge: Bridge, model: str, victims: Sequence[Command], rows: int)
 
             wait_until(reached, _LIFE_LIMIT_S, f"{enough} events are applied")
             living[victim].kill()
+            if victim == _PROJECTION:
+                claims = _claims(bridge)
             living[victim] = lives.enter_context(Relay(bridge, *victim))
+        wait_until(lambda: _claims(bridge) > claims, _LIFE_LIMIT_S, "the projection is at work")
         assert living[_PROJECTION].terminate() == 0
+
+
+def _claims(bridge: Bridge) -> int:
+    return bridge.log.read_text().count('"claimed"')

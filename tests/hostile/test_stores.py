@@ -30,7 +30,7 @@ _DELAY_MS = 200
 _HOLE_TIMEOUT_MS = 3_000
 _WATERMARK = {
     "eventual_consistency_delay_ms": _DELAY_MS,
-    # Shorter than clocks are behind: some events are found by the sweep alone.
+    # Shorter than clocks are behind: events may be found by the sweep alone.
     "backtrack_window_ms": 3_000,
     "backtrack_period_ms": 1_000,
     "reconcile_period_ms": 5_000,
@@ -58,8 +58,9 @@ def test_nothing_is_lost_doubled_or_inverted(
         wait_until(lambda: now_ms() > writers.newest_ms, _LIMIT_S, "no event is dated ahead")
         run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
         assert run.missing() <= writers.behind_holes, "one reconciliation finds every event"
+        writers.write_long_ago()  # of the others it is luck whether the index had passed them
         with Relay(run.bridge) as relay:
-            wait_until(lambda: not run.missing(), _LIMIT_S, "the holes are passed")
+            wait_until(lambda: not run.missing(), _LIMIT_S, "the holes are passed, and a sweep")
             relay.check_alive()
         run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
         _judge(writers.written, list(run.reader.read()), app)
@@ -69,7 +70,7 @@ def test_nothing_is_lost_doubled_or_inverted(
     counted = status["discovery"]
     assert sum(counted["found_by"].values()) == len(writers.written), "each event is counted once"
     assert bool(counted["found_by"]["feed"]) == store.fed
-    assert store.fed or counted["found_by"]["sweep"], "some events were too late for the index"
+    assert store.fed or counted["found_by"]["sweep"], "an event was too late for the index"
     assert counted["given_up"] - counted["marked_late"] == _never_written(writers.written)
     print(f"{name}: {verified['rows']} events, {kills} kills, {counted}")
 

@@ -9,7 +9,7 @@ import pytest
 from tests.integration.stage import Stage
 from tests.services import KafkaBroker, ServiceMissingError, resolve_kafka
 
-__all__ = ["IMPATIENT", "StageFactory"]
+__all__ = ["IMPATIENT", "LONG_SESSIONS", "StageFactory"]
 
 _RIGHTS = {
     # Who may do what is decided by lists that a test can change; without any, all may do all.
@@ -21,6 +21,9 @@ IMPATIENT = {
     # Look for timed-out transactions more often than every 10 s: tests wait less.
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
 }
+
+LONG_SESSIONS = {"relay": {"session_timeout_ms": 30_000}}
+"""For relays that must not lose their shards because the machine stood still for a moment."""
 
 StageFactory = Callable[..., Stage]
 

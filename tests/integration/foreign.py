@@ -1,7 +1,6 @@
 """A journal that belongs to somebody else: bridge is attached to it when a test says so."""
 
 import json
-import subprocess
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -15,11 +14,11 @@ from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event, EventId, Record
 from tests.hostile.relays import Bridge, Relay, write_config
 from tests.hostile.targets import Connection, Target
+from tests.integration.proxy import kill_behind_commits
 from tests.waiting import wait_until
 
-__all__ = ["Ended", "ForeignStage", "Place", "end_of", "foreign_stage", "insert_at"]
+__all__ = ["ForeignStage", "Place", "foreign_stage", "insert_at"]
 
-_COMMAND_LIMIT_S = 60.0
 _IS_HISTORY = {
     "outbox": "NOT EXISTS (SELECT FROM bridge_outbox o WHERE o.persistence_id = e.persistence_id "
     "AND o.sequence_nr = e.sequence_nr)",
@@ -39,34 +38,6 @@ class Place:
     url: str
     bootstrap_servers: str
     app: str
-
-
-@dataclass(frozen=True)
-class Ended:
-    """A command that has ended: its exit code and what it printed."""
-
-    code: int
-    out: str
-    err: str
-
-    @property
-    def json(self) -> Any:
-        """Its output as JSON."""
-        return json.loads(self.out)
-
-
-def end_of(bridge: Bridge, *arguments: str) -> Ended:
-    """Run a command that may end with any code."""
-    done = subprocess.run(
-        bridge.command(*arguments),
-        cwd=bridge.root,
-        env=bridge.environment(),
-        capture_output=True,
-        text=True,
-        timeout=_COMMAND_LIMIT_S,
-        check=False,
-    )
-    return Ended(done.returncode, done.stdout, done.stderr)
 
 
 class ForeignStage:
@@ -93,6 +64,7 @@ class ForeignStage:
     ) -> None:
         self.app = place.app
         self.url = place.url
+        self._servers = place.bootstrap_servers
         self.target = target
         self.writer_url = writer_url
         self.bridge = Bridge(place.folder / "bridge.yaml", place.folder / "relay.log")
@@ -139,6 +111,10 @@ class ForeignStage:
     def relay(self, *options: str) -> Relay:
         """Start a relay."""
         return Relay(self.bridge, "relay", *options)
+
+    def kill_a_relay_early(self) -> None:
+        """Let one commit a few batches, and die in the next."""
+        kill_behind_commits(self.bridge, self._servers, 4)
 
     def catch_up(self) -> None:
         """Run a relay until all that is committed now is published."""

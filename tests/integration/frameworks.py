@@ -114,7 +114,7 @@ class EventsourcingWriter(FrameworkWriter):
     def _write(self) -> None:
         pid, nr = uuid.uuid4(), 0
         try:
-            while not self._stop.is_set():
+            while not self._stop.wait(0.01):
                 events = [
                     StoredEvent(pid, nr + n, "shop:Order.Placed", f"{pid}/{nr + n} \0".encode())
                     for n in (1, 2, 3)

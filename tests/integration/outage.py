@@ -62,7 +62,9 @@ class RealOutage(OutageSubject):
         return publisher, KafkaCursorStore(settings, cursors, shard), KafkaTails(settings)
 
     def write(self, shard: int, records: Sequence[OutboundRecord]) -> Callable[[bool], None]:
-        producer = Producer(self._settings.producer(self._id(shard), BATCH_BYTES))
+        # It stays open while a broker is killed and others are elected.
+        patient = {"transaction.timeout.ms": 300_000}
+        producer = Producer(self._settings.producer(self._id(shard), BATCH_BYTES) | patient)
         producer.init_transactions(30)
         producer.begin_transaction()
         for topic, partition, key, value, _, headers in records:

@@ -2,6 +2,7 @@
 
 import socket
 import struct
+import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -10,7 +11,10 @@ from enum import IntEnum
 from types import TracebackType
 from typing import Self
 
-__all__ = ["Api", "Proxy"]
+from tests.hostile.relays import Bridge, Relay
+from tests.waiting import wait_until
+
+__all__ = ["Api", "Proxy", "kill_behind_commits"]
 
 _LISTEN = "127.0.0.1"
 _POLL_S = 0.2
@@ -47,17 +51,22 @@ class Proxy:
         self._instead = _address_bytes(own_port)
         self._lock = threading.Lock()
         self._to_lose: dict[Api, int] = {}
+        self._commits_before = 0
         self.lost: dict[Api, int] = dict.fromkeys(Api, 0)
         self._closed = threading.Event()
         self._accepting = threading.Thread(target=self._accept, daemon=True)
         self._accepting.start()
 
-    def lose_answers(self, api: Api, number: int) -> None:
+    def lose_answers(self, api: Api, number: int, *, after_commits: int = 0) -> None:
         """Cut the connection instead of delivering the next so many answers of this kind.
 
         The broker has acted on the request by then.
+
+        Args:
+            after_commits: nothing is lost before so many transactions have ended.
         """
         with self._lock:
+            self._commits_before = after_commits
             self._to_lose[api] = number
 
     def close(self) -> None:
@@ -122,12 +131,32 @@ class Proxy:
 
     def _loses(self, number: int | None) -> bool:
         with self._lock:
+            if self._commits_before:
+                self._commits_before -= number == Api.END_TXN
+                return False
             for api, left in self._to_lose.items():
                 if number == api and left > 0:
                     self._to_lose[api] = left - 1
                     self.lost[api] += 1
                     return True
         return False
+
+
+def kill_behind_commits(bridge: Bridge, broker: str, commits: int, *command: str) -> None:
+    """Start a command, `relay` if none is given, and kill it in the transaction after so many.
+
+    That one cannot end, so the command gets no further however late the blow comes.
+    """
+    with Proxy(broker) as proxy:
+        proxy.lose_answers(Api.PRODUCE, sys.maxsize, after_commits=commits)
+        proxied = bridge.but_for("kafka.bootstrap_servers", proxy.address, "proxied")
+        with Relay(proxied, *command) as process:
+            wait_until(
+                lambda: proxy.lost[Api.PRODUCE] or process.exit_code is not None,
+                60,
+                f"{commits} commits",
+            )
+            process.kill()
 
 
 @dataclass

@@ -11,7 +11,6 @@ from typing import Any
 
 import psycopg
 from psycopg import sql
-from ruamel.yaml import YAML
 
 from tests.hostile.checker import check
 from tests.hostile.consumer import TopicReader
@@ -69,10 +68,7 @@ class Stage:
 
     def set_shards(self, shards: int) -> None:
         """Write another number of shards into the configuration."""
-        yaml = YAML(typ="safe")
-        config = yaml.load(self.bridge.config)
-        config["relay"]["shards"] = shards
-        yaml.dump(config, self.bridge.config)
+        self.bridge.but_for("relay.shards", shards, self.bridge.config.stem)
 
     def topic(self, tag: str = TAG) -> str:
         """Name of a plain tag's topic."""
@@ -84,14 +80,8 @@ class Stage:
 
     def relay_by(self, url: str, name: str) -> Relay:
         """Start a relay that reaches the database by another address."""
-        yaml = YAML(typ="safe")
-        config = yaml.load(self.bridge.config)
-        config["journals"]["orders"]["url"] = url
-        file = self.bridge.config.with_name(f"{name}.yaml")
-        yaml.dump(config, file)
-        return Relay(
-            replace(self.bridge, config=file, log=self.bridge.log.with_name(f"{name}.log"))
-        )
+        bridge = self.bridge.but_for("journals.orders.url", url, name)
+        return Relay(replace(bridge, log=bridge.log.with_stem(name)))
 
     def start(self, name: str, *command: str) -> Relay:
         """Start a command, `relay` if none is given, with a log of its own name."""

@@ -15,7 +15,7 @@ from tests.hostile.events import Event, EventId
 from tests.hostile.plans import ALL_EVENTS
 from tests.hostile.targets import ACTOR_TS_COLUMNS, ACTOR_TS_OUTBOX, Target
 from tests.hostile.writers import HostileWriters
-from tests.integration.foreign import ForeignStage, Place, end_of, foreign_stage
+from tests.integration.foreign import ForeignStage, Place, foreign_stage
 from tests.integration.stage import TAG, event_ids, rows
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
@@ -101,7 +101,7 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(
 ) -> None:
     """Installed in the middle of it all; the relay is killed inside the history."""
     aged = _Aged(**vars(target))
-    with foreign_stage(place, aged, relay={"batch_max_records": 25}) as stage:
+    with foreign_stage(place, aged, relay={"batch_max_records": 200}) as stage:
         earlier = [e for n in range(past // 100) for e in rows(f"past-{n}", 100, tags=[ALL_EVENTS])]
         stage.append(earlier)
         # Few writers: where some transaction is always open for long, no lock can be had.
@@ -111,12 +111,15 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(
             _wait_for_more(writers, part)
             stage.attach()
             history = stage.history()
-            _kill_inside_the_history(stage)
+            stage.kill_a_relay_early()
+            before = len(stage.attached_at())
             with stage.relay() as relay:
                 earlier += rows("past-1", 3, start=101, tags=[ALL_EVENTS])
                 stage.append(earlier[-3:])
                 _wait_for_more(writers, part)
-                wait_until(lambda: len(stage.attached_at()) == 2, 60, "the second relay attached")
+                wait_until(
+                    lambda: len(stage.attached_at()) > before, 60, "the second relay attached"
+                )
                 written = earlier + _end(writers)
                 assert relay.terminate() == 0
         finally:
@@ -124,7 +127,7 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(
         stage.catch_up()
         assert len(history) >= past + part
         assert len(written) - len(history) >= part
-        assert stage.attached_at()[1].startswith("history by time, behind")
+        assert stage.attached_at()[before].startswith("history by time, behind")
         stage.require_sound(written, unordered=history)
         _require_history_first(stage, history)
 
@@ -144,12 +147,6 @@ def _end(writers: HostileWriters) -> list[Event]:
     return writers.ground_truth(0)
 
 
-def _kill_inside_the_history(stage: ForeignStage) -> None:
-    with stage.relay() as relay:
-        stage.wait_for_log(relay, ALL_EVENTS, 30)
-        relay.kill()
-
-
 def _require_history_first(stage: ForeignStage, history: set[EventId]) -> None:
     ids = event_ids(stage.records(ALL_EVENTS))
     assert set(ids[: len(history)]) == history
@@ -165,28 +162,26 @@ def test_numbers_that_the_writers_own_trigger_assigns_stay_in_order(
 ) -> None:
     target = replace(target, foreign_tables=_NUMBERING)
     with foreign_stage(place, target) as stage:
-        before = _write_unnumbered(stage, seconds=0.5)
+        before = _write_unnumbered(stage, 50)
         stage.attach()
         with stage.relay() as relay:
-            after = _write_unnumbered(stage, seconds=2.5)
+            wait_until(stage.attached_at, 60, "the relay is attached")
+            after = _write_unnumbered(stage, 400)
             assert relay.terminate() == 0
         stage.catch_up()
-        assert before
-        assert after > 200
         written = _stored(stage)
         assert len(written) == before + after
         stage.require_sound(written)
 
 
-def _write_unnumbered(stage: ForeignStage, seconds: float) -> int:
+def _write_unnumbered(stage: ForeignStage, at_least: int) -> int:
     """Six sessions that meet at three entities; how many events they committed."""
-    end_s = time.monotonic() + seconds
     committed: list[int] = []
 
     def write(seed: int) -> None:
         rng = random.Random(seed)
         with stage.connect(autocommit=True) as connection:
-            while time.monotonic() < end_s:
+            while sum(committed) < at_least:
                 entities = sorted(rng.choices(("a", "b", "c"), k=rng.randint(1, 4)))
                 undo = rng.random() < 0.2
                 with connection.transaction(force_rollback=undo):
@@ -232,25 +227,29 @@ def test_rows_moved_between_partitions_stay_single_events(target: Target, place:
     with foreign_stage(place, target) as stage:
         stage.attach()
         writers = HostileWriters(stage.writer_url, target, 2_000, writers=4)
-        moved = 0
         with stage.relay() as relay:
             writers.start()
             try:
                 while writers.running:
                     _wait_for_more(writers, 150)
                     relay.check_alive()
-                    moved += stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}")
-                    moved += stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST} AND {_ODD}")
+                    _move_to_and_fro(stage)
                 written = writers.ground_truth(_WRITING_LIMIT_S)
             finally:
                 writers.abandon()
+            assert _move_to_and_fro(stage) > 0
             assert relay.terminate() == 0
-        assert moved > len(written)
         assert stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}") > 0
         stage.catch_up()
         assert stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST}") > 0
         stage.catch_up()
         stage.require_sound(written)
+
+
+def _move_to_and_fro(stage: ForeignStage) -> int:
+    """All rows go to the earlier partition, half of them come back; how many did."""
+    stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}")
+    return stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST} AND {_ODD}")
 
 
 def test_a_history_row_moved_after_its_publication_is_not_published_again(place: Place) -> None:
@@ -283,7 +282,7 @@ def test_rows_written_while_triggers_are_disabled_are_counted_and_named(
         stage.execute("ALTER TABLE events DISABLE TRIGGER ALL")
         stage.append(rows("past-the-trigger", 5))
         _require_named(stage, bypassed=5, disabled=True)
-        refused = end_of(stage.bridge, "relay", "--until-caught-up")
+        refused = stage.bridge.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "disabled" in refused.err) == (_SETUP, True), refused
         stage.attach()  # repairs the trigger; what was written past it stays counted
         later = rows("p", 2, start=4)
@@ -294,15 +293,15 @@ def test_rows_written_while_triggers_are_disabled_are_counted_and_named(
         ids = event_ids(stage.records(TAG))
         assert {event_id.persistence_id for event_id in ids} == published
         assert len(ids) == 2 + len(seen) + len(later)
-        verified = end_of(stage.bridge, "verify", "--json")
+        verified = stage.bridge.end_of_call("verify", "--json")
         assert (verified.code, verified.json["missing"]) == (1, 5), verified
 
 
 def _require_named(stage: ForeignStage, *, bypassed: int, disabled: bool) -> None:
     """`status` asks for a decision, `check` calls it an error of the setup."""
-    status = end_of(stage.bridge, "status", "--json")
+    status = stage.bridge.end_of_call("status", "--json")
     assert status.code == _OPERATOR, status
-    checked = end_of(stage.bridge, "check", "--connect", "--json")
+    checked = stage.bridge.end_of_call("check", "--connect", "--json")
     assert checked.code == _SETUP, checked
     errors = [c["what"] for c in checked.json["checks"] if c["level"] == "error"]
     assert any("disabled" in what for what in errors) == disabled, errors

@@ -21,14 +21,20 @@ _NODES = (1, 2, 3)
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[KafkaBroker]:
-    """Three brokers that every test here leaves serving."""
+def three_brokers() -> Iterator[KafkaBroker]:
     try:
         choice = resolve_kafka(disposable=True)
     except ServiceMissingError as error:
         pytest.fail(str(error), pytrace=False)
     with choice.start(len(_NODES), IMPATIENT) as cluster:
         yield cluster
+
+
+@pytest.fixture
+def cluster(three_brokers: KafkaBroker) -> KafkaBroker:
+    """All three serve, however the test before has ended."""
+    three_brokers.start()
+    return three_brokers
 
 
 @pytest.fixture
@@ -59,7 +65,7 @@ def test_elections_lose_and_double_nothing(
 ) -> None:
     """Brokers restarted in turn: what they lead and coordinate moves away and back."""
     with trio.relay() as relay:
-        with Load(trio.url):
+        with Load(trio.url, pause_s=0.02):
             for node in nodes:
                 trio.wait_for_traffic(relay)
                 cluster.stop(node)
@@ -99,7 +105,7 @@ def test_too_few_replicas_hold_the_relay_up_until_they_are_back(
         cluster.kill(follower)
         trio.append(held)
         why = f"{trio.topic()}[0] has 2 of 3 replicas in sync"
-        wait_until(lambda: why in relay.printed(), 60, "the reason")
+        wait_until(lambda: why in relay.printed(), 100, "the reason")
         relay.check_alive()
         cluster.start(follower)
         trio.wait_for(held, 60)

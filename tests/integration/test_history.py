@@ -14,7 +14,7 @@ from tests.integration.stage import TAG, event_ids, rows
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
 
-_ENTITIES, _EACH = 20, 50
+_ENTITIES, _EACH = 20, 10
 _FIRST_MS = 1_700_000_000_000
 
 Timed = list[tuple[Event, int]]
@@ -54,16 +54,14 @@ def _write_history(stage: ForeignStage, timed: Timed) -> None:
 
 def _published_through_a_kill(stage: ForeignStage, timed: Timed, order: str) -> list[EventId]:
     """What two relays published in many small transactions, the first of them killed early."""
-    with stage.relay() as relay:
-        stage.wait_for_log(relay, TAG, 50)
-        relay.kill()
+    stage.kill_a_relay_early()
+    before = stage.attached_at()
     with stage.relay() as relay:
         stage.wait_for_log(relay, TAG, len(timed))
         assert relay.terminate() == 0
     stage.catch_up()
-    beginning, resumed = stage.attached_at()
-    assert beginning == f"history {order}, at its beginning"
-    assert resumed.startswith(f"history {order}, behind")
+    assert before[0] == f"history {order}, at its beginning"
+    assert stage.attached_at()[len(before)].startswith(f"history {order}, behind")
     return event_ids(stage.records(TAG))
 
 

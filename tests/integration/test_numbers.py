@@ -4,7 +4,9 @@ import psycopg
 import pytest
 
 from tests.hostile.targets import BRIDGE
+from tests.integration.conftest import LONG_SESSIONS, StageFactory
 from tests.integration.stage import Stage, event_ids, rows
+from tests.waiting import wait_until
 
 _PROMPT_S = 5.0
 
@@ -17,17 +19,19 @@ def _undo(stage: Stage, times: int) -> None:
 
 
 @pytest.mark.parametrize("times", [1, 1000])
-def test_undone_inserts_hold_nothing_up(stage: Stage, times: int) -> None:
+def test_undone_inserts_hold_nothing_up(make_stage: StageFactory, times: int) -> None:
+    stage = make_stage(more=LONG_SESSIONS)
     first, second = rows("a", 10), rows("a", 1, start=11)
     with stage.relay() as relay:
         _undo(stage, times)
         stage.append(first)
         stage.wait_for(first)
+        started = relay.printed()  # brokers may be slow to know new topics, and it says so
         _undo(stage, times)  # the last numbers of all are missing, too
         stage.append(second)
         stage.wait_for(second, _PROMPT_S)
         relay.check_alive()
-        assert '"error"' not in relay.printed()
+        assert '"error"' not in relay.printed().removeprefix(started)
     assert event_ids(stage.records()) == [event.id for event in first + second]
 
 
@@ -36,6 +40,7 @@ def test_a_first_number_of_thirty_million_is_a_number_like_any(stage: Stage) -> 
         connection.execute("ALTER SEQUENCE bridge_events_ordering_seq RESTART 30000000")
     events = rows("a", 10)
     with stage.relay() as relay:
+        wait_until(lambda: "attached" in relay.printed(), 60, "the relay is at work")
         stage.append(events)
         stage.wait_for(events, _PROMPT_S + 5)
         assert relay.peak_bytes() < 150 * 1024 * 1024

@@ -10,6 +10,7 @@ from tests.hostile.events import Event
 from tests.hostile.targets import BRIDGE, Connection
 from tests.integration.stage import Stage, event_ids, rows
 from tests.services import KafkaBroker, PostgresFactory, PostgresServer
+from tests.waiting import wait_until
 
 _PROMPT_S = 5.0
 """Far above poll interval and commit, far below what any of these transactions lasts."""
@@ -71,17 +72,19 @@ def test_a_transaction_whose_log_is_not_flushed_yet_delays_no_row(
     held = rows("held", 200)
     with stage.connect() as open_transaction:
         BRIDGE.append(open_transaction, held)
-        assert _unflushed(stage) > 0
+        wait_until(lambda: _leaves_unflushed(stage, open_transaction), what="unflushed log")
         _expect_others_to_pass(stage, open_transaction.commit, held)
 
 
-def _unflushed(stage: Stage) -> int:
+def _leaves_unflushed(stage: Stage, open_transaction: Connection) -> bool:
+    """The server flushes by itself now and then."""
+    open_transaction.execute("SELECT pg_logical_emit_message(true, 'test', '')")
     with stage.connect(autocommit=True) as connection:
         row = connection.execute(
             "SELECT (pg_current_wal_insert_lsn() - pg_current_wal_flush_lsn())::bigint"
         ).fetchone()
     assert row is not None
-    return int(row[0])
+    return int(row[0]) > 0
 
 
 @pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])

@@ -2,6 +2,7 @@
 
 import json
 import random
+import uuid
 from collections.abc import Iterable, Sequence
 from contextlib import redirect_stdout
 from io import StringIO
@@ -18,6 +19,7 @@ from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
 from tests.integration.stage import Stage, event_ids, rows
 from tests.services import KafkaBroker
+from tests.waiting import wait_until
 
 _WAITING = 6
 _LARGE = 5_000
@@ -234,8 +236,9 @@ def test_kills_while_parking_and_releasing_change_nothing(
 def _kill_again_and_again(stage: Stage, rng: random.Random, topics: Sequence[str]) -> None:
     """Two lives of a relay, each ended while the topics grow."""
     for _ in range(2):
-        with stage.relay() as relay:
-            moment = Moment(rng.randint(1, 150), 3.0)
+        with stage.relay(uuid.uuid4().hex) as relay:
+            wait_until(lambda: "attached" in relay.printed(), 60, "the relay is at work")
+            moment = Moment(rng.randint(1, 150), 1.0)
             moment.wait(relay, lambda: sum(stage.reader.log_length(name, 1) for name in topics))
             relay.kill()
 

@@ -17,7 +17,7 @@ from bridge.relay.runtime import ThreadRuntime
 from bridge.relay.shards import RelayShards
 from tests.hostile.targets import ACTOR_TS_OUTBOX
 from tests.integration.administration import Administrator
-from tests.integration.foreign import ForeignStage, Place, end_of, foreign_stage
+from tests.integration.foreign import ForeignStage, Place, foreign_stage
 from tests.integration.purging import purge_all
 from tests.integration.stage import TAG, event_ids, rows
 from tests.services import KafkaBroker
@@ -90,7 +90,7 @@ def test_a_relay_that_is_killed_in_the_middle_of_a_purge_loses_and_doubles_nothi
     report = stage.bridge.verify()
     assert (report["records"], report["compacted"]) == (_EVENTS + 1_000, 300 * _ENTITIES)
     assert not any(report[kind] for kind in ("missing", "duplicated", "inverted", "unexpected"))
-    (status,) = end_of(stage.bridge, "status", "--json").json["journals"]
+    (status,) = stage.bridge.end_of_call("status", "--json").json["journals"]
     assert status["bypassed"]["rows"] == 0
     assert status["outbox"]["rows"] == _count(stage, "bridge_outbox")
     assert status["outbox"]["readers"] == [f"{stage.app}/orders"]
@@ -109,7 +109,7 @@ def test_a_parked_event_outlives_purge_and_compaction(
     stage.execute("DELETE FROM events")
     assert _count(stage, "bridge_outbox") == len(waiting)
     administrator.set_topic(stage.topic(TAG), "max.message.bytes", "20000")
-    assert end_of(stage.bridge, "dlq", "replay", "--all", "--wait", "0").code == 6
+    assert stage.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0").code == 6
     stage.catch_up()
     assert event_ids(stage.records(TAG)) == [event.id for event in [*others, *waiting]]
     purge_all(stage.bridge.config)

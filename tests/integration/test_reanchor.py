@@ -5,10 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.hostile.relays import Moment
 from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
-from tests.integration.foreign import end_of
+from tests.integration.proxy import kill_behind_commits
 from tests.integration.stage import TAG, Stage, rows
 from tests.integration.standby import copy_by_dump, primary_server, upgraded
 from tests.services import KafkaBroker
@@ -50,11 +49,10 @@ def test_a_dump_in_a_new_server_is_gone_on_from_though_the_command_was_killed(
         old.bridge.run("relay", "--until-caught-up")
         new = stage_on(url)
         new.append([*rows("p", 1, start=4), *(e for n in range(30) for e in rows(f"new-{n}", 100))])
-        refused = end_of(new.bridge, "relay", "--until-caught-up")
+        refused = new.bridge.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "system identifier" in refused.err) == (6, True), refused
-        with new.start("reanchor", "cursors", "reanchor", "--yes") as command:
-            Moment(200, 60).wait(command, lambda: new.reader.log_length(new.topic(), 1))
-            command.kill()
+        kill_behind_commits(new.bridge, new.servers, 4, "cursors", "reanchor", "--yes")
+        assert 200 < new.reader.log_length(new.topic(), 1) < 3_000, "it has come half-way"
         new.bridge.run("cursors", "reanchor", "--yes")
         new.append([*rows("p", 2, start=5), *rows("q", 1, start=3)])
         new.bridge.run("relay", "--until-caught-up")
@@ -70,7 +68,7 @@ def test_a_database_that_lacks_what_was_published_last_is_another_history(stage:
     stage.bridge.run(*command)
     with stage.connect() as connection:
         connection.execute("DELETE FROM bridge_events WHERE sequence_nr = 3")
-    refused = end_of(stage.bridge, *command)
+    refused = stage.bridge.end_of_call(*command)
     assert (refused.code, "'p'/3" in refused.err) == (6, True), refused
 
 
@@ -83,7 +81,7 @@ def test_an_upgraded_server_is_gone_on_from_where_the_cursor_stands(stage_on: St
         old.append(rows("p", 2, start=4))
         with upgraded(server) as successor:
             new = stage_on(successor.url(old.url.rpartition("/")[2]))
-            refused = end_of(new.bridge, "relay", "--until-caught-up")
+            refused = new.bridge.end_of_run("relay", "--until-caught-up")
             assert (refused.code, "system identifier" in refused.err) == (6, True), refused
             new.bridge.run("cursors", "reanchor", "--same-history", "--yes")
             new.append(rows("p", 2, start=6))
@@ -101,9 +99,9 @@ def test_lost_cursors_are_made_anew_from_what_the_topics_hold(
     stage.bridge.run("relay", "--until-caught-up")
     Administrator(kafka.bootstrap_servers).delete_topic(f"{stage.app}--orders--cursors")
     stage.append([e for n in range(8) for e in rows(f"p-{n}", 2, start=4)])
-    refused = end_of(stage.bridge, "relay", "--until-caught-up")
+    refused = stage.bridge.end_of_run("relay", "--until-caught-up")
     assert (refused.code, "cursors reanchor" in refused.err) == (6, True), refused
-    shown = end_of(stage.bridge, "cursors", "reanchor", "--dry-run")
+    shown = stage.bridge.end_of_call("cursors", "reanchor", "--dry-run")
     assert "16  only in the journal" in shown.out
     stage.bridge.run("cursors", "reanchor", "--yes")
     stage.append([e for n in range(8) for e in rows(f"p-{n}", 2, start=6)])
@@ -121,7 +119,7 @@ def test_topics_that_were_deleted_or_restored_under_another_id_are_filled_again(
     for tag in (TAG, "audit"):
         administrator.delete_topic(stage.topic(tag))
     administrator.create_topic(stage.topic(), {})
-    refused = end_of(stage.bridge, "relay", "--until-caught-up")
+    refused = stage.bridge.end_of_run("relay", "--until-caught-up")
     assert (refused.code, "cursors reanchor" in refused.err) == (6, True), refused
     stage.bridge.run("cursors", "reanchor", "--yes")
     stage.append([*rows("p", 1, start=4), *rows("q", 1, start=3, tags=("audit",))])

@@ -1,9 +1,9 @@
 """Ends and new beginnings: killed, stopped, started without servers."""
 
 import random
-import threading
 import time
 from collections.abc import Callable
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -28,7 +28,9 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
         with stage.relay() as relay:
             stage.wait_for_traffic(relay, 1)
             relay.kill()
-        with stage.relay():
+        attached = relay.printed().count("attached")
+        with stage.relay() as relay:
+            wait_until(_attached_again(relay, attached), 60, "the next relay is at work")
             stage.wait_for(batch, 10)
     stage.judge()
 
@@ -109,39 +111,30 @@ def test_a_server_out_of_reach_at_the_start_ends_the_relay_with_the_address(
     stage: Stage, tmp_path: Path
 ) -> None:
     """Both at once, for each takes the whole limit of the start."""
-    port = reserve_port()
-    try:
+    with ExitStack() as stack:
+        port = reserve_port()
+        stack.callback(port.release)
         nowhere = f"127.0.0.1:{port.number}"
         cases = {
             "kafka": (nowhere, stage.url),
             "postgresql": (stage.servers, f"postgresql://postgres@{nowhere}/shop"),
         }
-        ended: dict[str, tuple[int, str]] = {}
-        threads = [
-            threading.Thread(target=_start, args=(tmp_path, name, *where, stage.app, ended))
+        relays = {
+            name: stack.enter_context(_start(tmp_path, name, *where, stage.app))
             for name, where in cases.items()
-        ]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join(60)
-    finally:
-        port.release()
-    for name in cases:
-        code, said = ended[name]
-        assert code == _UNAVAILABLE, said
-        assert name in said.lower(), said
-        assert str(port.number) in said, said
-        assert "→" in said, said
+        }
+        for name, relay in relays.items():
+            code, said = relay.wait(90), relay.printed()
+            assert code == _UNAVAILABLE, said
+            assert name in said.lower(), said
+            assert str(port.number) in said, said
+            assert "→" in said, said
 
 
-def _start(
-    folder: Path, name: str, servers: str, url: str, app: str, ended: dict[str, tuple[int, str]]
-) -> None:
+def _start(folder: Path, name: str, servers: str, url: str, app: str) -> Relay:
     bridge = Bridge(folder / f"{name}.yaml", folder / f"{name}.log")
     journal = {"url": url, "layout": "bridge"}
     write_config(
         bridge.config, app=f"{app}-{name}", bootstrap_servers=servers, journal=journal, partitions=1
     )
-    with Relay(bridge) as relay:
-        ended[name] = (relay.wait(50), relay.printed())
+    return Relay(bridge)

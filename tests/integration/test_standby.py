@@ -16,7 +16,6 @@ from bridge.reanchor.reanchorer import Reanchorer
 from bridge.relay.fenced_commit import Change
 from tests.hostile.relays import Bridge, Relay
 from tests.hostile.targets import BRIDGE
-from tests.integration.foreign import end_of
 from tests.integration.stage import Stage, event_ids, rows
 from tests.integration.standby import Backup, Standby, primary_server, standby_of
 from tests.services import KafkaBroker, PostgresServer
@@ -110,11 +109,11 @@ def test_a_standby_is_refused_by_name(primary: PostgresServer, places: Places) -
     stage.append(rows("p", 2))
     with standby_of(primary) as standby:
         bridge = _elsewhere(stage, standby.server.url(_database_of(stage.url)))
-        refused = end_of(bridge, "relay", "--until-caught-up")
+        refused = bridge.end_of_run("relay", "--until-caught-up")
         assert refused.code == _SETUP, refused
         assert "is a standby" in refused.err
         assert "writable primary" in refused.err
-        checked = end_of(bridge, "check", "--connect")
+        checked = bridge.end_of_call("check", "--connect")
         assert (checked.code, "standby" in checked.out) == (_SETUP, True), checked
     assert stage.reader.log_length(stage.topic(), 1) == 0
 
@@ -151,7 +150,7 @@ def test_a_promoted_standby_lacks_the_slot(primary: PostgresServer, places: Plac
         promoted = _elsewhere(stage, url)
         _require_stopped(promoted, "this server has taken another one's place")
         promoted.run("init")
-        refused = end_of(promoted, "relay", "--until-caught-up")
+        refused = promoted.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "reanchor" in refused.err) == (_OPERATOR, True), refused
         promoted.run("cursors", "reanchor", "--yes")
         with psycopg.connect(url) as connection:
@@ -168,7 +167,7 @@ def _go_on_there_and_back(stage: Stage, promoted: Bridge, url: str) -> None:
         BRIDGE.append(connection, rows("p", 1, start=4))
     promoted.run("relay", "--until-caught-up")
     assert (promoted.verify()["records"], promoted.verify()["lost"]) == (4, 0)
-    refused = end_of(stage.bridge, "cursors", "reanchor", "--same-history", "--yes")
+    refused = stage.bridge.end_of_call("cursors", "reanchor", "--same-history", "--yes")
     assert refused.code == _OPERATOR, refused
     stage.bridge.run("cursors", "reanchor", "--yes")
     stage.append(rows("p", 2, start=4))
@@ -179,12 +178,12 @@ def _go_on_there_and_back(stage: Stage, promoted: Bridge, url: str) -> None:
 
 def _require_stopped(bridge: Bridge, why: str) -> None:
     """The relay, `status` and `check` all say why this is not the cursor's database."""
-    relay = end_of(bridge, "relay", "--until-caught-up")
+    relay = bridge.end_of_run("relay", "--until-caught-up")
     assert relay.code == _OPERATOR, relay
     assert why in relay.err
-    status = end_of(bridge, "status")
+    status = bridge.end_of_call("status")
     assert (status.code, why in status.out) == (_OPERATOR, True), status
-    checked = end_of(bridge, "check", "--connect")
+    checked = bridge.end_of_call("check", "--connect")
     assert (checked.code, why in checked.out) == (_SETUP, True), checked
 
 
@@ -256,7 +255,7 @@ def _reanchor_broken_off(stage: Stage) -> None:
         try:
             reanchorer.run()
         except _BrokenOffError:
-            refused = end_of(stage.bridge, "relay", "--until-caught-up")
+            refused = stage.bridge.end_of_run("relay", "--until-caught-up")
             assert (refused.code, "reanchor" in refused.err) == (_OPERATOR, True), refused
         else:
             assert limit > 2

@@ -1,5 +1,6 @@
 """Several relays of one journal: one works, the others stand by, and every event stays single."""
 
+import re
 import signal
 from collections.abc import Callable
 from urllib.parse import urlsplit
@@ -7,7 +8,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.hostile.relays import Relay
-from tests.integration.conftest import StageFactory
+from tests.integration.conftest import LONG_SESSIONS, StageFactory
 from tests.integration.forwarder import Forwarder
 from tests.integration.stage import Stage, let_pass, rows
 from tests.waiting import wait_until
@@ -36,7 +37,10 @@ def _wait_for_words(relay: Relay, *words: str) -> None:
     wait_until(said, 30, f"the relay to say {words}")
 
 
-def test_the_second_relay_stands_by_and_takes_over_when_the_first_is_stopped(stage: Stage) -> None:
+def test_the_second_relay_stands_by_and_takes_over_when_the_first_is_stopped(
+    make_stage: StageFactory,
+) -> None:
+    stage = make_stage(more=LONG_SESSIONS)
     _write_backlog(stage)
     with stage.relay("first") as first:
         _wait_for_records(stage, first, 500)
@@ -127,7 +131,7 @@ def test_a_relay_that_loses_its_database_sessions_connects_anew(stage: Stage) ->
         stage.append(rows("more", 10))
         stage.wait_for(stage.stored())
         relay.check_alive()
-    assert "terminating connection" in relay.printed()
+    assert re.search("terminating connection|server closed the connection", relay.printed())
     stage.judge()
 
 

@@ -10,7 +10,6 @@ import pytest
 
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
 from tests.integration.conftest import StageFactory
-from tests.integration.foreign import end_of
 from tests.integration.stage import TAG, Stage, rows
 from tests.services import PostgresServer
 from tests.waiting import wait_until
@@ -52,7 +51,7 @@ def test_a_lost_slot_costs_nothing(log_stage: LogStage) -> None:
     stage.bridge.run("relay", "--until-caught-up")
     _drop_slot(stage)
     _append(stage, 4, 5)
-    refused = end_of(stage.bridge, "relay", "--until-caught-up")
+    refused = stage.bridge.end_of_run("relay", "--until-caught-up")
     assert (refused.code, "replication slot" in refused.err) == (6, True), refused
     stage.bridge.call("init")
     stage.bridge.run("cursors", "reanchor", "--yes")
@@ -77,7 +76,7 @@ def test_the_number_of_shards_is_changed_and_the_status_tells_of_the_slot(
     report = stage.bridge.verify()
     assert (report["rows"], report["missing"]) == (6 * len(_EVENTS), 0)
     _drop_slot(stage)
-    status = end_of(stage.bridge, "status")
+    status = stage.bridge.end_of_call("status")
     assert (status.code, "is gone" in status.out) == (6, True), status
 
 
@@ -159,7 +158,7 @@ def test_the_slot_of_a_quiet_journal_follows_what_others_write(
 def test_a_kept_log_near_its_limit_is_named(log_stage: LogStage) -> None:
     stage = log_stage(kept_log_max_bytes=4 * KEPT_BYTES)
     _write_other_log(stage.url, 4 * KEPT_BYTES)
-    status = end_of(stage.bridge, "status")
+    status = stage.bridge.end_of_call("status")
     assert (status.code, "kept_log_max_bytes is 67.1 MB" in status.out) == (6, True), status
 
 

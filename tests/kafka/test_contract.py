@@ -18,6 +18,7 @@ from tests.contracts.publisher import CursorStoreContract, KafkaSubject, Publish
 from tests.services import KafkaBroker
 
 FOREVER = str(2**63 - 1)
+_WAIT_S = {True: 60.0, False: 1.0}
 
 
 class RealSubject(KafkaSubject):
@@ -34,11 +35,12 @@ class RealSubject(KafkaSubject):
         settings = KafkaSettings(self._servers, {key: str(value) for key, value in queue.items()})
         return KafkaPublisher(settings, f"{self._app}--orders--0", self._cursors, 0, b"0")
 
-    def store(self) -> KafkaCursorStore:
-        return KafkaCursorStore(KafkaSettings(self._servers, {}), self._cursors, 0, wait_s=1.0)
+    def store(self, *, patient: bool = True) -> KafkaCursorStore:
+        settings = KafkaSettings(self._servers, {})
+        return KafkaCursorStore(settings, self._cursors, 0, wait_s=_WAIT_S[patient])
 
-    def parked_store(self, topic: str) -> KafkaParkedStore:
-        return KafkaParkedStore(KafkaSettings(self._servers, {}), topic, 0, wait_s=1.0)
+    def parked_store(self, topic: str, *, patient: bool = True) -> KafkaParkedStore:
+        return KafkaParkedStore(KafkaSettings(self._servers, {}), topic, 0, wait_s=_WAIT_S[patient])
 
     def topic(self, partitions: int = 1, max_message_bytes: int = 1_048_588) -> str:
         name = f"{self._app}.{uuid.uuid4().hex[:8]}"
@@ -50,8 +52,8 @@ class RealSubject(KafkaSubject):
         self._topics.create([name], partitions, config)
         return name
 
-    def committed(self, topic: str) -> list[Seen]:
-        return read_committed(self._servers, topic)
+    def committed(self, topic: str, *, ended: bool = True) -> list[Seen]:
+        return read_committed(self._servers, topic, ended=ended)
 
     @contextmanager
     def open_transaction(self) -> Iterator[None]:
@@ -78,8 +80,10 @@ class RealSubject(KafkaSubject):
         return producer
 
 
-def read_committed(servers: str, topic: str) -> list[Seen]:
-    """What readers get up to the last stable offset, partition by partition."""
+def read_committed(servers: str, topic: str, *, ended: bool = True) -> list[Seen]:
+    """What readers get up to the last stable offset; see `KafkaSubject.committed`."""
+    if ended:
+        KafkaTopics(KafkaSettings(servers, {}), TopicDefaults(1, 1)).await_visible([topic], 60)
     consumer = Consumer(
         {
             "bootstrap.servers": servers,
@@ -87,6 +91,7 @@ def read_committed(servers: str, topic: str) -> list[Seen]:
             "isolation.level": "read_committed",
             "enable.partition.eof": True,
             "enable.auto.commit": False,
+            "fetch.wait.max.ms": 10 if ended else 500,
         }
     )
     partitions = consumer.list_topics(topic, 10).topics[topic].partitions

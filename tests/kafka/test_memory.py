@@ -74,10 +74,10 @@ class MemorySubject(KafkaSubject):
     def make_publisher(self, queue_messages: int | None) -> MemoryPublisher:  # noqa: ARG002
         return MemoryPublisher(self.broker, "id", CURSORS, 0, b"0")
 
-    def store(self) -> MemoryCursorStore:
+    def store(self, *, patient: bool = True) -> MemoryCursorStore:  # noqa: ARG002
         return MemoryCursorStore(self.broker, CURSORS, 0)
 
-    def parked_store(self, topic: str) -> MemoryParkedStore:
+    def parked_store(self, topic: str, *, patient: bool = True) -> MemoryParkedStore:  # noqa: ARG002
         return MemoryParkedStore(self.broker, topic, 0)
 
     def topic(self, partitions: int = 1, max_message_bytes: int = 1_048_588) -> str:
@@ -85,7 +85,7 @@ class MemorySubject(KafkaSubject):
         self.broker.create_topic(name, partitions, {"max.message.bytes": str(max_message_bytes)})
         return name
 
-    def committed(self, topic: str) -> list[Seen]:
+    def committed(self, topic: str, *, ended: bool = True) -> list[Seen]:  # noqa: ARG002
         numbers = range(self.broker.topics()[topic].facts.partitions)
         return [
             Seen(r.partition, r.key, r.value, r.timestamp_ms, r.headers)

@@ -20,6 +20,12 @@ _PUT = (
 )
 
 
+@pytest.fixture(autouse=True)
+def _claims_wait_long(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Tests hold a row while a claim waits for it, and may be slow to let go."""
+    monkeypatch.setattr("bridge.readmodels.sql.CLAIM_WAIT_S", 60)
+
+
 class SqlSubject(ReadModelSubject):
     def __init__(self, url: str) -> None:
         self._url = url

@@ -82,7 +82,7 @@ class _Maker:
         return cast(RelayDriver, driver)
 
     def running(self) -> set[int]:
-        return {n for n, made in self.made.items() if made[-1].started.is_set()}
+        return {n for n, made in self.made.copy().items() if made and made[-1].started.is_set()}
 
 
 class _Group:

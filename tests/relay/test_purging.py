@@ -26,7 +26,7 @@ class _Outbox:
 
     def __init__(self, batches: int) -> None:
         self.batches = batches
-        self.claims = 0
+        self.claims = self.purges = 0
         self.closed = 0
         self.released: list[Cursor] = []
         self.failing = False
@@ -44,6 +44,7 @@ class _Outbox:
         self.released.append(cursor)
 
     def purge(self) -> bool:
+        self.purges += 1
         self.go_on.wait(30)
         self.batches -= 1
         return self.batches > 0
@@ -55,6 +56,7 @@ class _Outbox:
 @pytest.fixture(autouse=True)
 def _often(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PERIOD_MS", 1.0)
+    monkeypatch.setattr(module, "PATIENCE_MS", 60_000.0)
 
 
 def _purger(outbox: _Outbox, published: Published | None = None) -> OutboxPurger:
@@ -71,7 +73,7 @@ def test_whoever_leads_purges_until_it_does_not() -> None:
     assert outbox.released == [_CURSOR]
     outbox.go_on.clear()
     outbox.batches = 1_000_000
-    wait_until(lambda: len(outbox.released) == 2)
+    wait_until(lambda: outbox.purges == 4)
     purger.lead(False)
     outbox.go_on.set()
     purger.close()

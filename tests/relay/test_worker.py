@@ -28,7 +28,7 @@ def test_outcomes_come_in_the_order_of_the_effects() -> None:
     worker, outcomes = _worker(lambda effect: effect * 2, lambda: None)
     for effect in (1, 2, 3):
         worker.submit(effect)
-    assert [outcomes.get(timeout=5) for _ in range(3)] == [(1, 2), (2, 4), (3, 6)]
+    assert [outcomes.get(timeout=60) for _ in range(3)] == [(1, 2), (2, 4), (3, 6)]
     assert worker.end()
 
 
@@ -36,10 +36,10 @@ def test_an_exception_is_delivered_and_the_thread_goes_on() -> None:
     worker, outcomes = _worker(lambda effect: 6 // effect, lambda: None)
     worker.submit(0)
     worker.submit(2)
-    effect, outcome = outcomes.get(timeout=5)
+    effect, outcome = outcomes.get(timeout=60)
     assert effect == 0
     assert isinstance(outcome, ZeroDivisionError)
-    assert outcomes.get(timeout=5) == (2, 3)
+    assert outcomes.get(timeout=60) == (2, 3)
     assert worker.end()
 
 
@@ -55,8 +55,13 @@ def test_a_call_that_does_not_return_is_interrupted_or_left(
         released.wait()
         return effect
 
-    worker, _ = _worker(hang, released.set if heeds else lambda: None)
+    def interrupt() -> None:
+        if heeds:
+            monkeypatch.setattr(module, "PATIENCE_MS", 60_000.0)  # for its end
+            released.set()
+
+    worker, _ = _worker(hang, interrupt)
     worker.submit(1)
-    assert began.wait(5)
+    assert began.wait(60)
     assert worker.end() is heeds
     released.set()

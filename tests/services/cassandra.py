@@ -45,6 +45,7 @@ def driver(url: str, timeout_s: float = 60.0) -> Cluster:
         protocol_version=5,
         execution_profiles={EXEC_PROFILE_DEFAULT: profile},
         reconnection_policy=ConstantReconnectionPolicy(0.5, max_attempts=None),
+        connect_timeout=30,
         control_connection_timeout=30,
         schema_metadata_enabled=False,
     )

@@ -1,8 +1,5 @@
 """A configured shop on real servers: its journal, its commands, a relay that catches up."""
 
-import json
-import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,27 +10,14 @@ import pytest
 from ruamel.yaml import YAML
 
 from bridge.cli.exits import run
+from tests.hostile.relays import Bridge, Ended
 
-__all__ = ["INSERT", "Answer", "Shop"]
+__all__ = ["INSERT", "Shop"]
 
 INSERT = (
     "INSERT INTO bridge_events (persistence_id, sequence_nr, event_type, payload, tags, "
     "timestamp_ms) VALUES (%s, %s, 'happened', %s, %s, %s)"
 )
-
-
-@dataclass(frozen=True)
-class Answer:
-    """What a command said."""
-
-    code: int
-    out: str
-    err: str
-
-    @property
-    def json(self) -> Any:
-        """Its output as JSON."""
-        return json.loads(self.out)
 
 
 @dataclass(frozen=True)
@@ -67,16 +51,16 @@ class Shop:
         }
         YAML(typ="safe").dump(config, self.config)
 
-    def bridge(self, *arguments: str) -> Answer:
+    def bridge(self, *arguments: str) -> Ended:
         """Run a command in this process."""
         self.capsys.readouterr()
         code = run(["-c", str(self.config), *arguments])
-        return Answer(code, *self.capsys.readouterr())
+        return Ended(code, *self.capsys.readouterr())
 
     def status(self, code: int = 0) -> dict[str, Any]:
         """What `status --json` says of the journal, ending with this code."""
         answer = self.bridge("status", "--json")
-        assert answer.code == code, answer
+        assert answer.code == code, str(answer)
         [journal] = answer.json["journals"]
         assert isinstance(journal, dict)
         return journal
@@ -84,18 +68,16 @@ class Shop:
     def differences(self) -> dict[str, int]:
         """What a `verify` that finds no fault counts beside the published events."""
         answer = self.bridge("verify", "--json")
-        assert answer.code == 0, answer
+        assert answer.code == 0, str(answer)
         kinds = ("not_published_yet", "before_start", "late")
         return {kind: answer.json[kind] for kind in kinds if answer.json[kind]}
 
     def relay(self, code: int = 0) -> str:
         """Publish everything that is committed, or end with another code; what it logged."""
-        command = [sys.executable, "-m", "bridge", "-c", str(self.config), "relay"]
-        done = subprocess.run(
-            [*command, "--until-caught-up"], capture_output=True, text=True, timeout=60, check=False
-        )
-        assert done.returncode == code, done.stderr
-        return done.stderr
+        bridge = Bridge(self.config, self.folder / "relay.log")
+        ended = bridge.end_of_run("relay", "--until-caught-up")
+        assert ended.code == code, ended.err
+        return ended.err
 
     def connect(self, application: str = "shop") -> "psycopg.Connection[Any]":
         """A session with a transaction of its own."""

@@ -9,6 +9,7 @@ from confluent_kafka.admin import AdminClient, NewPartitions
 from bridge.status.broker_checks import broker_problems
 from tests.integration.administration import Administrator
 from tests.status.shop import Shop
+from tests.waiting import wait_until
 
 _SOUND = {
     "transaction.partition.verification.enable": "true",
@@ -18,7 +19,7 @@ _SOUND = {
 
 def checks(shop: Shop, code: int, *options: str) -> list[dict[str, Any]]:
     answer = shop.bridge("check", "--json", *options)
-    assert answer.code == code, answer
+    assert answer.code == code, str(answer)
     assert set(answer.json) == {"checks"}
     found = answer.json["checks"]
     assert all(set(one) == {"level", "about", "what", "hint"} for one in found)
@@ -106,16 +107,17 @@ def test_missing_rights(shop: Shop) -> None:
 def test_an_unreachable_database(shop: Shop, command: str) -> None:
     shop.configure(journal={"url": f"postgresql://me@127.0.0.1:{refused_port()}/shop"})
     answer = shop.bridge(*command.split())
-    assert answer.code == 4, answer
+    assert answer.code == 4, str(answer)
     assert "connecting to postgresql://me@127.0.0.1" in answer.out
 
 
 @pytest.mark.parametrize("command", ["check --connect", "status", "cursors show", "tail red"])
-def test_an_unreachable_broker(shop: Shop, command: str) -> None:
+def test_an_unreachable_broker(shop: Shop, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("bridge.kafka.topics.CALL_TIMEOUT_S", 1.0)
     away = Shop(shop.folder, shop.app, shop.url, f"127.0.0.1:{refused_port()}", shop.capsys)
     away.configure()
     answer = away.bridge(*command.split())
-    assert answer.code == 4, answer
+    assert answer.code == 4, str(answer)
     assert "Kafka" in answer.out + answer.err
 
 
@@ -164,6 +166,7 @@ def test_partitions_that_were_added(shop: Shop) -> None:
     admin = AdminClient({"bootstrap.servers": shop.bootstrap_servers})
     topic = f"{shop.app}.red"
     admin.create_partitions([NewPartitions(topic, 5)])[topic].result(10)
+    wait_until(lambda: len(admin.list_topics(topic, 10).topics[topic].partitions) == 5)
     assert (
         "has 5 partitions, the cursor knows 2" in of_level("error", checks(shop, 3, "--connect"))[0]
     )

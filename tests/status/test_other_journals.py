@@ -71,7 +71,7 @@ def test_a_schema_named_like_a_parameter(bare_shop: Shop, how: dict[str, str]) -
 
 def _lag(shop: Shop) -> int:
     answer = shop.bridge("status", "--json")
-    assert answer.code == 0, answer
+    assert answer.code == 0, str(answer)
     [journal] = answer.json["journals"]
     rows = journal["lag"]["rows"]
     assert isinstance(rows, int)

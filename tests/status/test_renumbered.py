@@ -23,7 +23,9 @@ _RESETS = {
 def _expect_named(shop: Shop, words: str) -> None:
     for command in (["status"], ["check", "--connect"]):
         answer = shop.bridge(*command)
-        assert (answer.code != 0, words in " ".join(answer.out.split())) == (True, True), answer
+        assert (answer.code != 0, words in " ".join(answer.out.split())) == (True, True), str(
+            answer
+        )
 
 
 @pytest.mark.parametrize(

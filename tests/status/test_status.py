@@ -12,17 +12,9 @@ from tests.waiting import wait_until
 _EMPTY_OUTBOX = "ALTER TABLE events DISABLE TRIGGER ALL"
 
 
-def status(shop: Shop, code: int = 0) -> dict[str, Any]:
-    answer = shop.bridge("status", "--json")
-    assert answer.code == code, answer
-    [journal] = answer.json["journals"]
-    assert isinstance(journal, dict)
-    return journal
-
-
 def test_a_published_journal_has_no_lag(shop: Shop) -> None:
     shop.publish(3)
-    found = status(shop)
+    found = shop.status()
     assert found["lag"] == {"rows": 0, "at_least": False, "oldest_age_s": None}
     assert found["cursor"]["rows"] == 3
     assert found["cursor"]["topics"][0]["name"] == f"{shop.app}.red"
@@ -33,7 +25,7 @@ def test_a_published_journal_has_no_lag(shop: Shop) -> None:
 
 def test_keys_of_the_json_are_stable(shop: Shop) -> None:
     shop.publish(1)
-    found = status(shop)
+    found = shop.status()
     assert set(found) == {
         "journal", "database", "layout", "ordering", "cursor", "shards", "relays", "lag",
         "missing", "blockers", "identity_ok", "bypassed", "outbox", "parked", "kept_log",
@@ -50,7 +42,7 @@ def test_keys_of_the_json_are_stable(shop: Shop) -> None:
 def test_before_the_first_relay_every_row_is_lag(shop: Shop) -> None:
     with shop.connect() as conn:
         shop.append(conn, "p", 1)
-    found = status(shop)
+    found = shop.status()
     assert found["cursor"] is None
     assert found["lag"]["rows"] == 1
 
@@ -63,7 +55,7 @@ def test_lag_counts_committed_rows_only_and_the_blocker_is_named(shop: Shop) -> 
         with shop.connect() as conn:
             shop.append(conn, "p", 3, at_ms=time.time_ns() // 1_000_000 - 60_000)
             shop.append(conn, "p", 4, at_ms=time.time_ns() // 1_000_000)
-        found = status(shop)
+        found = shop.status()
         assert found["lag"]["rows"] == 2
         assert 60 <= found["lag"]["oldest_age_s"] < 120
         # The stranger has a number but has written nothing here: it holds nothing back.
@@ -76,7 +68,7 @@ def test_lag_counts_committed_rows_only_and_the_blocker_is_named(shop: Shop) -> 
         assert f"session {slow.info.backend_pid} of slow-checkout" in text
         assert "2 rows" in text
         slow.commit()
-        found = status(shop)
+        found = shop.status()
         assert (found["lag"]["rows"], found["blockers"]) == (3, [])
 
 
@@ -85,11 +77,11 @@ def test_rows_behind_an_open_transaction_stay_lag_after_it_ends(shop: Shop) -> N
     with shop.connect() as slow:
         shop.append(slow, "q", 1)
         shop.publish(2)
-        assert status(shop)["lag"]["rows"] == 0
+        assert shop.status()["lag"]["rows"] == 0
         slow.commit()
-        assert status(shop)["lag"]["rows"] == 1
+        assert shop.status()["lag"]["rows"] == 1
     shop.relay()
-    assert status(shop)["lag"]["rows"] == 0
+    assert shop.status()["lag"]["rows"] == 0
 
 
 def test_missing_ids_are_shown_with_who_holds_them(shop: Shop) -> None:
@@ -99,16 +91,16 @@ def test_missing_ids_are_shown_with_who_holds_them(shop: Shop) -> None:
         shop.append(slow, "q", 1)
         shop.append(slow, "q", 2)
         shop.publish(3)
-        found = status(shop)
+        found = shop.status()
         assert found["missing"] == {"ids": 2, "ranges": 1, "first": [[1, 2]]}
         assert (found["lag"]["rows"], len(found["blockers"])) == (0, 1)
         text = shop.bridge("status").out
         assert "2 ids (1 to 2): awaited" in text
         assert "of slow-checkout" in text
         slow.commit()
-        assert status(shop)["lag"]["rows"] == 2
+        assert shop.status()["lag"]["rows"] == 2
     shop.relay()
-    found = status(shop)
+    found = shop.status()
     assert (found["lag"]["rows"], found["missing"]["ids"], found["ordering"]) == (0, 0, "gaps")
 
 
@@ -117,7 +109,7 @@ def test_a_prepared_transaction_is_named(shop: Shop) -> None:
         conn.tpc_begin("two-phase")
         shop.append(conn, "p", 1)
         conn.tpc_prepare()
-        [blocker] = status(shop)["blockers"]
+        [blocker] = shop.status()["blockers"]
         assert (blocker["prepared"], blocker["pid"]) == ("two-phase", None)
         conn.tpc_rollback()
 
@@ -136,12 +128,12 @@ def test_rows_past_the_installation_are_reported(bare_shop: Shop, install: str) 
     columns = "(persistence_id, sequence_nr, payload, tags, timestamp)"
     insert = insert.replace("events", f"events {columns}")
     bare_shop.execute(insert.format(2))
-    found = status(bare_shop)
+    found = bare_shop.status()
     assert (found["lag"]["rows"], found["bypassed"]["rows"]) == (2, 0)  # one of them is history
     bare_shop.relay()
-    assert status(bare_shop)["lag"]["rows"] == 0
+    assert bare_shop.status()["lag"]["rows"] == 0
     bare_shop.execute(_EMPTY_OUTBOX, insert.format(3))
-    found = status(bare_shop, code=6)
+    found = bare_shop.status(code=6)
     assert (found["lag"]["rows"], found["bypassed"]["rows"]) == (0, 1)
     assert "written past the installation" in found["problems"][0]
     errors = [c for c in checks(bare_shop) if c["level"] == "error"]
@@ -150,7 +142,7 @@ def test_rows_past_the_installation_are_reported(bare_shop: Shop, install: str) 
 
 def checks(shop: Shop, code: int = 3) -> list[dict[str, Any]]:
     answer = shop.bridge("check", "--connect", "--json")
-    assert answer.code == code, answer
+    assert answer.code == code, str(answer)
     found = answer.json["checks"]
     assert isinstance(found, list)
     return found
@@ -159,7 +151,7 @@ def checks(shop: Shop, code: int = 3) -> list[dict[str, Any]]:
 def test_a_restored_database_is_a_mismatch(shop: Shop) -> None:
     shop.publish(1)
     shop.execute("DELETE FROM bridge_state WHERE key LIKE 'witness%'")
-    found = status(shop, code=6)
+    found = shop.status(code=6)
     assert found["identity_ok"] is False
     assert "witness" in found["problems"][0]
     assert any("witness" in c["what"] for c in checks(shop) if c["level"] == "error")
@@ -171,7 +163,7 @@ def test_a_lost_cursor_is_a_problem(shop: Shop) -> None:
     topic = f"{shop.app}--orders--cursors"
     admin.delete_topics([topic])[topic].result(10)
     wait_until(lambda: topic not in admin.list_topics(timeout=5).topics, what="topic is gone")
-    found = status(shop, code=6)
+    found = shop.status(code=6)
     assert (found["cursor"], found["lag"]) == (None, None)
     assert "no cursor" in found["problems"][0]
 
@@ -182,13 +174,13 @@ def test_a_tag_topic_that_is_gone_is_a_problem(shop: Shop) -> None:
     topic = f"{shop.app}.red"
     admin.delete_topics([topic])[topic].result(10)
     wait_until(lambda: topic not in admin.list_topics(timeout=5).topics, what="topic is gone")
-    assert "was deleted" in status(shop, code=6)["problems"][0]
+    assert "was deleted" in shop.status(code=6)["problems"][0]
 
 
 def test_what_cannot_be_asked_hides_nothing_else(shop: Shop) -> None:
     shop.publish(1)
     shop.execute("ALTER TABLE bridge_events RENAME TO elsewhere")
-    found = status(shop, code=3)
+    found = shop.status(code=3)
     assert found["cursor"]["rows"] == 1
     assert "elsewhere" not in found["failure"]["what"]
     assert "bridge_events" in found["failure"]["what"]

@@ -14,6 +14,7 @@ from ruamel.yaml import YAML
 from bridge.cli.exits import run
 from bridge.config import load_config
 from bridge.relay.assemble import assemble_relay
+from tests.waiting import wait_until
 
 __all__ = ["Shop", "ours"]
 
@@ -108,7 +109,7 @@ class Shop:
         )
         where = PARTITION_UA if partition is None else partition
         producer.produce(self.topic(tag), key=pid, value=b"{}", headers=headers, partition=where)
-        assert producer.flush(10) == 0
+        wait_until(lambda: producer.flush(1) == 0, 60, "the record is delivered")
 
     def verify(self, code: int) -> dict[str, Any]:
         """The report of `verify --json`, which must end with `code`."""

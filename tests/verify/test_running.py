@@ -19,20 +19,18 @@ def test_a_running_relay_and_writers_give_no_false_alarm(shop: Shop, ordering: s
     shop.configure({"ordering": ordering})
     shop.init()
     bridge = Bridge(shop.file, shop.file.parent / "relay.log")
-    relay = Relay(bridge)
-    try:
+    records = [0]
+
+    def has_seen_it_grow() -> bool:
+        relay.check_alive()
+        records.append(shop.verify(code=0)["records"])
+        return len(set(records)) > 4
+
+    with Relay(bridge) as relay:
         with writing(shop, pause_s=0.03) as commits:
-            first = wait_until(lambda: shop.verify(code=0)["records"], 30, "the first records")
-            records = [first]
-            for _ in range(3):
-                before = sum(commits)
-                records.append(shop.verify(code=0)["records"])
-                assert sum(commits) > before
-            relay.check_alive()
-    finally:
-        relay.discard()
+            wait_until(has_seen_it_grow, 90, "`verify` sees three further commits")
+        assert relay.terminate() == 0
     assert records == sorted(records)
-    assert records[-1] > records[0]
     shop.relay()
     report = shop.verify(code=0)
     assert report["records"] == 2 * report["rows"] == 2 * 5 * sum(commits)

@@ -189,7 +189,8 @@ def test_the_command_prints_lines_and_ends_by_a_signal(shop: Shop) -> None:
     command = ("verify", "--watch", "--interval", "0.1", "--sample", "50%")
 
     def lines() -> list[dict[str, Any]]:
-        return [json.loads(line) for line in log.read_text().splitlines() if line.endswith("}")]
+        whole = [json.loads(line) for line in log.read_text().splitlines() if line.endswith("}")]
+        return [line for line in whole if "level" not in line]
 
     with Relay(Bridge(shop.file, log), *command) as watching:
         first = wait_until(lines, 60, "the first round")[0]

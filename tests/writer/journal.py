@@ -94,11 +94,11 @@ def mysql_journal(database_url: str, product: str) -> Iterator[WriterJournal]:
 @contextmanager
 def sqlite_journal(path: str) -> Iterator[WriterJournal]:
     """A journal in a new SQLite file, made with the DDL that is delivered."""
-    engine = create_engine(f"sqlite:///{path}", poolclass=NullPool)
+    engine = create_engine(f"sqlite:///{path}?timeout=60", poolclass=NullPool)
     # `bridge.journals.sqlite` may be no regular package: start from the one that certainly is.
     ddl = files("bridge").joinpath("journals/sqlite/sql/bridge.sql").read_text(encoding="utf-8")
     with engine.connect() as connection:
         driver_connection: Any = connection.connection.driver_connection
         driver_connection.executescript(ddl + "CREATE TABLE orders (id TEXT PRIMARY KEY);")
-    yield WriterJournal(engine, f"sqlite+aiosqlite:///{path}")
+    yield WriterJournal(engine, f"sqlite+aiosqlite:///{path}?timeout=60")
     engine.dispose()

@@ -25,7 +25,8 @@ def session(cassandra: CassandraServer) -> Iterator[Session]:
     url = cassandra.create_keyspace()
     subject = BridgeSubject(cassandra, url)
     parts = urlsplit(url)
-    cluster = Cluster([parts.hostname], parts.port or 9042, protocol_version=5)
+    patient = {"connect_timeout": 30, "control_connection_timeout": 30}
+    cluster = Cluster([parts.hostname], parts.port or 9042, protocol_version=5, **patient)
     yield cluster.connect(parts.path[1:])
     cluster.shutdown()
     subject.close()

@@ -43,19 +43,34 @@ _PEKKO_TABLES = (
 
 
 class CassandraSubject(UnorderedSubject):
-    """An empty journal in a keyspace of its own."""
+    """An empty journal in a keyspace of its own.
+
+    Args:
+        again: the keyspace has served one like this: its tables are emptied, not made.
+    """
 
     layout: ClassVar[str]
     events: ClassVar[str]
     tables: ClassVar[tuple[str, ...]] = ()
 
-    def __init__(self, server: CassandraServer, url: str) -> None:
+    def __init__(self, server: CassandraServer, url: str, *, again: bool = False) -> None:
         super().__init__()
         self.url = url
         self._server = server
         self._keyspace = urlsplit(url).path[1:]
         self.table = CassandraTable(self.layout, self._keyspace, self.events, _PARTITION_SIZE)
         self._copy: dict[str, list[Any]] = {}
+        if again:
+            self._empty_tables()
+        else:
+            self._make_tables()
+
+    def _empty_tables(self) -> None:
+        query = "SELECT table_name FROM system_schema.tables WHERE keyspace_name = '{}'"
+        for (table,) in self.run(query):
+            self.run(f"TRUNCATE {{}}.{table}")
+
+    def _make_tables(self) -> None:
         for statement in self.tables:
             self.run(statement.replace("TABLE ", "TABLE {}."))
         self.installer().install(None)

@@ -1,5 +1,7 @@
 """The journal suite on a real Cassandra."""
 
+from collections.abc import Iterator
+
 import pytest
 
 from tests.contracts.journal_unordered import UnorderedJournalContract
@@ -9,11 +11,18 @@ from tests.services.cassandra import CassandraServer
 pytestmark = pytest.mark.timeout(400)  # a node may have to start first, on a busy machine
 
 
+@pytest.fixture(
+    scope="module",
+    params=[pytest.param(n, marks=() if n == "bridge" else pytest.mark.slow) for n in SUBJECTS],
+)
+def first(request: pytest.FixtureRequest, cassandra: CassandraServer) -> Iterator[CassandraSubject]:
+    """Makes the tables of a layout: that takes longer than most tests."""
+    url = cassandra.create_keyspace()
+    yield SUBJECTS[request.param](cassandra, url)
+    cassandra.drop_keyspace(url)
+
+
 class TestCassandra(UnorderedJournalContract):
-    @pytest.fixture(
-        params=[pytest.param(n, marks=() if n == "bridge" else pytest.mark.slow) for n in SUBJECTS]
-    )
-    def subject(
-        self, request: pytest.FixtureRequest, cassandra: CassandraServer, cassandra_url: str
-    ) -> CassandraSubject:
-        return SUBJECTS[request.param](cassandra, cassandra_url)
+    @pytest.fixture
+    def subject(self, first: CassandraSubject, cassandra: CassandraServer) -> CassandraSubject:
+        return type(first)(cassandra, first.url, again=True)

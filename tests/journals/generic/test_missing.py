@@ -32,7 +32,7 @@ def _insert(subject: GenericSubject, numbers: range) -> None:
     subject.run(f"INSERT INTO bridge_events VALUES {values}")
 
 
-@pytest.mark.parametrize("max_rows", [1, 7, 1_000])
+@pytest.mark.parametrize("max_rows", [pytest.param(1, marks=pytest.mark.slow), 7, 1_000])
 def test_rows_of_many_ranges_come_in_the_order_of_their_ids(
     subject: GenericSubject, max_rows: int
 ) -> None:

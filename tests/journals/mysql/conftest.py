@@ -8,6 +8,13 @@ import pytest
 from tests.journals.mysql.subject import ACTOR_TS, ACTOR_TS_LOG, BRIDGE, MysqlSubject
 
 
+@pytest.fixture(autouse=True)
+def _whole_pages(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Readers of the log do not cut their work short because the machine is busy."""
+    for limit in ("READ_S", "RECALL_S"):
+        monkeypatch.setattr(f"bridge.journals.mysql.binlog.reader.{limit}", 60.0)
+
+
 @pytest.fixture
 def ours(mysql_url: str) -> Iterator[MysqlSubject]:
     """An installed journal of layout `bridge`."""

@@ -180,10 +180,11 @@ def test_texts_in_latin1_are_read_as_the_server_reads_them(logged_url: str) -> N
 
 _SHORT_INSERT = "INSERT INTO events (persistence_id, sequence_nr, timestamp) VALUES ('p', 2, 1)"
 
+_XA_ENDS = ("END", "PREPARE", "ROLLBACK")
 _UNREADABLE = {
     "logged as text": ["SET binlog_format = STATEMENT", "INSERT"],
     "binlog_row_image": ["SET binlog_row_image = MINIMAL", "INSERT"],
-    "XA": ["XA START 'bridge'", "INSERT", "XA END 'bridge'", "XA PREPARE 'bridge'"],
+    "XA": ["XA START 'bridge'", "INSERT", *(f"XA {step} 'bridge'" for step in _XA_ENDS)],
     "was renamed": ["RENAME TABLE events TO `other ones`", "RENAME TABLE `other ones` TO events"],
     "not in the binary log": [
         "CREATE TABLE single LIKE events",
@@ -203,8 +204,6 @@ def test_it_stops_where_the_log_does_not_tell_what_was_committed(
     with _client(journal) as client:
         for statement in _UNREADABLE[why]:
             client.execute(_SHORT_INSERT if statement == "INSERT" else statement)
-    if why == "XA":
-        journal.run("XA ROLLBACK 'bridge'")
     assert keys(reading.page().rows) == [("p", 1)], "everything before it is delivered"
     with pytest.raises(OperatorError, match=why):
         reading.page()

@@ -62,6 +62,7 @@ def _stays(condition: Callable[[], bool]) -> bool:
     while condition():
         if time.monotonic() > end_s:
             return True
+        time.sleep(0.02)
     return False
 
 

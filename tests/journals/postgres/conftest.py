@@ -33,3 +33,10 @@ def foreign(roles: tuple[str, str, str], database_url: str) -> Iterator[ForeignJ
     journal.create_table()
     yield journal
     journal.close()
+
+
+@pytest.fixture
+def whole_pages(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Readers of the log do not cut a page short because the server has to wait for its turn."""
+    for limit in ("HELD_S", "READ_S"):
+        monkeypatch.setattr(f"bridge.journals.postgres.wal.reader.{limit}", 60.0)

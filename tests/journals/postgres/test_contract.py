@@ -37,6 +37,7 @@ class TestPostgresGaps(JournalContract, RenumberedContract, InspectedContract):
         subject.run("ALTER SEQUENCE bridge_events_ordering_seq RESTART")
 
 
+@pytest.mark.usefixtures("whole_pages")
 class TestPostgresWal(JournalContract):
     @pytest.fixture
     def subject(self, database_url: str) -> PostgresSubject:

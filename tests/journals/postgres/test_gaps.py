@@ -183,8 +183,12 @@ def test_the_rest_of_many_blocks_of_ids_is_kept_too(shop: Shop) -> None:
     shop.run(f"ALTER SEQUENCE {SEQUENCE} INCREMENT BY 50")
     writer = shop.writer()
     ids = [50 * block + low for block in range(MANY_MISSING + 2) for low in (1, 2)]
-    for nr, ordering in enumerate(ids, start=1):
-        insert(writer, nr, ordering=ordering)
+    writer.execute(
+        b"INSERT INTO bridge_events (persistence_id, sequence_nr, event_type, payload, "
+        b"timestamp_ms, ordering) SELECT 'p', nr, 'Done', '', 0, id "
+        b"FROM unnest(%s::bigint[]) WITH ORDINALITY AS given (id, nr)",
+        [ids],
+    )
     assert len(shop.numbers(reads=9)) == len(ids)
     assert len(shop.position.missing.ranges) == MANY_MISSING + 1
     insert(writer, len(ids) + 1, ordering=3)

@@ -22,7 +22,7 @@ def test_attaches_to_a_running_writer(foreign: ForeignJournal, how: Install) -> 
     writers = Writers(foreign, count=3)
     writers.start()
     try:
-        wait_until(lambda: writers.total() > 150, what="rows from before")
+        wait_until(lambda: min(writers.written.values()) > 50, what="rows from before")
         foreign.install(how)
         before = dict(writers.written)
         wait_until(lambda: writers.total() > sum(before.values()) + 150, what="rows from after")

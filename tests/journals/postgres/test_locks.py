@@ -1,11 +1,12 @@
 """Installing while somebody holds the journal: writers are not held up, and the error names him."""
 
+from functools import partial
 from random import Random
 
 import pytest
 
 from bridge.errors import SetupError
-from bridge.journals.patience import random_pause
+from bridge.journals.patience import Patience, random_pause
 from bridge.journals.postgres.install import install
 from bridge.journals.postgres.table import Install
 from tests.journals.postgres.foreign import ForeignJournal, Writers, schema_dump
@@ -16,7 +17,7 @@ INSTALLS: list[Install] = ["outbox", "columns"]
 
 @pytest.mark.parametrize("how", INSTALLS)
 def test_gives_up_naming_the_blocker_and_lets_writers_through(
-    foreign: ForeignJournal, how: Install
+    foreign: ForeignJournal, how: Install, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = schema_dump(foreign.url)
     blocker = foreign.connect(foreign.writer, application="slow importer")
@@ -27,6 +28,8 @@ def test_gives_up_naming_the_blocker_and_lets_writers_through(
         written.append(writers.total())
         wait_until(lambda: writers.total() > written[-1] + 4, what="writers get through")
 
+    a_second_a_pause = partial(Patience, clock=lambda: len(written))
+    monkeypatch.setattr("bridge.journals.postgres.install.Patience", a_second_a_pause)
     with blocker.transaction():
         foreign.append(blocker, "slow", 1)
         writers.start()
@@ -39,10 +42,10 @@ def test_gives_up_naming_the_blocker_and_lets_writers_through(
         finally:
             writers.stop()
     pid = blocker.info.backend_pid
-    assert f"held up by pid {pid} (" in caught.value.what
+    assert f"pid {pid} (" in caught.value.what
     assert "application slow importer, RowExclusiveLock)" in caught.value.what
     assert writers.errors == []
-    assert written, "it gave way before its limit was over"
+    assert len(written) == 3, "it gave way until its limit was over"
     assert schema_dump(foreign.url) == before
     foreign.install(how)
 

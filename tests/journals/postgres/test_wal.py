@@ -181,6 +181,7 @@ def test_a_thousand_rollbacks_and_an_open_transaction_stall_nothing(shop: Shop) 
     assert keys(reading.poll()) == [("open", 1)]
 
 
+@pytest.mark.usefixtures("whole_pages")
 def test_a_large_transaction_comes_in_pages_and_goes_on_inside(shop: Shop) -> None:
     reading = Reading(shop, NARROW)
     reading.poll()

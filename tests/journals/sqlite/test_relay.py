@@ -1,25 +1,22 @@
 """SQLite journals through the whole relay into a real broker, run by the command line."""
 
 import json
-import subprocess
-import sys
 from collections import Counter
 from pathlib import Path
-from typing import cast
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
 
 from bridge.journals.sqlite.table import SqliteTable
+from tests.hostile.relays import Bridge
 from tests.journals.sqlite.subject import ACTOR_TS, BRIDGE, SqliteSubject
+from tests.kafka.test_contract import read_committed
 from tests.services import KafkaBroker
 
 
 def _bridge(config: Path, *arguments: str, code: int = 0) -> str:
-    command = [sys.executable, "-m", "bridge", "-c", str(config), *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == code, done.stderr
-    return done.stdout
+    ended = Bridge(config, config.with_suffix(".log")).end_of_run(*arguments)
+    assert ended.code == code, ended.err
+    return ended.out
 
 
 def _configured(
@@ -43,22 +40,8 @@ def _configured(
 
 def _read(servers: str, topic: str) -> list[str]:
     """Ids of committed records, partition by partition."""
-    consumer = Consumer(
-        {
-            "bootstrap.servers": servers,
-            "group.id": "unused",
-            "isolation.level": "read_committed",
-            "enable.partition.eof": True,
-        }
-    )
-    ids = []
-    for number in range(3):
-        consumer.assign([TopicPartition(topic, number, 0)])
-        while (message := consumer.poll(10)) is not None and message.error() is None:
-            headers = dict(cast("list[tuple[str, bytes]]", message.headers()))
-            ids.append(headers["ce_id"].decode())
-    consumer.close()
-    return ids
+    found = read_committed(servers, topic)
+    return [dict(record.headers)["ce_id"] for record in found]
 
 
 @pytest.mark.parametrize(

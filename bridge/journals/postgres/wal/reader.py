@@ -23,6 +23,9 @@ __all__ = ["KEY_BYTES", "WalPage", "WalReader"]
 READ_S = 0.5
 """How long a page is waited for while the server goes through the log of other tables."""
 
+HELD_S = 0.02
+"""How long a page that has rows is waited for, when the server falls silent."""
+
 SILENCE_S = 0.02
 """How long the server may be silent before it is asked how far it is."""
 
@@ -129,7 +132,7 @@ class WalReader:
 
     def _collect(self, stream: WalStream, until: int) -> None:
         """Take what comes until a page is full, the place is reached, or it takes too long."""
-        deadline, forced = time.monotonic() + READ_S, False
+        began, forced = time.monotonic(), False
         size = sum(bytes_ for _, bytes_ in self._held)
         while size <= self._limits.max_bytes and len(self._held) <= self._limits.max_rows:
             reached = self._end.lsn >= until
@@ -139,10 +142,10 @@ class WalReader:
                     size += self._hold(self._place(), message)
                 else:
                     self._take(stream, message)
-                    if not self._held and time.monotonic() > deadline:
+                    if not self._held and time.monotonic() > began + READ_S:
                         return  # before version 15 it tells of each transaction of other tables
                 continue
-            if reached or self._held or time.monotonic() > deadline:
+            if reached or time.monotonic() >= began + (HELD_S if self._held else READ_S):
                 return
             self._require_wanted()
             if not forced:  # the last record before that place may be durable in part only
