@@ -40,12 +40,10 @@ def watch_journal(
         try:
             stop.pass_to(_interrupt)
             with Watch(state.config, state.journal(journal), sample, view.step) as watch:
-                for found in _rounds(watch, interval_s):
+                for found in _rounds(watch, interval_s, stop):
                     clean = clean and found.report.clean
                     view.clear()
                     click.echo("\n".join(lines(found)))
-                    if stop.asked:  # the interrupt has struck a finalizer, which swallows it
-                        break
         except KeyboardInterrupt:
             pass  # the way it is meant to end
     return clean
@@ -55,13 +53,13 @@ def _interrupt() -> None:
     raise KeyboardInterrupt  # wherever it is: a round may take minutes
 
 
-def _rounds(watch: "Watch", interval_s: float) -> Iterator["Round"]:
-    """Rounds without end. Servers have to be there for the first one; later they may be away."""
+def _rounds(watch: "Watch", interval_s: float, stop: StopRequest) -> Iterator["Round"]:
+    """Rounds until the stop. Servers have to be there for the first; later they may be away."""
     import structlog  # noqa: PLC0415 - slow
 
     log = structlog.get_logger("bridge.verify")
     yield watch.round()
-    while True:
+    while not stop.asked:  # its interrupt may strike a finalizer, which swallows it
         time.sleep(interval_s)
         try:
             yield watch.round()

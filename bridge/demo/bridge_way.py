@@ -12,7 +12,7 @@ from bridge.relay.assemble import assemble_relay
 
 __all__ = ["BridgeWay"]
 
-_CATCH_UP_S = 60.0
+_CATCH_UP_S = 20.0
 """What is not applied by then counts as lost."""
 
 

@@ -3,7 +3,6 @@
 import signal
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
 from unittest.mock import MagicMock
 
 import pytest
@@ -22,13 +21,15 @@ def _own_signals() -> Iterator[None]:
 def test_an_interrupt_that_is_swallowed_ends_it_behind_the_round(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def rounds(*_: Any) -> Iterator[Any]:
+    def signalled() -> MagicMock:
         with suppress(KeyboardInterrupt):  # as in a finalizer
             signal.raise_signal(signal.SIGTERM)
-        yield MagicMock()
-        pytest.fail("it went on")
+        watch.round.side_effect = AssertionError("it went on")
+        return MagicMock()
 
-    monkeypatch.setattr("bridge.verify.watch.Watch", MagicMock())
-    monkeypatch.setattr(watching, "_rounds", rounds)
+    watch = MagicMock()
+    watch.__enter__.return_value = watch
+    watch.round.side_effect = signalled
+    monkeypatch.setattr("bridge.verify.watch.Watch", lambda *_: watch)
     monkeypatch.setattr(watching, "json_lines", lambda _: [])
     assert watching.watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)

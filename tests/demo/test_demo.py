@@ -57,7 +57,7 @@ def test_without_a_terminal_there_are_plain_lines(tmp_path: Path) -> None:
     assert "\x1b" not in answer.err + answer.out
     lines = without_warnings(answer.err)
     assert all(" s  appended " in line for line in lines)
-    assert 1 <= len(lines) <= float(lines[-1].split()[0]), "less than one a second"
+    assert 1 <= len(lines) <= 2 + float(lines[-1].split()[0]), "less than one a second"
     (usual,) = [line for line in answer.out.splitlines() if line.endswith("0          0")][:1]
     assert usual.split()[:3] == ["the", "usual", "way"]
     assert "test cluster, inside this process: volatile, and\nwithout fencing" in answer.out

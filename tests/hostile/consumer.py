@@ -44,7 +44,10 @@ class TopicReader:
         self._admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
 
     def log_length(self, topic: str, partitions: int) -> int:
-        """Offsets used in a topic, by markers and uncommitted records too; 0 until it exists."""
+        """Offsets used in a topic, by markers and uncommitted records too; 0 until it exists.
+
+        Not for one that was deleted since this reader has seen it.
+        """
         if topic not in self._seen:  # to list all topics is dear on a broker that tests share
             self._seen.update(self._topics())
         if topic not in self._seen:

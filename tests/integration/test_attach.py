@@ -228,6 +228,7 @@ def test_rows_moved_between_partitions_stay_single_events(target: Target, place:
         stage.attach()
         writers = HostileWriters(stage.writer_url, target, 2_000, writers=4)
         with stage.relay() as relay:
+            wait_until(stage.attached_at, 60, "the relay is attached")
             writers.start()
             try:
                 while writers.running:

@@ -147,7 +147,7 @@ def test_a_small_client_queue_waits_for_a_frozen_broker(
     )
     with stage.relay() as relay:
         stage.append(rows("first", 1))
-        stage.wait_for_traffic(relay, 1)
+        stage.wait_for(stage.stored())
         fragile_kafka.pause()
         stage.append([e for n in range(10) for e in rows(f"e-{n}", 100)])
         let_pass(10)

@@ -2,8 +2,7 @@
 
 import json
 import random
-import uuid
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from contextlib import redirect_stdout
 from io import StringIO
 from typing import Any
@@ -14,12 +13,11 @@ from bridge.cli.exits import run
 from bridge.config import load_config
 from bridge.relay.assemble import assemble_relay
 from tests.hostile.events import Event
-from tests.hostile.relays import Moment
 from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
+from tests.integration.proxy import kill_behind_commits
 from tests.integration.stage import Stage, event_ids, rows
 from tests.services import KafkaBroker
-from tests.waiting import wait_until
 
 _WAITING = 6
 _LARGE = 5_000
@@ -217,8 +215,7 @@ def test_kills_while_parking_and_releasing_change_nothing(
         for pid in entities
     ]
     stage.append(events)
-    letters = f"{stage.app}--orders--dlq"
-    _kill_again_and_again(stage, rng, [letters, stage.topic()])
+    _kill_again_and_again(stage, rng)
     _catch_up(stage)
     assert {pid: e["first"] for pid, e in _parked(stage).items()} == poisoned
     waiting = sum(240 - nr + 1 for nr in poisoned.values())
@@ -226,21 +223,17 @@ def test_kills_while_parking_and_releasing_change_nothing(
 
     _mend(stage, administrator)
     _dlq(stage, "replay", "--all", "--wait", "0", code=_WAITING)
-    _kill_again_and_again(stage, rng, [stage.topic()])
+    _kill_again_and_again(stage, rng)
     _catch_up(stage)
     assert _parked(stage) == {}
     stage.judge()
     assert _counts(stage) == {}
 
 
-def _kill_again_and_again(stage: Stage, rng: random.Random, topics: Sequence[str]) -> None:
-    """Two lives of a relay, each ended while the topics grow."""
+def _kill_again_and_again(stage: Stage, rng: random.Random) -> None:
+    """Two lives of a relay, each ended in one of its first transactions."""
     for _ in range(2):
-        with stage.relay(uuid.uuid4().hex) as relay:
-            wait_until(lambda: "attached" in relay.printed(), 60, "the relay is at work")
-            moment = Moment(rng.randint(1, 150), 1.0)
-            moment.wait(relay, lambda: sum(stage.reader.log_length(name, 1) for name in topics))
-            relay.kill()
+        kill_behind_commits(stage.bridge, stage.servers, rng.randint(2, 8))
 
 
 def _event(pid: str, nr: int, padding: int) -> Event:

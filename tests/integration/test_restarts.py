@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.hostile.relays import Bridge, Relay, write_config
+from tests.integration.proxy import kill_behind_commits
 from tests.integration.stage import Stage, rows
 from tests.services.ports import reserve_port
 from tests.waiting import wait_until
@@ -25,10 +26,10 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
     for life in range(kills):
         batch = [e for n in range(20) for e in rows(f"e-{n}", 40, start=life * 40 + 1)]
         stage.append(batch)
-        with stage.relay() as relay:
-            stage.wait_for_traffic(relay, 1)
-            relay.kill()
-        attached = relay.printed().count("attached")
+        before = stage.reader.log_length(stage.topic(), 1)
+        kill_behind_commits(stage.bridge, stage.servers, 1)  # its claim
+        assert stage.reader.log_length(stage.topic(), 1) > before
+        attached = stage.bridge.log.read_text().count("attached")
         with stage.relay() as relay:
             wait_until(_attached_again(relay, attached), 60, "the next relay is at work")
             stage.wait_for(batch, 10)
@@ -39,13 +40,14 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
 def test_a_relay_told_to_stop_ends_cleanly_at_any_moment(stage: Stage, stops: int) -> None:
     stage.append([e for n in range(_BACKLOG // 50) for e in rows(f"e-{n}", 50)])
     rng = random.Random(stops)
+    attached = 0
     for _ in range(stops):
         with stage.relay() as relay:
-            attached = relay.printed().count("attached")
             wait_until(_attached_again(relay, attached), 30, "the relay is at work")
             moment_s = time.monotonic() + rng.uniform(0, 0.6)
             wait_until(lambda at=moment_s: time.monotonic() >= at)  # type: ignore[misc]
             assert relay.terminate(10) == 0, relay.printed()
+        attached = relay.printed().count("attached")
     stage.bridge.run("relay", "--until-caught-up")
     assert len(stage.records()) == _BACKLOG
     stage.judge()
