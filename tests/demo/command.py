@@ -1,29 +1,14 @@
 """Running the demonstration as its users do."""
 
-import json
 import os
 import subprocess
 import sys
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-__all__ = ["Answer", "environment", "run_demo", "start_demo", "without_warnings"]
+from tests.hostile.relays import Ended
 
-
-@dataclass(frozen=True)
-class Answer:
-    """What it said."""
-
-    code: int
-    out: str
-    err: str
-
-    @property
-    def json(self) -> Any:
-        """Its output as JSON."""
-        return json.loads(self.out)
+__all__ = ["environment", "run_demo", "start_demo", "without_warnings"]
 
 
 def environment(folder: Path) -> Mapping[str, str]:
@@ -43,14 +28,14 @@ def start_demo(folder: Path, *arguments: str) -> "subprocess.Popen[str]":
     )
 
 
-def run_demo(folder: Path, *arguments: str) -> Answer:
+def run_demo(folder: Path, *arguments: str) -> Ended:
     """Run it to its end."""
     process = start_demo(folder, *arguments)
     try:
         out, err = process.communicate(timeout=150)
     finally:
         process.kill()
-    return Answer(process.returncode, out, err)
+    return Ended(process.returncode, out, err)
 
 
 def without_warnings(err: str) -> list[str]:
