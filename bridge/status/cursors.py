@@ -1,4 +1,4 @@
-"""The last committed cursor of a journal, for people and for JSON."""
+"""The last committed cursors of a journal: whether they hold, and how they are shown."""
 
 from collections.abc import Iterator
 from dataclasses import asdict, replace

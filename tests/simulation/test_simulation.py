@@ -30,7 +30,7 @@ _ONCE_FAILED = {
 }
 """Worlds that found a fault, by the fault."""
 
-_FOUND_BY = {
+_FIRST_SEEDS = {
     "cursor-kept-across-producers": 15,
     "cursor-read-up-to-stable-offset": 12,
     "ids-given-up-without-second-read": 36,
@@ -73,7 +73,7 @@ def test_worlds_that_once_failed_hold(plan: Plan) -> None:
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.name)
 def test_deliberate_faults_are_found(mutation: Mutation) -> None:
-    plans = sorted(mutation.plans(), key=lambda plan: plan.seed != _FOUND_BY.get(mutation.name))
+    plans = sorted(mutation.plans(), key=lambda plan: plan.seed != _FIRST_SEEDS.get(mutation.name))
     with mutation.makes():
         failures = (run_plan(plan).failure for plan in plans)
         assert any(failures), f"not found within {mutation.within} seeds"
