@@ -50,9 +50,13 @@ os.environ.setdefault(
     "-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote",
 )
 
-# No time limits for properties: the machine may be busy with servers.
+# No time limits for properties: the machine may be busy with servers. The parent is named, or it
+# would be another one where `CI` is set, one that does not go with `--hypothesis-seed`.
 hypothesis.settings.register_profile(
-    "patient", deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+    "patient",
+    hypothesis.settings.get_profile("default"),
+    deadline=None,
+    suppress_health_check=[hypothesis.HealthCheck.too_slow],
 )
 hypothesis.settings.load_profile("patient")
 
