@@ -13,7 +13,7 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
   && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$$@"; \
   else echo "missing, please install: $$*" >&2; fi
 
-.PHONY: setup python packages demo quickstart lint compiled test test-full test-mysqlclient simulate chaos benchmark
+.PHONY: setup python packages upgrade demo quickstart lint compiled test test-full test-mysqlclient simulate chaos benchmark
 
 # Side by side: each keeps one core busy.
 setup: python
@@ -31,12 +31,25 @@ packages:
 	command -v mvn >/dev/null || set -- "$$@" maven; \
 	[ $$# = 0 ] || { $(INSTALL); }
 
-$(VENV)/.ready: pyproject.toml
+$(VENV)/.made:
 	@[ -n "$(PYTHON)" ] || { echo 'Python 3.11 or newer with venv is needed' >&2; exit 1; }
 	[ -x $(BIN)/python ] || $(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install -q --upgrade 'pip>=25.1'
-	$(BIN)/python -m pip install -q -e '.[cassandra,dynamodb,mongodb,mysql,postgres,s3]' --group dev
 	touch $@
+
+WANTED := -e '.[cassandra,dynamodb,mongodb,mysql,postgres,s3]' --group dev
+
+# The releases are fixed: warnings fail tests and new rules fail `lint`, so anybody's next release
+# could fail a commit that has passed.
+$(VENV)/.ready: $(VENV)/.made pyproject.toml constraints.txt
+	$(BIN)/python -m pip install -q $(WANTED) --constraint constraints.txt
+	touch $@
+
+# Moves constraints.txt to the newest releases, which are those that users get.
+upgrade: python $(VENV)/.made
+	$(BIN)/python -m pip install -q --upgrade --upgrade-strategy eager $(WANTED)
+	pins=$$($(BIN)/python -m pip freeze --exclude-editable) \
+	  && printf '%s\n' '# What the tests run with; written by `make upgrade`.' "$$pins" > constraints.txt
 
 # What is lost the usual way, and what is not: no server is needed.
 demo: python $(VENV)/.ready
