@@ -1,0 +1,173 @@
+"""What relays may expect of their group, be it Kafka's or the simulation's."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection, Iterator, Set
+from contextlib import suppress
+from typing import Protocol, TypeVar
+
+import pytest
+
+from bridge.errors import UnavailableError
+from bridge.relay.instance import Membership
+from bridge.relay.runtime import Runtime
+
+__all__ = ["SHARDS", "AskedMembership", "GroupSubject", "MembershipContract"]
+
+SHARDS = 2
+
+_ALL = frozenset(range(SHARDS))
+_ENDLESS_SESSION_MS = 600_000
+_SHORT_SESSION_MS = 2_000
+_POLL_MS = 20.0
+_LETTING_GO_MS = 1_000.0
+
+T = TypeVar("T")
+
+
+class AskedMembership(Membership, Protocol):
+    """With the question that a shard's relay asks before it fences another."""
+
+    def holds(self, shard: int) -> bool: ...
+
+
+class GroupSubject(ABC):
+    """A group over `SHARDS` shards.
+
+    Attributes:
+        runtime: in which its members run.
+        changes: who got or gave up which shard, in the order in which that was.
+    """
+
+    def __init__(self, runtime: Runtime) -> None:
+        self.runtime = runtime
+        self.changes: list[tuple[str, str, int]] = []
+        self._members: list[_Member] = []
+
+    @abstractmethod
+    def membership(self, owner: str, session_ms: int) -> AskedMembership:
+        """One that has not joined yet."""
+
+    @abstractmethod
+    def cut_off(self, owner: str) -> None:
+        """From now on nothing of a member reaches the group."""
+
+    @abstractmethod
+    def until(self, predicate: Callable[[], object], what: str) -> None:
+        """Let time pass until something is so, but far less than an endless session."""
+
+    def joined(self, owner: str, session_ms: int = _ENDLESS_SESSION_MS) -> "_Member":
+        """A member that is served by a task of its own."""
+        self._members.append(_Member(self, owner, self.membership(owner, session_ms)))
+        return self._members[-1]
+
+    def until_shared(self, *members: "_Member") -> None:
+        """Until they have all shards, as evenly as can be."""
+
+        def shared() -> bool:
+            parts = [member.shards for member in members]
+            even = max(map(len, parts)) - min(map(len, parts)) <= 1
+            return even and sorted(shard for part in parts for shard in part) == sorted(_ALL)
+
+        self.until(shared, "the shards are shared out")
+
+    def ask(self, question: Callable[[], T]) -> T:
+        """The answer to a question that takes its time; asked again while nobody can tell."""
+        answers: list[T] = []
+
+        def run() -> None:
+            while not answers:
+                with suppress(UnavailableError):
+                    answers.append(question())
+
+        self.runtime.spawn("question", run)
+        self.until(lambda: answers, "an answer")
+        return answers[0]
+
+    def close(self) -> None:
+        """All members leave."""
+        for member in self._members:
+            member.leave()
+
+
+class _Member:
+    """Polls as a relay does, and takes its time to let go of a shard."""
+
+    def __init__(self, group: GroupSubject, owner: str, membership: AskedMembership) -> None:
+        self._group = group
+        self._owner = owner
+        self._leaving = self._left = False
+        self.membership = membership
+        self.shards: frozenset[int] = frozenset()
+        group.runtime.spawn(owner, self._serve)
+
+    def holds(self) -> Set[int]:
+        """Its shards by the group's own word."""
+        return self._group.ask(lambda: set(filter(self.membership.holds, _ALL)))
+
+    def leave(self) -> None:
+        self._leaving = True
+        self._group.until(lambda: self._left, f"{self._owner} has left")
+
+    def _serve(self) -> None:
+        self.membership.join(self._let_go)
+        while not self._leaving:
+            self.membership.poll(_POLL_MS)
+            self._note("got", self.membership.assigned - self.shards)
+            self.shards = self.membership.assigned
+        self.membership.close()
+        self._left = True
+
+    def _let_go(self, shards: Collection[int]) -> None:
+        if not self._leaving:
+            self._group.runtime.pause(_LETTING_GO_MS)
+        self._note("gave up", shards)
+        self.shards -= set(shards)
+
+    def _note(self, change: str, shards: Collection[int]) -> None:
+        self._group.changes.extend((self._owner, change, shard) for shard in sorted(shards))
+
+
+class MembershipContract:
+    """Subclasses give the fixture `group`."""
+
+    @pytest.fixture(autouse=True)
+    def _members_leave(self, group: GroupSubject) -> Iterator[None]:
+        yield
+        group.close()
+
+    def test_who_is_alone_has_every_shard(self, group: GroupSubject) -> None:
+        only = group.joined("only")
+        group.until_shared(only)
+        assert only.holds() == _ALL
+        assert not group.ask(only.membership.has_others)
+
+    def test_only_what_must_move_does_and_not_before_it_is_let_go(
+        self, group: GroupSubject
+    ) -> None:
+        first = group.joined("first")
+        group.until_shared(first)
+        second = group.joined("second")
+        group.until_shared(first, second)
+        (moved,) = second.shards
+        assert group.changes[SHARDS:] == [("first", "gave up", moved), ("second", "got", moved)]
+        assert (first.holds(), second.holds()) == (_ALL - {moved}, {moved})
+
+    def test_one_too_many_stands_by_until_another_leaves(self, group: GroupSubject) -> None:
+        first, second = group.joined("first"), group.joined("second")
+        group.until_shared(first, second)
+        before, (freed,) = len(group.changes), first.shards
+        standby = group.joined("standby")
+        group.until(lambda: group.ask(standby.membership.has_others), "it sees the others")
+        assert standby.holds() == set()
+        first.leave()
+        group.until_shared(second, standby)
+        assert group.changes[before] == ("first", "gave up", freed)
+        assert (len(second.holds()), len(standby.holds())) == (1, 1)
+
+    def test_who_falls_silent_loses_its_shards_with_its_session(self, group: GroupSubject) -> None:
+        silent, other = group.joined("silent", _SHORT_SESSION_MS), group.joined("other")
+        group.until_shared(silent, other)
+        group.cut_off("silent")
+        group.until_shared(other)
+        assert other.holds() == _ALL
+        group.until(lambda: not group.ask(other.membership.has_others), "it is no member")

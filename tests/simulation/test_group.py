@@ -1,0 +1,98 @@
+"""The suites of relays' and projections' groups on the simulation's coordinator."""
+
+from collections import Counter
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import closing
+from random import Random
+from typing import Any, cast
+
+import pytest
+
+from bridge.kafka.memory_broker import BrokerError
+from tests.contracts.consumer import ConsumerContract, ConsumerSubject
+from tests.contracts.membership import SHARDS, GroupSubject, MembershipContract
+from tests.kafka.test_memory import MemorySubject
+from tests.simulation.cluster import SimBroker
+from tests.simulation.consuming import SimConsumer
+from tests.simulation.coordinator import Coordinator
+from tests.simulation.event_loop import SimLoop, run_coroutine
+from tests.simulation.membership import SimMembership
+from tests.simulation.network import BrokerLink, Weather
+from tests.simulation.plan import Plan, Streams
+from tests.simulation.scheduler import Process, Scheduler, SimRuntime
+
+_LIMIT_MS = 60_000
+
+
+class _SimGroup(GroupSubject):
+    def __init__(self, coordinator: Coordinator, scheduler: Scheduler) -> None:
+        super().__init__(SimRuntime(scheduler, Process("members")))
+        self._coordinator = coordinator
+        self._scheduler = scheduler
+        self._cut_off: set[str] = set()
+
+    def membership(self, owner: str, session_ms: int) -> SimMembership:
+        def call(request: Callable[[], object]) -> object:
+            self.runtime.pause(1)
+            if owner in self._cut_off:
+                raise BrokerError("_TIMED_OUT")
+            return request()
+
+        return SimMembership(self._coordinator, owner, call, self.runtime, session_ms)
+
+    def cut_off(self, owner: str) -> None:
+        self._cut_off.add(owner)
+
+    def until(self, predicate: Callable[[], object], what: str) -> None:
+        deadline_ms = self._scheduler.now_ms + _LIMIT_MS
+        while not predicate():
+            fiber = self._scheduler.step()
+            assert fiber is not None, f"never: {what}"
+            assert fiber.failure is None
+            assert self._scheduler.now_ms < deadline_ms, f"not within a minute: {what}"
+
+
+class _SimConsumers(ConsumerSubject):
+    def __init__(self, coordinator: Coordinator, scheduler: Scheduler) -> None:
+        kafka = MemorySubject()
+        super().__init__(kafka)
+        self._coordinator = coordinator
+        self._scheduler = scheduler
+        self._process = Process("consumers")
+        plan = Plan.of_seed(0)
+        weather = Weather(plan, Streams(plan), scheduler, Counter())
+        weather.calm = True
+        # What a world's broker adds is for the ground truth, and of no concern to a reader.
+        self._link = BrokerLink(cast("SimBroker", kafka.broker), weather, self._process)
+
+    def consumer(self) -> SimConsumer:
+        return SimConsumer(self._coordinator, self.places, self._link, "consumer")
+
+    def run(self, main: Coroutine[Any, Any, None]) -> None:
+        loop = SimLoop(self._scheduler, self._process)
+        fiber = self._scheduler.spawn(self._process, lambda: run_coroutine(loop, main))
+        while not fiber.done:
+            self._scheduler.step()
+        if fiber.failure is not None:
+            raise fiber.failure
+
+
+@pytest.fixture(params=range(5))
+def world(request: pytest.FixtureRequest) -> Iterator[tuple[Coordinator, Scheduler]]:
+    """For some seeds, which decide who runs first."""
+    rng = Random(request.param)
+    coordinator = Coordinator(SHARDS, rng, lambda: None)
+    with closing(Scheduler(rng, coordinator.advance)) as scheduler:
+        yield coordinator, scheduler
+
+
+class TestSimulatedGroup(MembershipContract):
+    @pytest.fixture
+    def group(self, world: tuple[Coordinator, Scheduler]) -> GroupSubject:
+        return _SimGroup(*world)
+
+
+class TestSimulatedConsumer(ConsumerContract):
+    @pytest.fixture
+    def subject(self, world: tuple[Coordinator, Scheduler]) -> ConsumerSubject:
+        return _SimConsumers(*world)
