@@ -2,6 +2,9 @@
 
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from typing import Any
 
 import psycopg
 import pytest
@@ -24,6 +27,11 @@ from tests.waiting import wait_until
 
 TABLE = JournalTable("actor-ts", None, "public", "events", reader=(APP, NAME))
 NARROW = PageLimits(max_rows=50, max_bytes=100_000)
+
+_WAITS_FOR_A_STANDBY = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+_LOOKS_AT_LOCKS = (
+    "SELECT 1 FROM pg_stat_activity WHERE query LIKE '%pg_locks%' AND pid <> pg_backend_pid()"
+)
 
 
 class Shop(PostgresSubject):
@@ -281,6 +289,43 @@ def test_an_open_transaction_is_waited_for_when_the_slot_is_made_but_not_for_eve
     assert shop.slots() == []
     shop.installer().install(None)
     assert len(shop.slots()) == 1
+
+
+def test_a_commit_that_is_in_the_log_but_not_visible_yet_is_waited_for_when_the_slot_is_made(
+    private_postgres: PostgresFactory,
+) -> None:
+    """It is not after the slot, and a history that is read now would lack it."""
+    server = private_postgres({"synchronous_standby_names": "away", "synchronous_commit": "local"})
+    with ExitStack() as stack:
+        shop = stack.enter_context(closing(Shop(server.create_database(), TABLE)))
+        shop.drop_slot()
+        pool = stack.enter_context(ThreadPoolExecutor())
+        first, second, late = (stack.enter_context(psycopg.connect(shop.url)) for _ in range(3))
+        release = stack.enter_context(ExitStack())
+        release.callback(shop.run, "SELECT pg_cancel_backend(%s)", late.info.backend_pid)
+        # The slot waits for open transactions twice; for those that begin after that it does not.
+        first.execute("SELECT pg_current_xact_id()")
+        installed = pool.submit(shop.installer().install, None)
+        wait_until(lambda: _holds_up(shop, first), 60, "the slot waits")
+        second.execute("SELECT pg_current_xact_id()")
+        first.rollback()
+        wait_until(lambda: _holds_up(shop, second), 60, "the slot waits again")
+        late.execute("SET synchronous_commit = on")
+        late.execute("INSERT INTO events VALUES ('late', 1, '', 'a', 1)")
+        committed = pool.submit(late.commit)
+        wait_until(lambda: shop.run(_WAITS_FOR_A_STANDBY), 60, "the commit waits for the standby")
+        second.rollback()
+        wait_until(lambda: installed.done() or shop.run(_LOOKS_AT_LOCKS), 60, "a slot")
+        assert not installed.done()
+        release.close()
+        committed.result(60)
+        installed.result(60)
+        assert keys(Reading(shop).poll()) == [("late", 1)]
+
+
+def _holds_up(shop: Shop, session: psycopg.Connection[Any]) -> bool:
+    query = "SELECT 1 FROM pg_stat_activity WHERE %s = ANY (pg_blocking_pids(pid))"
+    return bool(shop.run(query, session.info.backend_pid))
 
 
 def test_uninstall_leaves_nothing_but_the_installation_of_others(shop: Shop) -> None:

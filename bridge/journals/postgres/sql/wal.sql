@@ -72,6 +72,17 @@ BEGIN ISOLATION LEVEL REPEATABLE READ
 -- name: as_of
 SET TRANSACTION SNAPSHOT {snapshot}
 
+-- name: committing
+-- Transactions that the snapshot takes for ended and that still hold their own lock. Locks name
+-- them by 32 bits: it is the id that lies nearest to the snapshot.
+SELECT l.transactionid::text
+FROM pg_catalog.pg_locks AS l,
+     pg_catalog.pg_current_snapshot() AS seen,
+     LATERAL (SELECT pg_catalog.pg_snapshot_xmax(seen)::text::bigint - 2147483648) AS far (back)
+WHERE l.locktype = 'transactionid' AND l.mode = 'ExclusiveLock' AND l.granted
+  AND pg_catalog.pg_visible_in_snapshot(
+        (back + ((l.transactionid::text::bigint - back) & 4294967295))::text::xid8, seen)
+
 -- name: forget_before
 DELETE FROM {before} WHERE app = {app} AND journal = {journal}
 

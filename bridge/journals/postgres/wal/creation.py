@@ -4,6 +4,7 @@ The slot and a snapshot of the database are made together: the snapshot sees exa
 committed before the first transaction that the slot will give. Which events those are is noted.
 """
 
+import time
 from contextlib import closing
 from typing import Any
 
@@ -19,6 +20,9 @@ __all__ = ["create_publication", "create_slot", "removal_statements", "slot_stat
 
 PATIENCE_S = 60
 """How long each transaction that is open when the slot is made may take to end."""
+
+_PAUSE_S = 0.02
+_END_IT = "end it, or try again later: pg_stat_activity and pg_prepared_xacts show it"
 
 _PUBLICATION = ("drop_slot", "drop_publication", "create_publication")
 _BEFORE = ("forget_before", "note_before")
@@ -58,7 +62,7 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
             raise SetupError(
                 "a replication slot begins only when each transaction that is open in the server "
                 f"has ended, and one did not within {PATIENCE_S} s ({e.diag.context})",
-                "end it, or try again later: pg_stat_activity and pg_prepared_xacts show it",
+                _END_IT,
             ) from None
         if made is None:
             raise SetupError("PostgreSQL has made no replication slot", "try again")
@@ -76,6 +80,26 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
 def _note_before(conn: Connection[Any], names: WalNames, snapshot: str) -> None:
     conn.execute(names.statement("begin_as_of").encode())
     conn.execute(names.statement("as_of", snapshot=sql.Literal(snapshot)).encode())
+    _await_commits(conn, names)
     for statement in _BEFORE:
         conn.execute(names.statement(statement).encode())
     conn.execute("COMMIT")
+
+
+def _await_commits(conn: Connection[Any], names: WalNames) -> None:
+    """Return when all that is committed for the snapshot is so for everybody.
+
+    A slot's snapshot goes by the log, in which a commit stands before the rest of the server knows
+    of it. While it waits for a standby, the history would be read without its rows. And for a
+    moment its rows would even pass for aborted, and be marked so for good ("Race conditions in
+    logical decoding", pgsql-hackers, January 2026).
+    """
+    deadline = time.monotonic() + PATIENCE_S
+    while waiting := conn.execute(names.statement("committing").encode()).fetchone():
+        if time.monotonic() > deadline:
+            raise SetupError(
+                f"transaction {waiting[0]} is committed, but did not end within {PATIENCE_S} s: "
+                "it may be waiting for a synchronous standby",
+                _END_IT,
+            )
+        time.sleep(_PAUSE_S)
