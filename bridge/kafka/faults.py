@@ -50,4 +50,8 @@ def _bridge_error(error: KafkaError, verdict: Verdict, doing: str) -> BridgeErro
         return OperatorError(what, "see whether another relay runs for this journal")
     if "AUTHORIZATION" in error.name():
         return UnavailableError(what, "give the relay's principal the right; it goes on by itself")
+    if error.code() == KafkaError.INVALID_REPLICATION_FACTOR:  # also while brokers are away
+        return UnavailableError(
+            what, "start the missing brokers, or lower topics.replication_factor"
+        )
     return UnavailableError(what, "check that the brokers are up; it goes on by itself")

@@ -295,10 +295,16 @@ class KafkaTopics:
 
     def _in_sync(self) -> dict[str, str]:
         """Two replicas must hold a record where the cluster has three; else none may be lost."""
-        brokers = len(self._metadata("counting brokers").brokers)
-        factor = self._defaults.replication_factor
-        replicas = brokers if factor == -1 else factor
-        return {"min.insync.replicas": "2"} if min(brokers, replicas) >= 3 else {}
+        replicas = self._defaults.replication_factor
+        if replicas == -1:
+            replicas = len(_brokers(self._metadata("counting brokers")))
+        return {"min.insync.replicas": "2"} if replicas >= 3 else {}
+
+
+def _brokers(cluster: ClusterMetadata) -> set[int]:
+    """One that is away is not listed, but its replicas are."""
+    partitions = (one for topic in cluster.topics.values() for one in topic.partitions.values())
+    return {*cluster.brokers, *(broker for one in partitions for broker in one.replicas)}
 
 
 def _was_created(name: str, request: "Future[None]") -> bool:

@@ -31,7 +31,6 @@ _STOP = frozenset(
         "UNSUPPORTED_FOR_MESSAGE_FORMAT",
         "INVALID_TRANSACTION_TIMEOUT",
         "INVALID_CONFIG",
-        "INVALID_REPLICATION_FACTOR",
         "INVALID_PARTITIONS",
         "TOPIC_EXCEPTION",  # name refused by the broker: illegal, or collides with another
         "POLICY_VIOLATION",
@@ -45,9 +44,9 @@ _STOP = frozenset(
 def triage(name: str) -> Verdict:
     """Verdict on an error of any Kafka call, by its code name (``_TIMED_OUT``, ``NOT_LEADER…``).
 
-    Unlisted errors (time-outs, transport, leader elections, too few replicas, unknown or aborted
-    transactions, deleted topics, withdrawn rights) end the life of the producer: a new one reads
-    the cursor and so learns what was committed. Nothing is ever skipped.
+    Unlisted errors (time-outs, transport, leader elections, too few replicas or brokers, unknown or
+    aborted transactions, deleted topics, withdrawn rights) end the life of the producer: a new one
+    reads the cursor and so learns what was committed. Nothing is ever skipped.
     """
     if name in _FENCED:
         return Verdict.FENCED

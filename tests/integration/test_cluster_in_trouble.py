@@ -1,9 +1,11 @@
 """A cluster of three brokers in trouble: elections, lost brokers, a full disk, quotas."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from contextlib import suppress
 
 import pytest
 
+from bridge.errors import UnavailableError
 from bridge.kafka.settings import KafkaSettings
 from bridge.kafka.topics import TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
 from tests.contracts.unmarked import OutageContract
@@ -16,6 +18,8 @@ from tests.integration.quotas import lift_limit, limit_producers
 from tests.integration.stage import Stage, rows
 from tests.services import KafkaBroker, ServiceMissingError, resolve_kafka
 from tests.waiting import wait_until
+
+pytestmark = pytest.mark.timeout(600)  # a busy machine takes its time to start brokers
 
 _NODES = (1, 2, 3)
 
@@ -55,18 +59,14 @@ def _expect_all(stage: Stage, relay: Relay) -> None:
     stage.bridge.verify()
 
 
-@pytest.mark.parametrize(
-    "nodes",
-    [_NODES[:1], pytest.param(_NODES, marks=pytest.mark.slow)],
-    ids=["of-one-broker", "of-all-brokers"],
-)
+@pytest.mark.slow  # the short form of the chaos run loses a broker too
 def test_elections_lose_and_double_nothing(
-    nodes: Sequence[int], trio: Stage, cluster: KafkaBroker, administrator: Administrator
+    trio: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
     """Brokers restarted in turn: what they lead and coordinate moves away and back."""
     with trio.relay() as relay:
         with Load(trio.url, pause_s=0.02):
-            for node in nodes:
+            for node in _NODES:
                 trio.wait_for_traffic(relay)
                 cluster.stop(node)
                 trio.wait_for_traffic(relay)
@@ -107,9 +107,23 @@ def test_too_few_replicas_hold_the_relay_up_until_they_are_back(
         why = f"{trio.topic()}[0] has 2 of 3 replicas in sync"
         wait_until(lambda: why in relay.printed(), 100, "the reason")
         relay.check_alive()
+        assert _in_sync_of_a_new_topic(cluster, f"{trio.app}-new") == "2"
         cluster.start(follower)
         trio.wait_for(held, 60)
         _expect_all(trio, relay)
+
+
+def _in_sync_of_a_new_topic(cluster: KafkaBroker, name: str) -> str:
+    """How many replicas a topic wants that is made now, as a relay would make it."""
+
+    def made() -> str | None:
+        topics = KafkaTopics(KafkaSettings(cluster.bootstrap_servers, {}), TopicDefaults(1, -1))
+        with suppress(UnavailableError):
+            topics.ensure([name])
+            return topics.facts_and_settings([name])[name][1]["min.insync.replicas"]
+        return None
+
+    return wait_until(made, 100, f"topic {name}")
 
 
 @pytest.mark.slow
@@ -175,6 +189,5 @@ def outage(cluster: KafkaBroker, app: str) -> RealOutage:
     return RealOutage(cluster, app)
 
 
-@pytest.mark.timeout(600)  # a busy machine takes its time to start brokers and to miss one
 class TestOutage(OutageContract):
     """A broker is away while transactions end."""

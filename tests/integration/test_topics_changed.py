@@ -2,11 +2,13 @@
 
 import pytest
 
+from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator
-from tests.integration.conftest import StageFactory
+from tests.integration.conftest import LONG_SESSIONS, StageFactory
 from tests.integration.load import Load
 from tests.integration.stage import Stage, event_ids, rows
 from tests.services import KafkaBroker
+from tests.waiting import wait_until
 
 _OPERATOR = 6
 _STOP = {"relay": {"on_poison": "stop"}}
@@ -18,8 +20,9 @@ def administrator(kafka: KafkaBroker) -> Administrator:
 
 
 def test_a_deleted_topic_stops_the_relay_which_names_what_may_be_lost(
-    stage: Stage, administrator: Administrator
+    make_stage: StageFactory, administrator: Administrator
 ) -> None:
+    stage = make_stage(more=LONG_SESSIONS)
     kept = rows("kept", 2, tags=("audit",))
     with stage.relay() as relay:
         stage.append(kept)
@@ -27,12 +30,24 @@ def test_a_deleted_topic_stops_the_relay_which_names_what_may_be_lost(
         with Load(stage.url, threads=1):
             stage.wait_for_traffic(relay)
             administrator.delete_topic(stage.topic())
-            assert relay.wait() == _OPERATOR
+            assert relay.wait(90) == _OPERATOR
     said = relay.printed()
     assert f"topic {stage.topic()} (id " in said
     assert "rows were published since all topics last matched, from position snapshot" in said
     # The other topic is as it was; nobody has made the deleted one anew.
     assert event_ids(stage.records()) == [event.id for event in kept]
+
+
+def test_too_few_brokers_for_a_new_topic_park_nothing(stage: Stage) -> None:
+    """Brokers answer the same while some of them are restarted."""
+    stage.bridge.run("relay", "--until-caught-up")
+    events = rows("p", 3)
+    stage.append(events)
+    with Relay(stage.bridge.but_for("topics.replication_factor", 2, "twofold")) as relay:
+        wait_until(lambda: "INVALID_REPLICATION_FACTOR" in relay.printed(), 60, "the reason")
+        assert relay.terminate() == 0
+    stage.bridge.run("relay", "--until-caught-up")
+    assert event_ids(stage.records()) == [event.id for event in events]
 
 
 def test_by_choice_an_oversize_event_stops_the_relay_and_harms_no_small_one(
