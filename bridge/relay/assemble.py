@@ -4,13 +4,14 @@ import os
 import secrets
 import socket
 import time
+from collections.abc import Sequence
 from functools import partial
 
 from bridge.config import Config
 from bridge.errors import FencedError
 from bridge.journals.opening import open_outbox
 from bridge.kafka.brokers import Brokers, brokers_of
-from bridge.kafka.membership import GroupMembership, RelayGroup, relay_group_name
+from bridge.kafka.membership import GroupMember, GroupMembership, RelayGroup, relay_group_name
 from bridge.kafka.topics import cursor_topic_name
 from bridge.relay.alone import AloneMembership
 from bridge.relay.instance import InstanceSettings, RelayInstance
@@ -22,6 +23,7 @@ __all__ = ["assemble_relay", "process_name", "require_nobody"]
 
 _LEAVE_PAUSE_S = 0.1
 _LEAVE_MARGIN_S = 2.0
+_REBALANCE_S = 30.0
 
 
 def assemble_relay(
@@ -95,12 +97,16 @@ def require_nobody(config: Config, journal: str, brokers: Brokers) -> None:
         FencedError: relays run for this journal.
     """
     group = RelayGroup(brokers.settings, relay_group_name(config.app, journal))
-    deadline = time.monotonic() + config.relay.session_timeout_ms / 1000 + _LEAVE_MARGIN_S
+    session_s = config.relay.session_timeout_ms / 1000 + _LEAVE_MARGIN_S
+    began = changed = time.monotonic()
+    before: Sequence[GroupMember] | None = None
     while True:
-        overdue = time.monotonic() > deadline  # when it is asked: a slow answer tells of the past
+        asked = time.monotonic()  # a slow answer tells of the past
         if (members := group.members()) == []:
             return
-        if overdue:
+        if members != before:  # a rebalance begins every session anew, that of a dead member too
+            before, changed = members, time.monotonic()
+        if (members and asked > changed + session_s) or asked > began + session_s + _REBALANCE_S:
             names = ", ".join(member.owner for member in members or ()) or "unknown ones"
             raise FencedError(
                 f"journal {journal}: relays are running for it: {names}",

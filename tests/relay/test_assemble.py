@@ -8,6 +8,7 @@ import pytest
 
 from bridge.config import Config
 from bridge.errors import FencedError
+from bridge.kafka.membership import GroupMember
 from bridge.relay import assemble
 
 _CONFIG = Config.model_validate(
@@ -17,26 +18,43 @@ _CONFIG = Config.model_validate(
         "journals": {"orders": {"url": "sqlite:///nowhere.db", "layout": "bridge"}},
     }
 )
-_AN_HOUR_S = 3_600
+_SESSION_S = 6
 
 
-def _require_nobody(monkeypatch: pytest.MonkeyPatch, *answers: Sequence[str]) -> None:
-    """Of a group that tells these members, each time after an hour."""
+def _require_nobody(
+    monkeypatch: pytest.MonkeyPatch, *answers: Sequence[str] | None, each_s: float
+) -> None:
+    """Of a group that tells these members, or None in a rebalance, each time after so long."""
     left = list(answers)
 
-    def members() -> list[SimpleNamespace]:
-        return [SimpleNamespace(owner=owner) for owner in left.pop(0)]
+    def members() -> list[GroupMember] | None:
+        owners = left.pop(0)
+        return None if owners is None else [GroupMember(owner, ()) for owner in owners]
 
-    clock = SimpleNamespace(monotonic=lambda: -len(left) * _AN_HOUR_S, sleep=lambda _: None)
+    clock = SimpleNamespace(monotonic=lambda: -len(left) * each_s, sleep=lambda _: None)
     monkeypatch.setattr(assemble, "time", clock)
     monkeypatch.setattr(assemble, "RelayGroup", lambda *_: SimpleNamespace(members=members))
     assemble.require_nobody(_CONFIG, "orders", cast(Any, SimpleNamespace(settings=None)))
 
 
 def test_a_slow_answer_does_not_make_a_dead_relay_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    _require_nobody(monkeypatch, ["killed"], [])
+    _require_nobody(monkeypatch, ["killed"], [], each_s=3_600)
+
+
+def test_one_killed_while_it_joined_has_a_whole_session_after_the_rebalance(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    _require_nobody(monkeypatch, *[None] * _SESSION_S, *[["killed"]] * _SESSION_S, [], each_s=1)
 
 
 def test_a_member_that_outlives_its_session_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(FencedError, match="relays are running for it: living"):
-        _require_nobody(monkeypatch, ["killed", "living"], ["living"])
+        _require_nobody(monkeypatch, ["killed", "living"], *[["living"]] * 11, [], each_s=1)
+
+
+@pytest.mark.parametrize("answers", [[None, None], [None, ["restless"]]])
+def test_a_group_that_never_settles_is_not_waited_for_for_ever(
+    monkeypatch: pytest.MonkeyPatch, answers: Sequence[Sequence[str] | None]
+) -> None:
+    with pytest.raises(FencedError, match="relays are running for it"):
+        _require_nobody(monkeypatch, *[*answers] * 25, [], each_s=1)
