@@ -12,6 +12,7 @@ from tests.hostile.events import Event, EventId
 from tests.hostile.ledger import Ledger
 from tests.hostile.plans import Plan, Step, draw_plan, draw_tags
 from tests.hostile.targets import HostileTarget
+from tests.waiting import wait_until
 
 __all__ = ["HostileWriters"]
 
@@ -61,6 +62,11 @@ class HostileWriters:
         """Let them loose."""
         for thread in self._threads:
             thread.start()
+
+    def wait_for_more(self, rows: int) -> None:
+        """Return when so many more are committed, or the writers have ended."""
+        enough = self.committed + rows
+        wait_until(lambda: self.committed >= enough or not self.running, 120, f"{rows} rows more")
 
     def abandon(self) -> None:
         """End them as soon as may be; for a run that has failed."""

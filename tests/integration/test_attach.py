@@ -108,7 +108,7 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(
         writers = HostileWriters(stage.writer_url, aged, _ENDLESS, writers=2)
         writers.start()
         try:
-            _wait_for_more(writers, part)
+            writers.wait_for_more(part)
             stage.attach()
             history = stage.history()
             stage.kill_a_relay_early()
@@ -116,7 +116,7 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(
             with stage.relay() as relay:
                 earlier += rows("past-1", 3, start=101, tags=[ALL_EVENTS])
                 stage.append(earlier[-3:])
-                _wait_for_more(writers, part)
+                writers.wait_for_more(part)
                 wait_until(
                     lambda: len(stage.attached_at()) > before, 60, "the second relay attached"
                 )
@@ -130,15 +130,6 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(
         assert stage.attached_at()[before].startswith("history by time, behind")
         stage.require_sound(written, unordered=history)
         _require_history_first(stage, history)
-
-
-def _wait_for_more(writers: HostileWriters, rows_more: int) -> None:
-    enough = writers.committed + rows_more
-    wait_until(
-        lambda: writers.committed >= enough or not writers.running,
-        _WRITING_LIMIT_S,
-        f"{rows_more} rows more",
-    )
 
 
 def _end(writers: HostileWriters) -> list[Event]:
@@ -232,7 +223,7 @@ def test_rows_moved_between_partitions_stay_single_events(target: Target, place:
             writers.start()
             try:
                 while writers.running:
-                    _wait_for_more(writers, 150)
+                    writers.wait_for_more(150)
                     relay.check_alive()
                     _move_to_and_fro(stage)
                 written = writers.ground_truth(_WRITING_LIMIT_S)

@@ -14,7 +14,7 @@ from tests.integration.frameworks import (
     PekkoCassandraWriter,
     PekkoWriter,
 )
-from tests.journals.postgres.foreign import schema_dump
+from tests.journals.dumps import schema_dump
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
 

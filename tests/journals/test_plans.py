@@ -13,18 +13,25 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from bridge.journals.mysql.table import MysqlTable
+from bridge.journals.outbox import PURGE_ROWS
 from bridge.journals.postgres.table import JournalTable
 from tests.contracts.journal_history import ForeignSubject
-from tests.contracts.journal_subject import Reading, keys
+from tests.contracts.journal_subject import APP, NAME, Reading, keys
+from tests.contracts.outbox import OutboxSubject
 from tests.journals.generic.subject import CountedSubject, GenericSubject
 from tests.journals.mysql.subject import ACTOR_TS as MYSQL_ACTOR_TS
+from tests.journals.mysql.subject import ACTOR_TS_LOG as MYSQL_LOG
 from tests.journals.mysql.subject import BRIDGE as MYSQL_BRIDGE
 from tests.journals.mysql.subject import MysqlSubject
+from tests.journals.mysql.test_outbox import OutboxDatabase
 from tests.journals.postgres.subject import OUTBOX, PostgresSubject
+from tests.journals.postgres.test_outbox import OutboxTables
 from tests.journals.sqlite.subject import ACTOR_TS as SQLITE_ACTOR_TS
 from tests.journals.sqlite.subject import BRIDGE as SQLITE_BRIDGE
 from tests.journals.sqlite.subject import SqliteSubject
-from tests.services.mysql import numbers
+from tests.journals.sqlite.test_outbox import OutboxFile
+from tests.services.mysql import READABLE_LOG, numbers
 from tests.waiting import wait_until
 
 _SHORT, _LONG = 100_000, 1_000_000
@@ -68,7 +75,8 @@ Made = tuple[ForeignSubject, str, Callable[[], int]]
 def _postgres(table: JournalTable, request: pytest.FixtureRequest) -> Made:
     url: str = request.getfixturevalue("database_url")
     insert = _BRIDGE if table.layout == "bridge" else _FOREIGN
-    return PostgresSubject(url, table), insert.format(**_POSTGRES), partial(_by_postgres, url)
+    kind = OutboxTables if table == OUTBOX else PostgresSubject
+    return kind(url, table), insert.format(**_POSTGRES), partial(_by_postgres, url)
 
 
 def _generic(kind: type[GenericSubject], request: pytest.FixtureRequest) -> Made:
@@ -78,20 +86,20 @@ def _generic(kind: type[GenericSubject], request: pytest.FixtureRequest) -> Made
     return subject, insert.format(**_POSTGRES), partial(_by_postgres, url)
 
 
-def _mysql(product: str, layout: str, request: pytest.FixtureRequest) -> Made:
-    table = MYSQL_BRIDGE if layout == "bridge" else MYSQL_ACTOR_TS
-    subject = MysqlSubject(request.getfixturevalue("mysql_database")(product), table)
+def _mysql(product: str, table: MysqlTable, request: pytest.FixtureRequest) -> Made:
+    settings = {} if table.reader is None else READABLE_LOG
+    url = request.getfixturevalue("mysql_database")(product, **settings)
+    subject = OutboxDatabase(url) if table == MYSQL_ACTOR_TS else MysqlSubject(url, table)
     subject.installer().install(None)
-    insert = _BRIDGE if layout == "bridge" else _FOREIGN
+    insert = _BRIDGE if table.layout == "bridge" else _FOREIGN
     return subject, insert.format(**_MYSQL), subject.rows_looked_at
 
 
 def _sqlite(layout: str, request: pytest.FixtureRequest) -> Made:
     """It counts steps of SQLite's machine, by thousands; a row takes several."""
-    path: Path = request.getfixturevalue("tmp_path")
-    subject = SqliteSubject(
-        path / "journal.db", SQLITE_BRIDGE if layout == "bridge" else SQLITE_ACTOR_TS
-    )
+    path: Path = request.getfixturevalue("tmp_path") / "journal.db"
+    ours = layout == "bridge"
+    subject = SqliteSubject(path, SQLITE_BRIDGE) if ours else OutboxFile(path, SQLITE_ACTOR_TS)
     subject.installer().install(None)
     steps = [0]
 
@@ -107,7 +115,7 @@ def _sqlite(layout: str, request: pytest.FixtureRequest) -> Made:
 
     patch: pytest.MonkeyPatch = request.getfixturevalue("monkeypatch")
     patch.setattr("bridge.journals.sqlite.session.sqlite3.connect", counting)
-    insert = _BRIDGE if layout == "bridge" else _FOREIGN
+    insert = _BRIDGE if ours else _FOREIGN
     return subject, insert.format(**_SQLITE), lambda: steps[0] // 10
 
 
@@ -122,12 +130,17 @@ _JOURNALS: dict[str, Callable[[pytest.FixtureRequest], Made]] = {
     "postgres gaps": partial(
         _postgres, JournalTable("bridge", None, "public", "bridge_events", by_id=True)
     ),
+    "postgres wal": partial(
+        _postgres, JournalTable("actor-ts", None, "public", "events", reader=(APP, NAME))
+    ),
     "postgres counter": partial(_generic, CountedSubject),
     "generic gaps": partial(_generic, GenericSubject),
-    "mariadb gaps": partial(_mysql, "mariadb", "bridge"),
-    "mariadb gaps outbox": partial(_mysql, "mariadb", "actor-ts"),
-    "mysql gaps": partial(_mysql, "mysql", "bridge"),
-    "mysql gaps outbox": partial(_mysql, "mysql", "actor-ts"),
+    "mariadb gaps": partial(_mysql, "mariadb", MYSQL_BRIDGE),
+    "mariadb gaps outbox": partial(_mysql, "mariadb", MYSQL_ACTOR_TS),
+    "mariadb binlog": partial(_mysql, "mariadb", MYSQL_LOG),
+    "mysql gaps": partial(_mysql, "mysql", MYSQL_BRIDGE),
+    "mysql gaps outbox": partial(_mysql, "mysql", MYSQL_ACTOR_TS),
+    "mysql binlog": partial(_mysql, "mysql", MYSQL_LOG),
     "sqlite sequence": partial(_sqlite, "bridge"),
     "sqlite sequence outbox": partial(_sqlite, "actor-ts"),
 }
@@ -153,14 +166,45 @@ def test_a_relay_on_a_million_rows_looks_at_few_of_them(made: Made) -> None:
     assert attaching < _LONG // 4, "it needs the newest 20,000 events"
 
 
-def _hold(subject: ForeignSubject, fill: str, looked_at: Callable[[], int], rows: int) -> int:
-    """Check what polls look at; how many rows attaching does."""
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("published", [True, False], ids=["published", "waiting"])
+@pytest.mark.parametrize("made", [name for name in _JOURNALS if "outbox" in name], indirect=True)
+def test_a_step_of_the_purge_looks_at_few_of_a_million_rows(made: Made, published: bool) -> None:
+    subject, fill, looked_at = made
+    assert isinstance(subject, OutboxSubject)
+    subject.commit(("first", 1))
+    reading = Reading(subject)
+    reading.poll()
+    _fill(subject, fill, _LONG)
+    while published and not reading.page().drained:
+        pass
+    reading.journal.close()
+    before = looked_at()
+    with closing(subject.outbox()) as outbox:
+        claim = outbox.claim()
+        assert claim is not None
+        outbox.release(claim, reading.cursor, [])
+        outbox.purge()
+    assert looked_at() - before < _LONG // 4
+    ((left,),) = subject.execute("SELECT count(*) FROM bridge_outbox")
+    assert left == _LONG + 1 - (PURGE_ROWS if published else 1)
+
+
+def _fill(subject: ForeignSubject, fill: str, rows: int) -> None:
     subject.run(fill.replace("{last}", str(rows - 1)))
     if isinstance(subject, GenericSubject | PostgresSubject):
         subject.run("ANALYZE")  # the server does so by itself within a minute
     if isinstance(subject, CountedSubject):
         subject.run(f"UPDATE bridge_counter SET last = {rows}")
+
+
+def _hold(subject: ForeignSubject, fill: str, looked_at: Callable[[], int], rows: int) -> int:
+    """Check what polls look at; how many rows attaching does."""
+    _fill(subject, fill, rows)
     reading = Reading(subject, start="now")
+    while not reading.page().drained:  # a log is read from where it was at the installation
+        pass
     reading.journal.close()
     number = 0
 

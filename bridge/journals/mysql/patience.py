@@ -1,13 +1,21 @@
 """Executing DDL on a table that others write to, without holding them up.
 
-A DDL statement that waits for its lock makes every later writer queue behind it. So it gives way
-soon, pauses for a random time and tries again, until a limit.
+A DDL statement that waits for its lock makes every later writer queue behind it; and one that has
+read the table and now wants to write is in a deadlock with it, which the server ends by rolling the
+writer back. So a moment is looked for in which nobody uses the table. Only when none comes the lock
+is waited for: the statement gives way soon, pauses for a random time and tries again, until a
+limit.
 """
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from bridge.errors import SetupError
 from bridge.journals.mysql.blockers import blockers
 from bridge.journals.mysql.ddl import Step
 from bridge.journals.mysql.session import BusyError, Session
+from bridge.journals.mysql.statements import load
 from bridge.journals.patience import Patience
 
 __all__ = ["execute"]
@@ -16,6 +24,10 @@ _MAX_NAMED = 5
 _MARIADB_LIMIT = ("max_statement_time", "0.1")
 _MYSQL_LIMIT = ("lock_wait_timeout", "1")
 """Seconds that one try takes; MySQL knows no shorter time for a lock on a table."""
+
+_MARIADB_AT_ONCE = ("lock_wait_timeout", "0")
+_LOOKS = 500
+_LOOK_PAUSE_S = 0.01
 
 
 def execute(session: Session, step: Step, journal: str, patience: Patience) -> None:
@@ -31,19 +43,44 @@ def execute(session: Session, step: Step, journal: str, patience: Patience) -> N
             return
     elif not step.on_journal:
         session.rows(step.text)
-    else:
+    elif not _done_while_unused(session, step.text, journal):
         _try_again(session, step.text, journal, patience)
 
 
-def _try_again(session: Session, text: str, journal: str, patience: Patience) -> None:
-    limit, seconds = _MARIADB_LIMIT if session.is_mariadb else _MYSQL_LIMIT
-    deadline = patience.clock() + patience.limit_s
-    session.rows(f"SET SESSION {limit} = {seconds}")
+def _done_while_unused(session: Session, text: str, journal: str) -> bool:
+    """MariaDB can be told not to wait; MySQL can only be asked just before."""
+    with _limited(session, *(_MARIADB_AT_ONCE if session.is_mariadb else _MYSQL_LIMIT)):
+        for _ in range(_LOOKS):
+            if session.is_mariadb:
+                if _done(session, text):
+                    return True
+            elif not _seen_in_use(session, journal):
+                return _done(session, text)
+            time.sleep(_LOOK_PAUSE_S)
+    return False
+
+
+def _seen_in_use(session: Session, journal: str) -> bool:
     try:
+        return bool(session.value(load("catalog", "in_use"), {"table": journal}))
+    except SetupError:  # this user may not look
+        return False
+
+
+def _try_again(session: Session, text: str, journal: str, patience: Patience) -> None:
+    deadline = patience.clock() + patience.limit_s
+    with _limited(session, *(_MARIADB_LIMIT if session.is_mariadb else _MYSQL_LIMIT)):
         while not _done(session, text):
             if patience.clock() >= deadline:
                 raise _gave_up(session, journal, patience)
             patience.pause()
+
+
+@contextmanager
+def _limited(session: Session, limit: str, seconds: str) -> Iterator[None]:
+    session.rows(f"SET SESSION {limit} = {seconds}")
+    try:
+        yield
     finally:
         session.rows(f"SET SESSION {limit} = DEFAULT")
 

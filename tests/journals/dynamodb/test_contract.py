@@ -11,6 +11,7 @@ from tests.services.dynamodb import DynamodbServer
 
 _OF_WHOLE_PAGES = {
     "test_pages_keep_to_their_bytes_but_a_single_row_may_exceed_them",
+    "test_pages_keep_to_their_rows_and_a_restart_between_them_changes_nothing",
     "test_rows_of_a_transaction_come_together_in_the_order_of_their_insertion",
 }
 

@@ -79,6 +79,7 @@ class TestMysqlBinlogForeign(BinlogContract):
         return subject
 
 
+@pytest.mark.timeout(1_200)  # the server may have to be installed first
 @pytest.mark.parametrize("mysql_product", ["mysql"])
 @pytest.mark.parametrize("table", [BRIDGE, ACTOR_TS, BRIDGE_LOG], ids=["gaps", "outbox", "binlog"])
 def test_mysql_delivers_a_late_commit(logged_url: str, table: MysqlTable) -> None:

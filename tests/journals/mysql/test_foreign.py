@@ -17,6 +17,7 @@ from bridge.verify.mysql import MysqlSource
 from bridge.verify.source import RowState
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.contracts.outbox import purge
+from tests.journals.dumps import schema_dump
 from tests.journals.foreign_layouts import TAGS, Event, ForeignLayout, events_of, require_same
 from tests.journals.mysql.foreign import DEBEZIUM, LAYOUTS, PEKKO
 from tests.journals.mysql.subject import Client, MysqlSubject
@@ -114,12 +115,12 @@ def test_transactions_hold_up_each_other_no_more_than_without_bridge(subject: _S
 
 
 def test_a_journal_is_left_as_it_was_found(subject: _Subject) -> None:
-    found = subject.run("SHOW TABLES"), subject.run("SHOW TRIGGERS")
+    found = schema_dump(subject.url)
     for _ in range(2):
         subject.installer().install(None)
     assert subject.installer().inspect().errors == ()
     subject.installer().uninstall(None, drop_events=False)
-    assert (subject.run("SHOW TABLES"), subject.run("SHOW TRIGGERS")) == found
+    assert schema_dump(subject.url) == found
     subject.write(*events_of(["a"]))
 
 
@@ -173,9 +174,10 @@ def test_an_outbox_table_is_numbered_as_it_comes_in(outbox_table: _Subject) -> N
 
 
 def test_an_outbox_table_is_copied_once_open_transactions_have_ended(
-    outbox_table: _Subject,
+    outbox_table: _Subject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whoever writes meanwhile is neither lost nor published twice."""
+    monkeypatch.setattr("bridge.journals.mysql.patience._LOOKS", 1)  # no unused moment will come
     subject = outbox_table
     with closing(Client(subject.url)) as client, ThreadPoolExecutor(1) as pool:
         subject.write_over(client, Event("a", 0, "1", 0))

@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from functools import partial
 from threading import Event
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,44 +14,42 @@ from bridge.journals.mysql.installer import MysqlInstaller
 from bridge.journals.mysql.server import check_server
 from bridge.journals.mysql.table import MysqlTable
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
-from tests.journals.mysql.subject import ACTOR_TS, MysqlSubject
+from tests.journals.dumps import schema_dump
+from tests.journals.mysql.subject import ACTOR_TS, Client, MysqlSubject
 from tests.services import MysqlServer
 from tests.services.mysql import database_of
 from tests.waiting import wait_until
 
-_COLUMNS = """SELECT table_name, column_name, column_type, collation_name
-FROM information_schema.columns WHERE table_schema = DATABASE() ORDER BY 1, ordinal_position"""
-_TRIGGERS = """SELECT trigger_name, action_statement FROM information_schema.triggers
-WHERE trigger_schema = DATABASE()"""
-
-
-def _schema(subject: MysqlSubject) -> object:
-    return subject.run(_COLUMNS), subject.run(_TRIGGERS)
+_WAITING_FOR_A_TABLE = """SELECT 1 FROM information_schema.processlist
+WHERE db = DATABASE() AND state = 'Waiting for table metadata lock'"""
 
 
 def test_installing_again_changes_nothing(foreign: MysqlSubject) -> None:
     foreign.installer().install(None)
     foreign.commit(("p", 1))
-    before = _schema(foreign), foreign.run("SELECT * FROM bridge_state ORDER BY `key`")
+    before = schema_dump(foreign.url), foreign.run("SELECT * FROM bridge_state ORDER BY `key`")
     foreign.installer().install(None)
-    assert (_schema(foreign), foreign.run("SELECT * FROM bridge_state ORDER BY `key`")) == before
+    assert (
+        schema_dump(foreign.url),
+        foreign.run("SELECT * FROM bridge_state ORDER BY `key`"),
+    ) == before
 
 
 def test_the_plans_are_what_is_done_and_leave_the_journal_as_it_was(foreign: MysqlSubject) -> None:
-    before = _schema(foreign)
+    before = schema_dump(foreign.url)
     plan = foreign.installer().plan(None)
-    assert _schema(foreign) == before
+    assert schema_dump(foreign.url) == before
     for statement in plan:
         foreign.run(statement)
-    by_hand = _schema(foreign)
+    by_hand = schema_dump(foreign.url)
     foreign.installer().install(None)
-    assert _schema(foreign) == by_hand != before
+    assert schema_dump(foreign.url) == by_hand != before
     for statement in foreign.installer().removal_plan(None, drop_events=False):
         foreign.run(statement)
-    assert _schema(foreign) == before
+    assert schema_dump(foreign.url) == before
     foreign.installer().install(None)
     foreign.installer().uninstall(None, drop_events=False)
-    assert _schema(foreign) == before
+    assert schema_dump(foreign.url) == before
 
 
 def test_a_table_may_have_any_name(foreign: MysqlSubject) -> None:
@@ -80,7 +80,7 @@ def test_events_of_our_own_are_dropped_only_when_told_so(ours: MysqlSubject) -> 
     with pytest.raises(SetupError, match="holds rows"):
         ours.installer().uninstall(None, drop_events=False)
     ours.installer().uninstall(None, drop_events=True)
-    assert _schema(ours) == ((), ())
+    assert schema_dump(ours.url) == ""
 
 
 @contextmanager
@@ -109,7 +109,7 @@ def _writing(subject: MysqlSubject, *entities: str) -> Iterator[dict[str, int]]:
 
 
 def test_it_is_installed_and_removed_while_others_write(foreign: MysqlSubject) -> None:
-    before = _schema(foreign)
+    before = schema_dump(foreign.url)
     with _writing(foreign, "a", "b") as heads:
         foreign.installer().install(None)
         wait_until(lambda: len(foreign.run("SELECT 1 FROM bridge_outbox")) > 10, what="copies")
@@ -121,7 +121,7 @@ def test_it_is_installed_and_removed_while_others_write(foreign: MysqlSubject) -
         assert numbers == sorted(numbers)
     with _writing(foreign, "c", "d"):
         foreign.installer().uninstall(None, drop_events=False)
-    assert _schema(foreign) == before
+    assert schema_dump(foreign.url) == before
 
 
 def test_rows_written_past_the_trigger_are_counted(foreign: MysqlSubject) -> None:
@@ -221,3 +221,31 @@ def test_what_cannot_be_installed_is_refused() -> None:
         MysqlTable("actor-ts", "columns", "events")
     with pytest.raises(ConfigError, match="bridge_events"):
         MysqlTable("bridge", None, "events")
+
+
+@pytest.mark.parametrize("removing", [False, True], ids=["init", "uninstall"])
+def test_a_writer_that_reads_first_is_not_rolled_back_for_the_sake_of_the_trigger(
+    foreign: MysqlSubject, removing: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Were the lock waited for, its insert would be a deadlock, and the server ends the writer."""
+    gave_way, written = Event(), Event()
+
+    def pause(_seconds: float) -> None:
+        gave_way.set()
+        written.wait(60)
+
+    if removing:
+        foreign.installer().install(None)
+    monkeypatch.setattr("bridge.journals.mysql.patience.time", SimpleNamespace(sleep=pause))
+    installer = foreign.installer()
+    change = partial(installer.uninstall, drop_events=False) if removing else installer.install
+    with ThreadPoolExecutor(1) as pool, closing(Client(foreign.url)) as writer:
+        writer.execute("BEGIN")
+        writer.execute("SELECT max(sequence_nr) FROM events WHERE persistence_id = 'p'")
+        changed = pool.submit(change, None)
+        wait_until(lambda: gave_way.is_set() or foreign.run(_WAITING_FOR_A_TABLE), 60, "a try")
+        writer.execute("INSERT INTO events VALUES ('p', 1, '{}', 'a', 1)")
+        writer.execute("COMMIT")
+        written.set()
+        changed.result(60)
+    assert bool(foreign.run("SHOW TRIGGERS")) != removing

@@ -7,6 +7,7 @@ from contextlib import closing, nullcontext
 import pymysql
 import pytest
 
+from bridge.journals.mysql import session
 from bridge.journals.mysql.outbox import MysqlOutbox
 from tests.contracts.journal_subject import NAME, Reading, keys
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
@@ -75,8 +76,10 @@ class TestMysqlOutbox(OutboxContract):
 
 
 def test_a_purge_holds_up_no_writer_and_passes_rows_that_are_not_there_yet(
-    subject: OutboxDatabase,
+    subject: OutboxDatabase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    patient = (*session._SETTINGS, "SET SESSION innodb_lock_wait_timeout = 120")
+    monkeypatch.setattr(session, "_SETTINGS", patient)
     late = subject.begin()
     late.append("late", 1)
     subject.commit(*(("a", nr) for nr in range(1, 9)))

@@ -1,7 +1,5 @@
 """An actor-ts journal that belongs to somebody else, and sessions of the roles around it."""
 
-import shutil
-import subprocess
 import threading
 import time
 from dataclasses import dataclass, field
@@ -15,9 +13,8 @@ from psycopg import sql
 from bridge.journals.patience import random_pause
 from bridge.journals.postgres.install import install, uninstall
 from bridge.journals.postgres.table import Install, JournalTable
-from tests.services.postgres import find_postgres_binaries
 
-__all__ = ["ForeignJournal", "Writers", "schema_dump"]
+__all__ = ["ForeignJournal", "Writers"]
 
 Connection = psycopg.Connection[Any]
 
@@ -167,13 +164,3 @@ class Writers:
                         self.written[pid] += 1
         except BaseException as error:  # noqa: BLE001 - the test that owns the threads judges it
             self.errors.append(error)
-
-
-def schema_dump(url: str) -> str:
-    """`pg_dump --schema-only`, without the random token that newer versions print."""
-    on_path, binaries = shutil.which("pg_dump"), find_postgres_binaries()
-    program = on_path or (str(binaries / "pg_dump") if binaries else None)
-    assert program is not None, "install the PostgreSQL client programs"
-    command = [program, "--schema-only", "--dbname", url]
-    text = subprocess.run(command, check=True, capture_output=True, text=True).stdout
-    return "\n".join(line for line in text.splitlines() if "restrict " not in line)

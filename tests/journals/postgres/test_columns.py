@@ -1,9 +1,12 @@
 """What only `columns` has: columns that a writer could touch, an index on a big table."""
 
+from functools import partial
+
 import psycopg
 import pytest
 
 from bridge.errors import SetupError
+from bridge.journals.patience import Patience
 from bridge.journals.postgres.inspect import inspect
 from tests.journals.postgres.foreign import ForeignJournal
 
@@ -42,9 +45,11 @@ def test_moved_row_from_before_the_install_stays_history(foreign: ForeignJournal
 
 @pytest.mark.parametrize("partitioned", [False, True])
 def test_index_build_that_was_cut_off_is_replaced(
-    foreign: ForeignJournal, partitioned: bool
+    foreign: ForeignJournal, partitioned: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An old snapshot anywhere in the database keeps a concurrent build from ending."""
+    only_the_build_is_limited = partial(Patience, clock=lambda: 0.0)
+    monkeypatch.setattr("bridge.journals.postgres.install.Patience", only_the_build_is_limited)
     if partitioned:
         foreign.make_partitioned()
     foreign.append(foreign.connect(foreign.writer), "p", 1)

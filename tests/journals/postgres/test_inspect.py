@@ -8,7 +8,8 @@ from bridge.journals.postgres.catalog import Connection
 from bridge.journals.postgres.inspect import inspect
 from bridge.journals.postgres.install import install, plan_for, uninstall
 from bridge.journals.postgres.table import Install, JournalTable
-from tests.journals.postgres.foreign import SCHEMA, ForeignJournal, schema_dump
+from tests.journals.dumps import schema_dump
+from tests.journals.postgres.foreign import SCHEMA, ForeignJournal
 
 INSTALLS: list[Install] = ["outbox", "columns"]
 BRIDGE = JournalTable("bridge", None, SCHEMA, "bridge_events")

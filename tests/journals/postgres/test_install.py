@@ -10,7 +10,8 @@ from bridge.journals.postgres.ddl import plan
 from bridge.journals.postgres.inspect import inspect
 from bridge.journals.postgres.install import plan_for, uninstall
 from bridge.journals.postgres.table import Install, JournalTable
-from tests.journals.postgres.foreign import ForeignJournal, Writers, schema_dump
+from tests.journals.dumps import schema_dump
+from tests.journals.postgres.foreign import ForeignJournal, Writers
 from tests.waiting import wait_until
 
 INSTALLS: list[Install] = ["outbox", "columns"]

@@ -17,6 +17,7 @@ from bridge.verify.postgres import PostgresSource
 from bridge.verify.postgres_wal import PostgresWalSource
 from bridge.verify.source import RowState
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
+from tests.journals.dumps import schema_dump
 from tests.journals.foreign_layouts import (
     LAYOUTS,
     TAGS,
@@ -25,7 +26,6 @@ from tests.journals.foreign_layouts import (
     events_of,
     require_same,
 )
-from tests.journals.postgres.foreign import schema_dump
 from tests.journals.postgres.subject import PostgresSubject
 
 _CASES = [(layout, how) for layout in LAYOUTS for how in layout.ways]

@@ -9,7 +9,8 @@ from bridge.errors import SetupError
 from bridge.journals.patience import Patience, random_pause
 from bridge.journals.postgres.install import install
 from bridge.journals.postgres.table import Install
-from tests.journals.postgres.foreign import ForeignJournal, Writers, schema_dump
+from tests.journals.dumps import schema_dump
+from tests.journals.postgres.foreign import ForeignJournal, Writers
 from tests.waiting import wait_until
 
 INSTALLS: list[Install] = ["outbox", "columns"]

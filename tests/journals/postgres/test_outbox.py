@@ -21,7 +21,7 @@ from tests.services import PostgresFactory
 from tests.waiting import wait_until
 
 
-class _Subject(PostgresSubject, OutboxSubject):
+class OutboxTables(PostgresSubject, OutboxSubject):
     cleans = True
     """Whether the test does what autovacuum does on a server, which tests cannot wait for."""
 
@@ -57,8 +57,8 @@ class _Subject(PostgresSubject, OutboxSubject):
 
 class TestPostgresOutbox(OutboxContract):
     @pytest.fixture
-    def subject(self, database_url: str) -> _Subject:
-        return _Subject(database_url, OUTBOX)
+    def subject(self, database_url: str) -> OutboxTables:
+        return OutboxTables(database_url, OUTBOX)
 
 
 @pytest.mark.slow
@@ -67,7 +67,7 @@ def test_a_million_events_pass_through_an_outbox_that_autovacuum_keeps_small(
     private_postgres: PostgresFactory,
 ) -> None:
     server = private_postgres({"autovacuum_naptime": "1s"})
-    subject = _Subject(server.create_database(), OUTBOX)
+    subject = OutboxTables(server.create_database(), OUTBOX)
     subject.cleans = False
     try:
         _, second, *rest = sizes(subject, rounds=50, rows=20_000, kept=5_000)
@@ -81,7 +81,7 @@ def test_an_event_that_is_moved_while_its_copy_is_purged_is_not_new(
     database_url: str, isolation: str
 ) -> None:
     """The purge is held up by a row that somebody has locked, the writer by the purge."""
-    subject = _Subject(database_url, OUTBOX)
+    subject = OutboxTables(database_url, OUTBOX)
     subject.commit(("a", 1), ("a", 2))
     reading = Reading(subject)
     reading.poll()
@@ -113,7 +113,7 @@ def test_an_event_that_is_moved_while_its_copy_is_purged_is_not_new(
 def test_a_purge_that_waited_for_a_new_reader_heeds_it_whatever_the_default_isolation(
     database_url: str,
 ) -> None:
-    subject = _Subject(database_url, OUTBOX)
+    subject = OutboxTables(database_url, OUTBOX)
     subject.commit(("a", 1), ("a", 2))
     name = database_url.rpartition("/")[2]
     subject.execute(
@@ -138,7 +138,7 @@ def test_a_purge_that_waited_for_a_new_reader_heeds_it_whatever_the_default_isol
 def test_an_entity_is_purged_from_its_beginning_whatever_its_transactions_were_numbered(
     database_url: str,
 ) -> None:
-    subject = _Subject(database_url, OUTBOX)
+    subject = OutboxTables(database_url, OUTBOX)
     subject.commit(("b", 1), ("b", 2))
     try:
         with psycopg.connect(database_url) as early:
@@ -181,7 +181,7 @@ def test_the_relays_role_may_purge_whatever_the_schema_is_called(foreign: Foreig
 
 
 def test_places_in_the_outbox_are_found_by_its_index(database_url: str) -> None:
-    subject = _Subject(database_url, OUTBOX)
+    subject = OutboxTables(database_url, OUTBOX)
     params = {"after_txid": "0", "after_ordering": 0, "xmax": "9", "released": "9:9:", "kept": 5}
     with psycopg.connect(database_url) as conn:
         conn.execute("SET enable_seqscan = off")
@@ -193,7 +193,7 @@ def test_places_in_the_outbox_are_found_by_its_index(database_url: str) -> None:
     subject.close()
 
 
-def _waiting(subject: _Subject) -> int:
+def _waiting(subject: OutboxTables) -> int:
     query = (
         "SELECT count(*) FROM pg_stat_activity "
         "WHERE datname = current_database() AND wait_event_type = 'Lock'"

@@ -8,48 +8,47 @@ from bridge.errors import SetupError
 from bridge.journals.sqlite.installer import SqliteInstaller
 from bridge.journals.sqlite.table import SqliteTable
 from tests.contracts.journal_subject import Reading
+from tests.journals.dumps import schema_dump
 from tests.journals.sqlite.subject import SqliteSubject
-
-
-def _schema(subject: SqliteSubject) -> list[tuple[object, ...]]:
-    query = "SELECT type, name, tbl_name, sql FROM sqlite_master WHERE name != 'sqlite_sequence'"
-    return sorted(subject.run(query), key=str)
 
 
 def test_installing_again_changes_nothing(foreign: SqliteSubject) -> None:
     foreign.installer().install(None)
     foreign.commit(("p", 1))
-    before = _schema(foreign), foreign.run("SELECT * FROM bridge_state ORDER BY key")
+    before = schema_dump(foreign.url), foreign.run("SELECT * FROM bridge_state ORDER BY key")
     foreign.installer().install(None)
-    assert (_schema(foreign), foreign.run("SELECT * FROM bridge_state ORDER BY key")) == before
+    assert (
+        schema_dump(foreign.url),
+        foreign.run("SELECT * FROM bridge_state ORDER BY key"),
+    ) == before
     assert foreign.installer().inspect().findings == ()
 
 
 def test_uninstalling_leaves_the_foreign_schema_as_it_was(foreign: SqliteSubject) -> None:
-    before = _schema(foreign)
+    before = schema_dump(foreign.url)
     foreign.installer().install(None)
     foreign.commit(("p", 1))
     Reading(foreign).poll()
-    assert _schema(foreign) != before
+    assert schema_dump(foreign.url) != before
     foreign.close()
     foreign.installer().uninstall(None, drop_events=False)
-    assert _schema(foreign) == before
+    assert schema_dump(foreign.url) == before
     assert foreign.run("SELECT count(*) FROM events") == [(1,)]
     foreign.installer().uninstall(None, drop_events=False)
 
 
 def test_the_plans_are_what_is_done(foreign: SqliteSubject) -> None:
-    before = _schema(foreign)
+    before = schema_dump(foreign.url)
     plan = foreign.installer().plan(None)
-    assert _schema(foreign) == before
+    assert schema_dump(foreign.url) == before
     for statement in plan:
         foreign.run(statement)
-    by_hand = _schema(foreign)
+    by_hand = schema_dump(foreign.url)
     foreign.installer().install(None)
-    assert _schema(foreign) == by_hand
+    assert schema_dump(foreign.url) == by_hand
     for statement in foreign.installer().removal_plan(None, drop_events=False):
         foreign.run(statement)
-    assert _schema(foreign) == before
+    assert schema_dump(foreign.url) == before
 
 
 def test_events_of_our_own_are_dropped_only_when_told_so(ours: SqliteSubject) -> None:
@@ -59,7 +58,7 @@ def test_events_of_our_own_are_dropped_only_when_told_so(ours: SqliteSubject) ->
     assert ours.run("SELECT count(*) FROM bridge_events") == [(1,)]
     assert "only if it is empty" in ours.installer().removal_plan(None, drop_events=False)[0]
     ours.installer().uninstall(None, drop_events=True)
-    assert _schema(ours) == []
+    assert schema_dump(ours.url) == ""
 
 
 @pytest.mark.parametrize(
