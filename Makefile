@@ -13,7 +13,7 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
   && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$$@"; \
   else echo "missing, please install: $$*" >&2; fi
 
-.PHONY: setup python packages upgrade demo quickstart lint compiled test test-full test-mysqlclient simulate chaos benchmark
+.PHONY: setup python packages upgrade demo quickstart lint compiled ferretdb prepared test test-full test-mysqlclient simulate chaos benchmark
 
 # Side by side: each keeps one core busy.
 setup: python
@@ -59,7 +59,7 @@ demo: python $(VENV)/.ready
 quickstart: setup
 	$(BIN)/python -m examples.quickstart
 
-lint: setup
+lint: python $(VENV)/.ready
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
@@ -69,24 +69,33 @@ lint: setup
 # tests, would be left for last.
 # A test that only ran out of time gets a second try, and is listed (RERUN): machines are sometimes
 # slow. One that saw a wrong result gets none.
-PYTEST := $(BIN)/pytest -n 4 --dist loadgroup --no-loadscope-reorder \
+PYTEST := $(BIN)/pytest -raR -n 4 --dist loadgroup --no-loadscope-reorder \
   --reruns 1 --only-rerun 'not within [0-9.]+ s: ' \
   --only-rerun 'Timeout|TimedOut|_TIMED_OUT|timeout (expired|exceeded)'
 
 # Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would compile it anew.
-compiled: setup
+compiled: python $(VENV)/.ready
 	$(BIN)/python -m compileall -q bridge
+
+# Only fills Go's cache, so that the test that builds this server need not wait minutes; that test
+# also says what is wrong if it cannot be built.
+ferretdb:
+	@nice tests/services/ferretdb/build.sh /dev/null 2>/dev/null || true
+
+# Side by side: installing and checking keep only one core busy.
+prepared: python
+	@$(MAKE) --no-print-directory -j3 packages ferretdb lint compiled
 
 # Properties get the same examples each time, and commands are forked (tests/hostile/launching.py);
 # `test-full` draws new examples, and starts an interpreter for each command.
-test: lint compiled
+test: prepared
 	BRIDGE_TEST_FORK=1 $(PYTEST) -m 'not slow' --hypothesis-seed 0
 
-test-full: lint compiled
+test-full: prepared
 	$(PYTEST)
 
 # The tests of MariaDB with the other driver, which needs a compiler and is taken when it is there.
-test-mysqlclient: compiled
+test-mysqlclient: setup compiled
 	@pkg-config --exists libmariadb || { set -- gcc libmariadb-dev pkg-config python3-dev; $(INSTALL); }
 	$(BIN)/python -m pip install -q --upgrade --target $(VENV)/mysqlclient mysqlclient
 	PYTHONPATH=$(abspath $(VENV))/mysqlclient $(PYTEST) -m 'not slow' tests/journals/mysql tests/status/test_mysql.py

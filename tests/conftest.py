@@ -67,6 +67,9 @@ _SHARED_POSTGRES = {
     "fsync": "off",
 }
 
+# It is never killed, so it need not be missed soon; and is not when the machine stands still.
+_SHARED_KAFKA = {"broker.session.timeout.ms": "120000"}
+
 _DEAR_SERVERS = ("cassandra", "fragile_kafka")
 
 
@@ -117,7 +120,10 @@ def postgres() -> Iterator[PostgresServer]:
 @pytest.fixture(scope="session")
 def cassandra() -> "Iterator[CassandraServer]":
     """The Cassandra node that tests share."""
-    with _or_fail(resolve_cassandra).start() as server:
+    with _or_fail(resolve_cassandra).start() as server, pytest.MonkeyPatch.context() as patch:
+        # On a busy machine the node stands still for longer than a relay would wait for it.
+        patch.setattr("bridge.journals.cassandra.session._CONNECT_S", 30.0)
+        patch.setattr("bridge.journals.cassandra.session._REQUEST_S", 30.0)
         yield server
 
 
@@ -187,7 +193,7 @@ def mongodb_url(mongodb: "MongodbServer") -> Iterator[str]:
 @pytest.fixture(scope="session")
 def kafka() -> Iterator[KafkaBroker]:
     """The Kafka broker that tests share. To break a broker, take `private_kafka`."""
-    with _or_fail(resolve_kafka).start() as broker:
+    with _or_fail(resolve_kafka).start(1, _SHARED_KAFKA) as broker:
         yield broker
 
 

@@ -1,6 +1,7 @@
 """Running the demonstration as its users do."""
 
 import os
+import signal
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -8,7 +9,10 @@ from pathlib import Path
 
 from tests.hostile.relays import Ended
 
-__all__ = ["environment", "run_demo", "start_demo", "without_warnings"]
+__all__ = ["PROGRESS", "environment", "interrupt", "run_demo", "start_demo", "without_warnings"]
+
+PROGRESS = " s  appended "
+"""A part of each line that tells how far it has come."""
 
 
 def environment(folder: Path) -> Mapping[str, str]:
@@ -36,6 +40,14 @@ def run_demo(folder: Path, *arguments: str) -> Ended:
     finally:
         process.kill()
     return Ended(process.returncode, out, err)
+
+
+def interrupt(process: "subprocess.Popen[str]", number: signal.Signals) -> None:
+    """It ends at a signal, and says no more than that and how far it has come."""
+    process.send_signal(number)
+    _, err = process.communicate(timeout=60)
+    said = [line for line in without_warnings(err) if PROGRESS not in line]
+    assert (process.returncode, said) == (130, ["", "bridge: interrupted"])
 
 
 def without_warnings(err: str) -> list[str]:

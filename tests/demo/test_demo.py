@@ -12,7 +12,14 @@ from typing import Any
 
 import pytest
 
-from tests.demo.command import environment, run_demo, start_demo, without_warnings
+from tests.demo.command import (
+    PROGRESS,
+    environment,
+    interrupt,
+    run_demo,
+    start_demo,
+    without_warnings,
+)
 from tests.waiting import wait_until
 
 PROMISE = {"lost": 0, "duplicated": 0, "inverted": 0, "unexpected": 0, "verified": True}
@@ -41,6 +48,7 @@ def test_the_usual_way_loses_events_and_bridge_does_not(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_without_skew_the_usual_way_loses_little_and_the_table_says_so(tmp_path: Path) -> None:
     answer = run_demo(tmp_path, "--events", "600", "--fair", "--json")
     assert answer.code == 0, answer.err
@@ -56,7 +64,7 @@ def test_without_a_terminal_there_are_plain_lines(tmp_path: Path) -> None:
     assert "\r" not in answer.err
     assert "\x1b" not in answer.err + answer.out
     lines = without_warnings(answer.err)
-    assert all(" s  appended " in line for line in lines)
+    assert all(PROGRESS in line for line in lines)
     assert 1 <= len(lines) <= 2 + float(lines[-1].split()[0]), "less than one a second"
     (usual,) = [line for line in answer.out.splitlines() if line.endswith("0          0")][:1]
     assert usual.split()[:3] == ["the", "usual", "way"]
@@ -76,21 +84,22 @@ def _all_shown(terminal: int) -> str:
 
 def test_a_terminal_shows_one_moving_line(tmp_path: Path) -> None:
     ours, theirs = pty.openpty()
-    done = subprocess.run(
+    process = subprocess.Popen(
         [sys.executable, "-m", "bridge", "demo", "--events", "200"],
         cwd=tmp_path,
         env=environment(tmp_path),
-        stdout=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
         stderr=theirs,
-        timeout=150,
-        check=False,
     )
     os.close(theirs)
-    shown = _all_shown(ours)
-    assert done.returncode == 0, shown
+    try:
+        shown = _all_shown(ours)  # while it runs: a terminal that nobody reads holds it up
+        assert process.wait(60) == 0, shown
+    finally:
+        process.kill()
     assert shown.count("\r") > 1
     assert shown.endswith("\r\x1b[K")
-    assert not re.search(r" s  appended [^\r]*\r?\n", shown)
+    assert not re.search(PROGRESS + r"[^\r\x1b]*\r?\n", shown)
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
@@ -100,12 +109,9 @@ def test_nothing_is_left_behind_when_it_is_interrupted(
     process = start_demo(tmp_path, "--events", "20000")
     try:
         wait_until(lambda: list(tmp_path.glob("bridge-demo-*/readmodel.db")), 60, "its files")
-        process.send_signal(number)
-        _, err = process.communicate(timeout=60)
+        interrupt(process, number)
     finally:
         process.kill()
-    assert process.returncode == 130
-    assert without_warnings(err) == ["", "bridge: interrupted"]
     assert list(tmp_path.iterdir()) == []
 
 

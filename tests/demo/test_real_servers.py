@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from tests.demo.command import run_demo, start_demo, without_warnings
+from tests.demo.command import interrupt, run_demo, start_demo
 from tests.demo.test_demo import PROMISE
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
@@ -33,7 +33,7 @@ def _nothing_is_left_on_the_brokers(kafka: KafkaBroker) -> Iterator[None]:
     before = _left_on(kafka)
     yield
     try:
-        wait_until(lambda: _left_on(kafka) <= before, what="all to be gone")
+        wait_until(lambda: _left_on(kafka) <= before, 60, "all to be gone")
     except AssertionError as e:
         e.add_note(f"left: {_left_on(kafka) - before}")
         raise
@@ -67,11 +67,9 @@ def test_an_interrupted_one_leaves_nothing_on_the_servers(
     try:
         wait_until(lambda: list(tmp_path.glob("bridge-demo-*/readmodel.db")), 60, "its files")
         assert _schemas(database_url) != []
-        process.send_signal(signal.SIGINT)
-        _, err = process.communicate(timeout=60)
+        interrupt(process, signal.SIGINT)
     finally:
         process.kill()
-    assert (process.returncode, without_warnings(err)) == (130, ["", "bridge: interrupted"])
     assert _schemas(database_url) == []
 
 

@@ -22,7 +22,7 @@ from tests.services.ferretdb import local_ferretdb
 from tests.services.mongodb import local_mongodb
 from tests.services.s3 import S3Server, local_seaweedfs
 
-__all__ = ["STORES", "Store"]
+__all__ = ["STORES", "Store", "cassandra_store"]
 
 
 @dataclass(frozen=True)
@@ -50,12 +50,16 @@ class Store:
         return {"url": self.url, "layout": self.layout, "watermark": knobs}
 
 
+def cassandra_store(subject: cassandra.CassandraSubject) -> Store:
+    """A journal on any node."""
+    partitions = {"partition_size": subject.table.partition_size}
+    return Store(subject, subject.url, subject.layout, partitions)
+
+
 @contextmanager
 def _cassandra(kind: type[cassandra.CassandraSubject]) -> Iterator[Store]:
     with resolve_cassandra(disposable=True).start() as server:
-        subject = kind(server, server.create_keyspace())
-        partitions = {"partition_size": subject.table.partition_size}
-        yield Store(subject, subject.url, kind.layout, partitions)
+        yield cassandra_store(kind(server, server.create_keyspace()))
 
 
 @contextmanager

@@ -3,7 +3,7 @@
 import json
 import shutil
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from random import Random
 
@@ -21,9 +21,11 @@ from tests.hostile.events import Event, EventId, Record
 from tests.hostile.plans import ALL_EVENTS
 from tests.hostile.relays import Bridge, Moment, Relay, write_config
 from tests.hostile.store_writers import Hostility, StoreWriters, now_ms
-from tests.hostile.stores import STORES, Store
+from tests.hostile.stores import STORES, Store, cassandra_store
 from tests.integration.stage import event_ids
+from tests.journals.cassandra.subject import TaggedActorTsSubject
 from tests.services import KafkaBroker
+from tests.services.cassandra import CassandraServer
 from tests.waiting import wait_until
 
 _DELAY_MS = 200
@@ -41,38 +43,45 @@ _PARTITIONS = 2
 _LIMIT_S = 240.0
 
 
-@pytest.mark.timeout(1_800)
-@pytest.mark.parametrize(
-    ("name", "kills"),
-    [
-        ("cassandra-actor-ts-by-tag", 3),
-        *(pytest.param(name, 20, marks=pytest.mark.slow) for name in STORES),
-    ],
-)
+@pytest.mark.timeout(900)
 def test_nothing_is_lost_doubled_or_inverted(
-    name: str, kills: int, kafka: KafkaBroker, app: str, tmp_path: Path
+    cassandra: CassandraServer, cassandra_url: str, kafka: KafkaBroker, app: str, tmp_path: Path
+) -> None:
+    with closing(TaggedActorTsSubject(cassandra, cassandra_url)) as subject:
+        _hold(cassandra_store(subject), 3, kafka, app, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1_800)
+@pytest.mark.parametrize("name", STORES)
+def test_nothing_is_lost_doubled_or_inverted_through_many_kills(
+    name: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
     with STORES[name]() as store:
-        run = _Run(store, kafka.bootstrap_servers, app, tmp_path)
-        writers = run.write(kills)
-        wait_until(lambda: now_ms() > writers.newest_ms, _LIMIT_S, "no event is dated ahead")
-        run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
-        assert run.missing() <= writers.behind_holes, "one reconciliation finds every event"
-        writers.write_long_ago()  # of the others it is luck whether the index had passed them
-        with Relay(run.bridge) as relay:
-            wait_until(lambda: not run.missing(), _LIMIT_S, "the holes are passed, and a sweep")
-            relay.check_alive()
-        run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
-        _judge(writers.written, list(run.reader.read()), app)
-        verified = run.bridge.verify()
-        [status] = json.loads(run.bridge.call("status", "--json"))["journals"]
+        _hold(store, 20, kafka, app, tmp_path)
+
+
+def _hold(store: Store, kills: int, kafka: KafkaBroker, app: str, folder: Path) -> None:
+    run = _Run(store, kafka.bootstrap_servers, app, folder)
+    writers = run.write(kills)
+    wait_until(lambda: now_ms() > writers.newest_ms, _LIMIT_S, "no event is dated ahead")
+    run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
+    assert run.missing() <= writers.behind_holes, "one reconciliation finds every event"
+    writers.write_long_ago()  # of the others it is luck whether the index had passed them
+    with Relay(run.bridge) as relay:
+        wait_until(lambda: not run.missing(), _LIMIT_S, "the holes are passed, and a sweep")
+        relay.check_alive()
+    run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
+    _judge(writers.written, list(run.reader.read()), app)
+    verified = run.bridge.verify()
+    [status] = json.loads(run.bridge.call("status", "--json"))["journals"]
     assert (verified["rows"], verified["not_published_yet"]) == (len(writers.written), 0)
     counted = status["discovery"]
     assert sum(counted["found_by"].values()) == len(writers.written), "each event is counted once"
     assert bool(counted["found_by"]["feed"]) == store.fed
     assert store.fed or counted["found_by"]["sweep"], "an event was too late for the index"
     assert counted["given_up"] - counted["marked_late"] == _never_written(writers.written)
-    print(f"{name}: {verified['rows']} events, {kills} kills, {counted}")
+    print(f"{verified['rows']} events, {kills} kills, {counted}")
 
 
 class _Run:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from confluent_kafka import OFFSET_END, ElectionType, TopicPartition
+from confluent_kafka import OFFSET_END, ElectionType, TopicCollection, TopicPartition
 from confluent_kafka.admin import (
     AclBinding,
     AclBindingFilter,
@@ -48,8 +48,14 @@ class Administrator:
         topics.create([name], partitions, config)
 
     def delete_topic(self, name: str) -> None:
-        """Delete a topic."""
+        """Delete a topic; returns when the broker has heard of it, which is after the answer."""
+        deleted = self._id_of(name)
         self._admin.delete_topics([name], operation_timeout=_TIMEOUT_S)[name].result(_TIMEOUT_S)
+        wait_until(lambda: self._id_of(name) != deleted, 60, f"topic {name} is gone")
+
+    def _id_of(self, name: str) -> str | None:
+        request = self._admin.describe_topics(TopicCollection([name]))[name]
+        return None if request.exception(_TIMEOUT_S) else str(request.result().topic_id)
 
     def empty_topic(self, name: str) -> None:
         """Delete all its records, though it is compacted; it keeps its id."""

@@ -51,7 +51,7 @@ def test_a_dump_in_a_new_server_is_gone_on_from_though_the_command_was_killed(
         new.append([*rows("p", 1, start=4), *(e for n in range(30) for e in rows(f"new-{n}", 100))])
         refused = new.bridge.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "system identifier" in refused.err) == (6, True), refused
-        kill_behind_commits(new.bridge, new.servers, 4, "cursors", "reanchor", "--yes")
+        kill_behind_commits(new.bridge, new.servers, 5, "cursors", "reanchor", "--yes")
         assert 200 < new.reader.log_length(new.topic(), 1) < 3_000, "it has come half-way"
         new.bridge.run("cursors", "reanchor", "--yes")
         new.append([*rows("p", 2, start=5), *rows("q", 1, start=3)])

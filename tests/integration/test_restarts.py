@@ -27,7 +27,7 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
         batch = [e for n in range(20) for e in rows(f"e-{n}", 40, start=life * 40 + 1)]
         stage.append(batch)
         before = stage.reader.log_length(stage.topic(), 1)
-        kill_behind_commits(stage.bridge, stage.servers, 1)  # its claim
+        kill_behind_commits(stage.bridge, stage.servers, 2)  # its claim and one of two batches
         assert stage.reader.log_length(stage.topic(), 1) > before
         attached = stage.bridge.log.read_text().count("attached")
         with stage.relay() as relay:

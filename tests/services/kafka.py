@@ -7,6 +7,7 @@ import subprocess
 import uuid
 from base64 import urlsafe_b64encode
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from types import TracebackType
 from typing import Protocol, Self
@@ -218,7 +219,10 @@ def local_kafka(nodes: int = 1, settings: Mapping[str, str] | None = None) -> Ka
     ]
     bootstrap_servers = ",".join(f"127.0.0.1:{p.client}" for p in ports)
     broker = KafkaBroker(bootstrap_servers, runners, ports)
-    broker.start()
+    with ExitStack() as unless_ready:
+        unless_ready.callback(broker.close)
+        broker.start()
+        unless_ready.pop_all()
     return broker
 
 

@@ -27,7 +27,9 @@ def session(cassandra: CassandraServer) -> Iterator[Session]:
     parts = urlsplit(url)
     patient = {"connect_timeout": 30, "control_connection_timeout": 30}
     cluster = Cluster([parts.hostname], parts.port or 9042, protocol_version=5, **patient)
-    yield cluster.connect(parts.path[1:])
+    connected = cluster.connect(parts.path[1:])
+    connected.default_timeout = 60
+    yield connected
     cluster.shutdown()
     subject.close()
     cassandra.drop_keyspace(url)

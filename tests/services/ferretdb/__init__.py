@@ -1,7 +1,6 @@
 """FerretDB, which speaks MongoDB's protocol, for tests: built once per machine and version."""
 
 import fcntl
-import os
 import re
 import shutil
 import subprocess
@@ -16,8 +15,6 @@ __all__ = ["local_ferretdb"]
 
 _SOURCES = Path(__file__).parent
 _BUILD_LIMIT_S = 1_500
-_QUICKLY = ("-gcflags=all=-l -dwarf=false", "-ldflags=-s -w")
-"""Without inlining and debugging information: the build takes longer than the tests."""
 
 
 @contextmanager
@@ -48,9 +45,7 @@ def _build(binary: Path) -> None:
         raise RuntimeError("tests need Go 1.24 or newer to build FerretDB")
     partial = binary.with_name("server.partial")
     done = subprocess.run(
-        ["go", "build", *_QUICKLY, "-o", str(partial), "."],
-        cwd=_SOURCES,
-        env={**os.environ, "CGO_ENABLED": "0"},
+        [_SOURCES / "build.sh", partial.absolute()],
         capture_output=True,
         text=True,
         check=False,
