@@ -31,7 +31,7 @@ packages:
 	command -v mvn >/dev/null || set -- "$$@" maven; \
 	[ $$# = 0 ] || { $(INSTALL); }
 
-$(VENV)/.made:
+$(VENV)/.made: | python
 	@[ -n "$(PYTHON)" ] || { echo 'Python 3.11 or newer with venv is needed' >&2; exit 1; }
 	[ -x $(BIN)/python ] || $(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install -q --upgrade 'pip>=25.1'
@@ -46,20 +46,20 @@ $(VENV)/.ready: $(VENV)/.made pyproject.toml constraints.txt
 	touch $@
 
 # Moves constraints.txt to the newest releases, which are those that users get.
-upgrade: python $(VENV)/.made
+upgrade: $(VENV)/.made
 	$(BIN)/python -m pip install -q --upgrade --upgrade-strategy eager $(WANTED)
 	pins=$$($(BIN)/python -m pip freeze --exclude-editable) \
 	  && printf '%s\n' '# What the tests run with; written by `make upgrade`.' "$$pins" > constraints.txt
 
 # What is lost the usual way, and what is not: no server is needed.
-demo: python $(VENV)/.ready
+demo: $(VENV)/.ready
 	$(BIN)/bridge demo
 
 # The whole path once, every command: a broker started here, a SQLite journal.
 quickstart: setup
 	$(BIN)/python -m examples.quickstart
 
-lint: python $(VENV)/.ready
+lint: $(VENV)/.ready
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
@@ -74,13 +74,13 @@ PYTEST := $(BIN)/pytest -raR -n 4 --dist loadgroup --no-loadscope-reorder \
   --only-rerun 'Timeout|TimedOut|_TIMED_OUT|timeout (expired|exceeded)'
 
 # Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would compile it anew.
-compiled: python $(VENV)/.ready
+compiled: $(VENV)/.ready
 	$(BIN)/python -m compileall -q bridge
 
 # Only fills Go's cache, so that the test that builds this server need not wait minutes; that test
 # also says what is wrong if it cannot be built.
 ferretdb:
-	@nice tests/services/ferretdb/build.sh /dev/null 2>/dev/null || true
+	timeout 600 nice tests/services/ferretdb/build.sh /dev/null 2>/dev/null || true
 
 # Side by side: installing and checking keep only one core busy.
 prepared: python
@@ -95,7 +95,8 @@ test-full: prepared
 	$(PYTEST)
 
 # The tests of MariaDB with the other driver, which needs a compiler and is taken when it is there.
-test-mysqlclient: setup compiled
+test-mysqlclient: setup
+	@$(MAKE) --no-print-directory compiled
 	@pkg-config --exists libmariadb || { set -- gcc libmariadb-dev pkg-config python3-dev; $(INSTALL); }
 	$(BIN)/python -m pip install -q --upgrade --target $(VENV)/mysqlclient mysqlclient
 	PYTHONPATH=$(abspath $(VENV))/mysqlclient $(PYTEST) -m 'not slow' tests/journals/mysql tests/status/test_mysql.py

@@ -40,15 +40,13 @@ _NOT_HEARD_YET = frozenset(
 
 _NO_ANSWER = frozenset(
     {
-        KafkaError._TIMED_OUT,
-        KafkaError._TRANSPORT,
-        KafkaError._ALL_BROKERS_DOWN,
-        KafkaError._DESTROY,
+        KafkaError.BROKER_NOT_AVAILABLE,
         KafkaError.NOT_CONTROLLER,
         KafkaError.REQUEST_TIMED_OUT,
         KafkaError.NETWORK_EXCEPTION,
     }
 )
+"""Nor is any code below 0: those are the client's own, and a broker's "unknown error"."""
 
 
 def existing_by_the_controller(admin: AdminClient, names: Collection[str]) -> list[str]:
@@ -74,7 +72,7 @@ def _exists(name: str, future: "Future[None]") -> bool:
         answer_of(future)
     except KafkaException as e:
         code = e.args[0].code()
-        if code in _NO_ANSWER:
+        if code < 0 or code in _NO_ANSWER:
             raise error_of(e, f"asking the controller for topic {name}") from e
         return bool(code == KafkaError.TOPIC_ALREADY_EXISTS)
     return False

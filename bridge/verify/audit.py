@@ -12,6 +12,7 @@ that sound:
 3. One snapshot of the journal. Whatever is in the topics was visible in the journal before it was
    published, so a record without a row is a fault (or its row was deleted by its owner). Rows that
    came, or were published, since step 1 are behind the cursor: they may have records or not.
+   (A log also gives commits that still wait for a standby; until then they look like faults.)
    Where the outbox was purged the journal does not say which those are, only that they are
    published. One that has no record is looked for behind the ends of step 2.
 

@@ -48,6 +48,10 @@ class GroupSubject(ABC):
         """One that has not joined yet."""
 
     @abstractmethod
+    def owners(self) -> Set[str] | None:
+        """Who is a member; None during a rebalance."""
+
+    @abstractmethod
     def cut_off(self, owner: str) -> None:
         """From now on nothing of a member reaches the group."""
 
@@ -69,6 +73,10 @@ class GroupSubject(ABC):
             return even and sorted(shard for part in parts for shard in part) == sorted(_ALL)
 
         self.until(shared, "the shards are shared out")
+
+    def until_members(self, *owners: str) -> None:
+        """Until the group has settled with just these."""
+        self.until(lambda: self.owners() == set(owners), f"the members are {owners}")
 
     def ask(self, question: Callable[[], T]) -> T:
         """The answer to a question that takes its time; asked again while nobody can tell."""
@@ -157,6 +165,7 @@ class MembershipContract:
         group.until_shared(first, second)
         before, (freed,) = len(group.changes), first.shards
         standby = group.joined("standby")
+        group.until_members("first", "second", "standby")
         group.until(lambda: group.ask(standby.membership.has_others), "it sees the others")
         assert standby.holds() == set()
         first.leave()
@@ -170,4 +179,4 @@ class MembershipContract:
         group.cut_off("silent")
         group.until_shared(other)
         assert other.holds() == _ALL
-        group.until(lambda: not group.ask(other.membership.has_others), "it is no member")
+        group.until_members("other")

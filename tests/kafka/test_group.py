@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from bridge.kafka.consuming import GroupConsumer
-from bridge.kafka.membership import GroupMembership
+from bridge.kafka.membership import GroupMembership, RelayGroup
 from bridge.kafka.settings import KafkaSettings
 from bridge.kafka.topics import KafkaTopics, TopicDefaults
 from bridge.relay.runtime import ThreadRuntime
@@ -28,6 +28,7 @@ class _RealGroup(GroupSubject):
         self._servers = servers
         self._name = app
         self._stack = stack
+        self._group = RelayGroup(KafkaSettings(servers, {}), app)
         self._proxies: dict[str, Proxy] = {}
         KafkaTopics(KafkaSettings(servers, {}), TopicDefaults(1, 1)).create([app], SHARDS, {})
 
@@ -35,6 +36,10 @@ class _RealGroup(GroupSubject):
         proxy = self._proxies[owner] = self._stack.enter_context(Proxy(self._servers))
         settings = KafkaSettings(proxy.address, {})
         return GroupMembership(settings, self._name, self._name, owner, session_ms)
+
+    def owners(self) -> set[str] | None:
+        members = self._group.members()
+        return None if members is None else {member.owner for member in members}
 
     def cut_off(self, owner: str) -> None:
         self._proxies[owner].close()

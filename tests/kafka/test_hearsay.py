@@ -4,15 +4,17 @@ import gc
 import time
 import weakref
 from collections.abc import Callable
+from concurrent.futures import Future
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, cast
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
+from bridge.errors import UnavailableError
 from bridge.kafka import hearsay, offsets
-from bridge.kafka.hearsay import patiently
+from bridge.kafka.hearsay import existing_by_the_controller, patiently
 from bridge.kafka.offsets import Edge, KafkaOffsets
 from bridge.kafka.partition_log import PartitionLog
 from bridge.kafka.partition_logs import PartitionLogs
@@ -61,6 +63,17 @@ def test_the_leader_of_a_new_partition_gets_time_to_learn_of_it(error: str) -> N
 def test_a_refusal_is_final() -> None:
     with pytest.raises(KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
         _answered_after("TOPIC_AUTHORIZATION_FAILED")
+
+
+@pytest.mark.parametrize(
+    "error", ["_TIMED_OUT_QUEUE", "_DESTROY_BROKER", "UNKNOWN", "BROKER_NOT_AVAILABLE"]
+)
+def test_a_question_that_the_controller_has_not_answered_deletes_no_topic(error: str) -> None:
+    request: Future[None] = Future()
+    request.set_exception(KafkaException(KafkaError(getattr(KafkaError, error))))
+    admin = SimpleNamespace(create_topics=lambda *_, **__: {"orders": request})
+    with pytest.raises(UnavailableError, match="asking the controller"):
+        existing_by_the_controller(cast("AdminClient", admin), ["orders"])
 
 
 @pytest.mark.parametrize("denied", ["topic", "partition"])

@@ -40,6 +40,10 @@ class _SimGroup(GroupSubject):
 
         return SimMembership(self._coordinator, owner, call, self.runtime, session_ms)
 
+    def owners(self) -> set[str] | None:
+        members = self._coordinator.describe()
+        return None if members is None else {owner for owner, _ in members}
+
     def cut_off(self, owner: str) -> None:
         self._cut_off.add(owner)
 

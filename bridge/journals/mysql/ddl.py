@@ -69,8 +69,8 @@ class Ddl:
             return [*(self._own(f"create_{name}") for name in names), *own]
         names = ("state", "outbox", "purged", *(["tags"] if self._table.tag_table else []))
         tables = [self._own(f"create_{name}") for name in names]
-        made = [
-            Step(self.statements.get("install", _CREATE[trigger]), on_journal=True)
+        made = [  # with copies the journal is locked already
+            Step(self.statements.get("install", _CREATE[trigger]), on_journal=not with_copies)
             for trigger in self._table.triggers
             if trigger in triggers
         ]

@@ -29,9 +29,7 @@ TABLE = JournalTable("actor-ts", None, "public", "events", reader=(APP, NAME))
 NARROW = PageLimits(max_rows=50, max_bytes=100_000)
 
 _WAITS_FOR_A_STANDBY = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-_LOOKS_AT_LOCKS = (
-    "SELECT 1 FROM pg_stat_activity WHERE query LIKE '%pg_locks%' AND pid <> pg_backend_pid()"
-)
+_PAUSES = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
 
 
 class Shop(PostgresSubject):
@@ -315,7 +313,7 @@ def test_a_commit_that_is_in_the_log_but_not_visible_yet_is_waited_for_when_the_
         committed = pool.submit(late.commit)
         wait_until(lambda: shop.run(_WAITS_FOR_A_STANDBY), 60, "the commit waits for the standby")
         second.rollback()
-        wait_until(lambda: installed.done() or shop.run(_LOOKS_AT_LOCKS), 60, "a slot")
+        wait_until(lambda: installed.done() or shop.run(_PAUSES), 60, "a slot")
         assert not installed.done()
         release.close()
         committed.result(60)

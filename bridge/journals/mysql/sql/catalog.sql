@@ -18,10 +18,9 @@ SELECT engine FROM information_schema.tables
 WHERE table_schema = DATABASE() AND table_name = %(table)s AND table_type = 'BASE TABLE'
 
 -- name: in_use
--- MySQL only: whether a transaction of another session has touched the table.
+-- MySQL only: whether an open transaction has touched the table.
 SELECT EXISTS (SELECT 1 FROM performance_schema.metadata_locks
-               WHERE object_type = 'TABLE' AND object_schema = DATABASE() AND object_name = %(table)s
-                 AND owner_thread_id <> PS_CURRENT_THREAD_ID())
+               WHERE object_type = 'TABLE' AND object_schema = DATABASE() AND object_name = %(table)s)
 
 -- name: trigger
 SELECT event_object_table FROM information_schema.triggers

@@ -21,8 +21,7 @@ __all__ = ["create_publication", "create_slot", "removal_statements", "slot_stat
 PATIENCE_S = 60
 """How long each transaction that is open when the slot is made may take to end."""
 
-_PAUSE_S = 0.02
-_END_IT = "end it, or try again later: pg_stat_activity and pg_prepared_xacts show it"
+_END_IT = "end it (pg_stat_activity and pg_prepared_xacts show it) or wait, then run `bridge init`"
 
 _PUBLICATION = ("drop_slot", "drop_publication", "create_publication")
 _BEFORE = ("forget_before", "note_before")
@@ -102,4 +101,4 @@ def _await_commits(conn: Connection[Any], names: WalNames) -> None:
                 "it may be waiting for a synchronous standby",
                 _END_IT,
             )
-        time.sleep(_PAUSE_S)
+        conn.execute("SELECT pg_sleep(0.05)")  # in the server, where a stop can cancel it
