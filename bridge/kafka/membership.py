@@ -22,7 +22,7 @@ from confluent_kafka.admin import AdminClient
 
 from bridge.core.backoff import Backoff
 from bridge.errors import BridgeError, UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
+from bridge.kafka.asking import CALL_TIMEOUT_S, NEVER_S, answer_of
 from bridge.kafka.faults import error_of, made
 from bridge.kafka.seldom import Seldom
 from bridge.kafka.settings import KafkaSettings
@@ -75,15 +75,17 @@ class RelayGroup:
             UnavailableError: the brokers cannot be asked.
         """
         admin = self._admin = self._admin or made(AdminClient, self._settings.administrator())
-        admin.poll(0)
-        requests = admin.describe_consumer_groups([self.name], request_timeout=CALL_TIMEOUT_S)
         try:
-            found: Any = answer_of(requests[self.name])
+            admin.poll(0)
+            request = admin.describe_consumer_groups([self.name], request_timeout=NEVER_S)
+            found: Any = answer_of(request[self.name], CALL_TIMEOUT_S)
         except KafkaException as e:
             if e.args[0].code() in _SETTLING:
                 return None
             self._admin = None  # it may go on waiting for a broker long gone
             raise error_of(e, f"asking for the members of group {self.name}") from e
+        finally:
+            del admin  # the error holds this frame, and may be kept for long
         if found.state in _MOVING:
             return None
         return [_member(one) for one in found.members]

@@ -7,7 +7,7 @@ from concurrent.futures import Future
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
+from bridge.kafka.asking import CALL_TIMEOUT_S, NEVER_S, answer_of
 from bridge.kafka.faults import error_of, made
 from bridge.kafka.settings import KafkaSettings
 
@@ -35,10 +35,7 @@ def remove(settings: KafkaSettings, topics: Iterable[str], groups: Iterable[str]
     for topic in topics:
         _delete(topic, lambda name: admin.delete_topics([name], request_timeout=CALL_TIMEOUT_S))
     for group in groups:
-        _delete(
-            group,
-            lambda name: admin.delete_consumer_groups([name], request_timeout=CALL_TIMEOUT_S),
-        )
+        _delete(group, lambda name: admin.delete_consumer_groups([name], request_timeout=NEVER_S))
 
 
 def _delete(name: str, ask: Callable[[str], Mapping[str, "Future[None]"]]) -> None:

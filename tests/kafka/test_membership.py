@@ -1,14 +1,21 @@
-"""What a relay makes of its group when that has moved on while the relay was frozen."""
+"""What a relay makes of its group when that has moved on, or does not answer."""
 
+import sys
+import weakref
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
+from confluent_kafka.admin import AdminClient
 
+from bridge.errors import UnavailableError
 from bridge.kafka import membership
-from bridge.kafka.membership import GroupMembership
+from bridge.kafka.membership import GroupMembership, RelayGroup
 from bridge.kafka.settings import KafkaSettings
+from tests.integration.proxy import Api, Proxy
+from tests.services import KafkaBroker
+from tests.waiting import wait_until
 
 _CURSORS = "shop--orders--cursors"
 
@@ -55,3 +62,28 @@ def test_a_group_that_has_moved_on_is_no_reason_to_fail(monkeypatch: pytest.Monk
     member.poll(0)
     assert given_up == [{0}]
     assert member.assigned == frozenset()
+
+
+def test_a_client_whose_question_found_no_coordinator_does_not_live_to_find_it(
+    kafka: KafkaBroker, app: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It would abort the process; and a relay keeps its last error, with all that that holds."""
+    clients: list[weakref.ref[AdminClient]] = []
+
+    def noted(_kind: object, properties: dict[str, Any]) -> AdminClient:
+        client = AdminClient(properties)
+        clients.append(weakref.ref(client))
+        return client
+
+    with Proxy(kafka.bootstrap_servers) as proxy:
+        group = RelayGroup(KafkaSettings(proxy.address, {}), app)
+        proxy.lose_answers(Api.FIND_COORDINATOR, sys.maxsize)
+        monkeypatch.setattr(membership, "made", noted)
+        monkeypatch.setattr(membership, "CALL_TIMEOUT_S", 1.0)
+        with pytest.raises(UnavailableError) as kept:
+            group.members()
+        assert "did not come in time" in kept.value.what, "the client's own time has not run out"
+        assert [client() for client in clients] == [None]
+        monkeypatch.undo()
+        proxy.lose_answers(Api.FIND_COORDINATOR, 0)
+        wait_until(lambda: group.members() == [], 60, "another client is answered")
