@@ -77,11 +77,23 @@ def _answers(asked: dict[Place, _Requests], gone: Collection[int]) -> _Answers:
     found = {}
     for place, requests in asked.items():
         try:
-            found[place] = [answer_of(request) for request in requests]
+            found[place] = [_offset_of(request) for request in requests]
         except KafkaException as e:
             if e.args[0].code() not in gone:
                 raise _naming(place, e.args[0]) from e
     return found
+
+
+def _offset_of(request: Future[ListOffsetsResultInfo]) -> ListOffsetsResultInfo:
+    """When a leader does not answer, the client tells no error, but offset -1001 (librdkafka 2.16).
+
+    Taken for an end, that would make an empty partition of one with cursors, heads or records.
+    """
+    answer = answer_of(request)
+    if answer.offset < 0:
+        silent = KafkaError(KafkaError.LEADER_NOT_AVAILABLE, "its leader has not answered")
+        raise KafkaException(silent)
+    return answer
 
 
 def _requests(

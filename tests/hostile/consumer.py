@@ -116,9 +116,12 @@ class TopicReader:
             futures = self._admin.list_offsets(
                 {partition: latest for partition in partitions},  # noqa: C420 - for its type
                 isolation_level=isolation,
-                request_timeout=_TIMEOUT_S,
+                request_timeout=_ANSWER_S,
             )
-            return {(p.topic, p.partition): f.result().offset for p, f in futures.items()}
+            ends = {(p.topic, p.partition): f.result().offset for p, f in futures.items()}
+            if min(ends.values()) < 0:  # the client's way to say that a leader has not answered
+                raise KafkaException(KafkaError(KafkaError.LEADER_NOT_AVAILABLE))
+            return ends
 
         return self._asked(ask) or {}
 

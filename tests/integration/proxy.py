@@ -24,6 +24,7 @@ class Api(IntEnum):
     """Kinds of requests of Kafka's protocol."""
 
     PRODUCE = 0
+    LIST_OFFSETS = 2
     FIND_COORDINATOR = 10
     INIT_PRODUCER_ID = 22
     ADD_PARTITIONS_TO_TXN = 24

@@ -1,5 +1,6 @@
 """The publisher and cursor store suites on a real broker."""
 
+import sys
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,13 +9,23 @@ from typing import cast
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from bridge.envelope.cursor_codec import encode_cursor
+from bridge.errors import UnavailableError
 from bridge.kafka.cursors import KafkaCursorStore
 from bridge.kafka.parked import KafkaParkedStore
 from bridge.kafka.publisher import KafkaPublisher
 from bridge.kafka.settings import KafkaSettings
 from bridge.kafka.topics import KafkaTopics, TopicDefaults
 from tests.contracts.parked_store import ParkedStoreContract
-from tests.contracts.publisher import CursorStoreContract, KafkaSubject, PublisherContract, Seen
+from tests.contracts.publisher import (
+    BATCH_BYTES,
+    CursorStoreContract,
+    KafkaSubject,
+    PublisherContract,
+    Seen,
+    a_cursor,
+)
+from tests.integration.proxy import Api, Proxy
 from tests.services import KafkaBroker
 
 FOREVER = str(2**63 - 1)
@@ -125,7 +136,19 @@ class TestKafkaPublisher(PublisherContract):
 
 
 class TestKafkaCursorStore(CursorStoreContract):
-    pass
+    def test_a_leader_that_does_not_answer_is_not_one_without_a_cursor(
+        self, subject: RealSubject, kafka: KafkaBroker, app: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        """The client then tells an offset below 0, and no error."""
+        publisher = subject.publisher()
+        assert (publisher.open(BATCH_BYTES) or publisher.begin()) is None
+        assert publisher.commit(encode_cursor(a_cursor(7))) is None
+        monkeypatch.setattr("bridge.kafka.hearsay._LIMIT_S", 0)
+        with Proxy(kafka.bootstrap_servers) as proxy:
+            proxy.lose_answers(Api.LIST_OFFSETS, sys.maxsize)
+            store = KafkaCursorStore(KafkaSettings(proxy.address, {}), f"{app}--orders--cursors", 0)
+            with pytest.raises(UnavailableError):
+                store.latest()
 
 
 class TestKafkaParkedStore(ParkedStoreContract):
