@@ -1,14 +1,15 @@
 """The processes under fire: relays and projections, started again when they end."""
 
+import signal
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import ExitStack
 from types import TracebackType
 from typing import Self
 
-from confluent_kafka import KafkaException
-from confluent_kafka.admin import AdminClient
-
+from bridge.errors import UnavailableError
+from bridge.kafka.membership import RelayGroup, relay_group_name
+from bridge.kafka.settings import KafkaSettings
 from tests.hostile import read_model
 from tests.hostile.relays import Relay
 from tests.integration.stage import Stage
@@ -18,6 +19,7 @@ __all__ = ["Crew"]
 
 _INTERNAL_ERROR = 70
 _OPERATOR = 6
+_FAULTS = (_INTERNAL_ERROR, _OPERATOR, -signal.SIGABRT, -signal.SIGBUS, -signal.SIGSEGV)
 
 
 class Crew:
@@ -35,7 +37,8 @@ class Crew:
         }
         self._lives = ExitStack()
         self._living: dict[str, Relay] = {}
-        self._admin = AdminClient({"bootstrap.servers": stage.servers, "log_level": 0})
+        group = relay_group_name(stage.app, "orders")
+        self._group = RelayGroup(KafkaSettings(stage.servers, {"log_level": "0"}), group)
         self.ended: Counter[tuple[str, int]] = Counter()
 
     def __enter__(self) -> Self:
@@ -77,21 +80,19 @@ class Crew:
         """Start again what has ended by itself, as whoever runs it would.
 
         Raises:
-            AssertionError: one has ended for a reason that a restart does not mend.
+            AssertionError: one has ended for a reason that a restart does not mend, or has crashed.
         """
         for name, process in list(self._living.items()):
             if (code := process.exit_code) is not None:
                 log = process.printed()[-4000:]
-                assert code not in (_INTERNAL_ERROR, _OPERATOR), f"{name} ended with {code}:\n{log}"
+                assert code not in _FAULTS, f"{name} ended with {code}:\n{log}"
                 self.ended[name.split("-")[0], code] += 1
                 self.start(name)
 
     def _leaders(self) -> list[str]:
-        group = f"{self._stage.app}--orders--relay"
         try:
-            members = self._admin.describe_consumer_groups([group])[group].result(10).members
-        except KafkaException:
-            self._admin = AdminClient({"bootstrap.servers": self._stage.servers, "log_level": 0})
+            members = self._group.members() or ()
+        except UnavailableError:
             return []
-        pids = {m.client_id.split("/")[1] for m in members if m.assignment.topic_partitions}
+        pids = {member.owner.split("/")[1] for member in members if member.shards}
         return [n for n in self.relays() if str(self._living[n].pid) in pids]

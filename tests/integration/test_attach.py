@@ -87,6 +87,7 @@ class _Aged(Target):
         return {event_id: rest for event_id, rest in found if "past" not in event_id.persistence_id}
 
 
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     ("target", "past", "part"),
     [

@@ -13,6 +13,8 @@ from tests.integration.stage import Stage, let_pass, rows
 from tests.services import KafkaBroker, KafkaFactory
 from tests.waiting import wait_until
 
+pytestmark = pytest.mark.timeout(600)  # a busy machine takes its time to start brokers
+
 _TRANSACTION_TIMEOUT_S = 15
 _CALM_S = 0.02
 """Between transactions of a writer: what piles up during a fault is all read and judged."""

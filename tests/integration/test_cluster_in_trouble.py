@@ -1,5 +1,6 @@
 """A cluster of three brokers in trouble: elections, lost brokers, a full disk, quotas."""
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 
@@ -139,7 +140,8 @@ def test_without_a_quorum_the_relay_waits_and_goes_on_by_itself(
         for node in (1, 2):
             cluster.kill(node)
         trio.append(held)
-        wait_until(lambda: "Kafka" in relay.printed()[len(before) :], 60, "a complaint")
+        complaint = re.compile("Kafka: |stands_by")  # whichever it misses first, leader or group
+        wait_until(lambda: complaint.search(relay.printed(), len(before)), 60, "a complaint")
         relay.check_alive()
         cluster.start()
         trio.wait_for(held, 60)
