@@ -11,7 +11,9 @@ WHERE app = :app AND journal = :journal AND key = :key AND value = :before
 SELECT EXISTS (SELECT 1 FROM bridge_purged)
 
 -- name: numbers
-SELECT coalesce(min(ordering), 0), coalesce(max(ordering), 0) FROM bridge_outbox
+-- Each by itself: asked for both at once, SQLite reads the whole table.
+SELECT coalesce((SELECT min(ordering) FROM bridge_outbox), 0),
+       coalesce((SELECT max(ordering) FROM bridge_outbox), 0)
 
 -- name: page_table
 CREATE TEMP TABLE IF NOT EXISTS bridge_page (
