@@ -80,9 +80,9 @@ class RelayGroup:
             request = admin.describe_consumer_groups([self.name], request_timeout=NEVER_S)
             found: Any = answer_of(request[self.name], CALL_TIMEOUT_S)
         except KafkaException as e:
+            self._admin = None  # it would go on asking a former coordinator, or one long gone
             if e.args[0].code() in _SETTLING:
                 return None
-            self._admin = None  # it may go on waiting for a broker long gone
             raise error_of(e, f"asking for the members of group {self.name}") from e
         finally:
             del admin  # the error holds this frame, and may be kept for long

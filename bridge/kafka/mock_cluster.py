@@ -73,6 +73,9 @@ class MockCluster:
 
 
 class _MockSettings(KafkaSettings):
+    def administrator(self) -> dict[str, Any]:
+        return {**super().administrator(), "allow.auto.create.topics": True}
+
     def reader(self) -> dict[str, Any]:
         return {**super().reader(), "check.crcs": False}
 

@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient, ListOffsetsResultInfo, OffsetSpec
 
 from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
 from bridge.kafka.faults import made
-from bridge.kafka.hearsay import patiently
+from bridge.kafka.hearsay import existing_by_the_controller, patiently
 from bridge.kafka.settings import KafkaSettings
 
 __all__ = ["Edge", "KafkaOffsets", "Place"]
@@ -52,7 +52,19 @@ class KafkaOffsets:
 
     def at_once(self, places: Collection[Place], *edges: Edge) -> _Answers:
         """Without waiting for a leader; partitions that do not exist are left out."""
-        return self._ask(places, edges, gone=_GONE)
+        try:
+            return self._ask(places, edges, gone=_GONE)
+        except KafkaException as e:
+            # The client has one word for "none has a leader" and "none exists".
+            if e.args[0].code() == KafkaError._NOENT and self._are_gone({t for t, _ in places}):
+                return {}
+            raise
+
+    def _are_gone(self, topics: Collection[str]) -> bool:
+        admin = made(AdminClient, self._settings.administrator())
+        errors = (admin.list_topics(name, CALL_TIMEOUT_S).topics[name].error for name in topics)
+        unknown = all(error is not None and error.code() in _GONE for error in errors)
+        return unknown and not existing_by_the_controller(admin, topics)
 
     def _ask(
         self, places: Collection[Place], edges: Iterable[Edge], gone: Collection[int]

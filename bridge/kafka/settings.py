@@ -45,6 +45,8 @@ class KafkaSettings:
             **self.properties,
             "bootstrap.servers": self.bootstrap_servers,
             "logger": logging.getLogger("bridge.kafka"),
+            # Else to ask for a deleted topic brings it back, with the brokers' own settings.
+            "allow.auto.create.topics": False,
             "reconnect.backoff.ms": 50,
             "reconnect.backoff.max.ms": 1_000,
         }

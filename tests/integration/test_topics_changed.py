@@ -1,13 +1,14 @@
 """Topics that change under the relay: deleted, or too narrow for an event."""
 
 import pytest
+from confluent_kafka.admin import AdminClient
 
 from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator
 from tests.integration.conftest import LONG_SESSIONS, StageFactory
 from tests.integration.load import Load
 from tests.integration.stage import Stage, event_ids, rows
-from tests.services import KafkaBroker
+from tests.services import KafkaBroker, KafkaFactory
 from tests.waiting import wait_until
 
 _OPERATOR = 6
@@ -36,6 +37,21 @@ def test_a_deleted_topic_stops_the_relay_which_names_what_may_be_lost(
     assert "rows were published since all topics last matched, from position snapshot" in said
     # The other topic is as it was; nobody has made the deleted one anew.
     assert event_ids(stage.records()) == [event.id for event in kept]
+
+
+@pytest.mark.slow
+def test_the_only_topic_deleted_between_two_relays_is_named_and_not_made_by_the_broker(
+    make_stage: StageFactory, private_kafka: KafkaFactory
+) -> None:
+    broker = private_kafka(1, {"auto.create.topics.enable": "true"})  # as Kafka comes
+    stage = make_stage(servers=broker.bootstrap_servers)
+    stage.append(rows("p", 1))
+    stage.bridge.run("relay", "--until-caught-up")
+    Administrator(stage.servers).delete_topic(stage.topic())
+    ended = stage.bridge.end_of_run("relay", "--until-caught-up")
+    assert (ended.code, f"topic {stage.topic()} (id " in ended.err) == (_OPERATOR, True), ended
+    admin = AdminClient({"bootstrap.servers": stage.servers})
+    assert stage.topic() not in admin.list_topics(timeout=30).topics
 
 
 def test_too_few_brokers_for_a_new_topic_park_nothing(stage: Stage) -> None:

@@ -107,6 +107,7 @@ def test_who_cannot_wait_gets_the_partitions_that_exist(
     topics.create([app], 1, TAG_TOPIC_CONFIG)
     places = [(app, 0), (app, 1), (f"{app}-not", 0)]
     assert list(KafkaOffsets(settings).at_once(places, Edge.END)) == [(app, 0)]
+    assert KafkaOffsets(settings).at_once(places[2:], Edge.END) == {}
 
 
 def test_a_partition_that_never_appears_is_named(
@@ -130,10 +131,11 @@ def test_clients_that_have_failed_are_let_go_at_once(
         return client
 
     monkeypatch.setattr(offsets, "AdminClient", noted)
+    monkeypatch.setattr(hearsay, "_LIMIT_S", 0)
     gc.disable()
     try:
         with pytest.raises(KafkaException):
-            KafkaOffsets(settings).at_once([(app, 0)], Edge.END)
+            KafkaOffsets(settings).of([(app, 0)], Edge.END)
         assert [client() for client in clients] == [None]
     finally:
         gc.enable()

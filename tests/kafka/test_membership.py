@@ -3,10 +3,12 @@
 import sys
 import weakref
 from collections.abc import Callable
+from concurrent.futures import Future
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException, TopicPartition
+from confluent_kafka import ConsumerGroupState, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from bridge.errors import UnavailableError
@@ -62,6 +64,23 @@ def test_a_group_that_has_moved_on_is_no_reason_to_fail(monkeypatch: pytest.Monk
     member.poll(0)
     assert given_up == [{0}]
     assert member.assigned == frozenset()
+
+
+def test_a_coordinator_that_has_moved_is_looked_for_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client goes on asking the broker that it knows, as long as that one is up."""
+    moved: Future[object] = Future()
+    moved.set_exception(KafkaException(KafkaError(KafkaError.NOT_COORDINATOR)))
+    found: Future[object] = Future()
+    found.set_result(SimpleNamespace(state=ConsumerGroupState.EMPTY, members=[]))
+    answers = [{"group": moved}, {"group": found}]
+
+    def make(_kind: object, _properties: object) -> SimpleNamespace:
+        always = answers.pop(0)
+        return SimpleNamespace(poll=lambda _: 0, describe_consumer_groups=lambda *_, **__: always)
+
+    monkeypatch.setattr(membership, "made", make)
+    group = RelayGroup(KafkaSettings("localhost:1", {}), "group")
+    assert [group.members(), group.members()] == [None, []]
 
 
 def test_a_client_whose_question_found_no_coordinator_does_not_live_to_find_it(
