@@ -87,20 +87,12 @@ class _Aged(Target):
         return {event_id: rest for event_id, rest in found if "past" not in event_id.persistence_id}
 
 
+@_SLOW
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    ("target", "past", "part"),
-    [
-        (ACTOR_TS_OUTBOX, 3_000, 300),
-        pytest.param(ACTOR_TS_OUTBOX, 20_000, 5_000, marks=_SLOW),
-        pytest.param(ACTOR_TS_COLUMNS, 20_000, 5_000, marks=_SLOW),
-    ],
-    ids=_name,
-)
-def test_a_running_writer_notices_nothing_and_loses_nothing(
-    target: Target, past: int, part: int, place: Place
-) -> None:
+@pytest.mark.parametrize("target", _BOTH, ids=_name)
+def test_a_running_writer_notices_nothing_and_loses_nothing(target: Target, place: Place) -> None:
     """Installed in the middle of it all; the relay is killed inside the history."""
+    past, part = 20_000, 5_000
     aged = _Aged(**vars(target))
     with foreign_stage(place, aged, relay={"batch_max_records": 200}) as stage:
         earlier = [e for n in range(past // 100) for e in rows(f"past-{n}", 100, tags=[ALL_EVENTS])]

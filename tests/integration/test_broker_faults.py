@@ -139,6 +139,7 @@ def _grows(proxy: Proxy, api: Api, before: int) -> Callable[[], bool]:
     return lambda: proxy.lost[api] > before
 
 
+@pytest.mark.slow
 def test_a_small_client_queue_waits_for_a_frozen_broker(
     fragile_kafka: KafkaBroker, make_stage: StageFactory
 ) -> None:

@@ -201,6 +201,7 @@ def test_an_event_that_is_gone_from_the_journal_is_not_skipped(stage: Stage) -> 
     assert event_ids(stage.records()) == _ids([events[0], events[2]])
 
 
+@pytest.mark.slow
 def test_kills_while_parking_and_releasing_change_nothing(
     make_stage: StageFactory, administrator: Administrator
 ) -> None:

@@ -33,6 +33,7 @@ def stage_on(tmp_path: Path, kafka: KafkaBroker, app: str) -> StageOn:
     return make
 
 
+@pytest.mark.slow
 def test_a_dump_in_a_new_server_is_gone_on_from_though_the_command_was_killed(
     make_stage: StageFactory, stage_on: StageOn
 ) -> None:
