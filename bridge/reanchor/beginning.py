@@ -19,7 +19,7 @@ from bridge.kafka.topic_identity import require_same
 
 __all__ = ["Beginning", "find_beginning"]
 
-_BEGIN_ANEW = "delete the journal's topics and begin anew: see docs/operations.md"
+_BEGIN_ANEW = "delete the journal's topics and begin anew: see docs/operations/recover.md"
 
 
 class _Topics(Protocol):

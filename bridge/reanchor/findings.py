@@ -76,7 +76,7 @@ class Findings:
         if len(self.lost) > MAX_LOST_ENTITIES:
             raise OperatorError(
                 f"the journal has lost events of more than {MAX_LOST_ENTITIES} entities",
-                "delete the journal's topics and begin anew: see docs/operations.md",
+                "delete the journal's topics and begin anew: see docs/operations/recover.md",
             )
         where = f"{record.topic}[{record.partition}]@{record.offset}"
         place = {"topic": record.topic, "partition": record.partition, "offset": record.offset}

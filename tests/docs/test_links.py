@@ -29,7 +29,12 @@ def _name(path: Path) -> str:
 
 def test_the_pages_are_found() -> None:
     found = {_name(path) for path in _PAGES}
-    assert {"README.md", "ARCHITECTURE.md", "docs/guarantees.md", "docs/operations.md"} <= found
+    assert {
+        "README.md",
+        "ARCHITECTURE.md",
+        "docs/guarantees.md",
+        "docs/operations/deploy.md",
+    } <= found
 
 
 @pytest.mark.parametrize("page", _PAGES, ids=_name)
