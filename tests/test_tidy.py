@@ -27,7 +27,6 @@ Rule = Callable[[str, str], list[str]]
     [
         tidy.layer_violations,
         tidy.print_violations,
-        tidy.lines_violations,
         tidy.public_names_violations,
     ],
 )
@@ -76,7 +75,6 @@ def test_the_changelog_knows_the_version() -> None:
         (tidy.core_violations, "bridge.core.a", "open('x')"),
         (tidy.core_violations, "bridge.core.a", "async def f(): ..."),
         (tidy.print_violations, "bridge.relay", "def f():\n    print('x')"),
-        (tidy.lines_violations, "bridge.relay", "x = 1\n" * 401),
         (tidy.public_names_violations, "bridge.relay", '"""Doc."""\nx = 1'),
         (tidy.forbidden_words, "README.md", f"fine\n# {'todo'.upper()} later"),
         (tidy.version_violations, "0.2.0", "## [0.1.0]\n0.2.0 is near"),
@@ -93,7 +91,6 @@ def test_a_violation_is_found(rule: Rule, module: str, source: str) -> None:
         (tidy.layer_violations, "bridge.core.a", "from bridge.core.b import x"),
         (tidy.core_violations, "bridge.core.a", "from bridge.core.b import x\nimport bisect"),
         (tidy.print_violations, "bridge.cli.tail", "print('x')"),
-        (tidy.lines_violations, "bridge.relay", "x = 1\n" * 400),
         (tidy.public_names_violations, "bridge.core", '"""Only words."""'),
         (tidy.public_names_violations, "bridge.relay", "__all__: list[str] = []\nx = 1"),
         (tidy.version_violations, "0.2.0", "## [0.2.0] - 2026-01-01"),

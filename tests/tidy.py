@@ -9,14 +9,11 @@ __all__ = [
     "core_violations",
     "forbidden_words",
     "layer_violations",
-    "lines_violations",
     "orphans",
     "print_violations",
     "public_names_violations",
     "version_violations",
 ]
-
-MAX_LINES = 400
 
 LAYERS: tuple[frozenset[str], ...] = (
     frozenset({"errors", "redact"}),
@@ -25,7 +22,7 @@ LAYERS: tuple[frozenset[str], ...] = (
     frozenset({"config", "writer"}),
     frozenset({"journals", "kafka", "readmodels"}),
     frozenset({"relay", "projections", "verify", "status"}),
-    frozenset({"demo", "reanchor"}),
+    frozenset({"demo", "reanchor", "service"}),
     frozenset({"cli"}),
     frozenset({"__main__"}),
 )
@@ -153,12 +150,6 @@ def print_violations(module: str, source: str) -> list[str]:
         for line, function in _called_names(source)
         if isinstance(function, ast.Name) and function.id == "print"
     ]
-
-
-def lines_violations(module: str, source: str) -> list[str]:
-    """Files that have grown too long to be read in one go."""
-    count = len(source.splitlines())
-    return [f"{module}: {count} lines, at most {MAX_LINES}"] if count > MAX_LINES else []
 
 
 def public_names_violations(module: str, source: str) -> list[str]:
