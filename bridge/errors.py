@@ -4,14 +4,43 @@ Every error says what happened, where, and what to do next. Its class decides th
 command, so that a supervisor can tell "restart me" from "a human must look".
 """
 
+from typing import Literal
+
 __all__ = [
     "BridgeError",
     "ConfigError",
+    "ErrorCode",
     "FencedError",
     "OperatorError",
     "SetupError",
     "UnavailableError",
 ]
+
+ErrorCode = Literal[
+    # One for each class: an error that has no code of its own takes that of its class.
+    "internal",
+    "config",
+    "setup",
+    "unavailable",
+    "fenced",
+    "operator",
+    # Connections
+    "extra-missing",
+    "kafka-login",
+    "kafka-tls",
+    "kafka-host",
+    "kafka-protocol",
+    "kafka-acl",
+    "kafka-policy",
+    "kafka-unavailable",
+    "database-login",
+    "database-tls",
+    "database-host",
+    "database-unknown",
+    "database-privilege",
+    "database-unavailable",
+]
+"""Stable names of errors, for alerts and searches. Never rename or reuse one."""
 
 
 class BridgeError(Exception):
@@ -20,14 +49,20 @@ class BridgeError(Exception):
     Args:
         what: what happened and where, in one sentence.
         hint: what to do next; shown on its own line.
+        code: in place of the code of the class.
     """
 
     exit_code = 70
+    code: ErrorCode = "internal"
 
-    def __init__(self, what: str, hint: str | None = None) -> None:
+    def __init__(
+        self, what: str, hint: str | None = None, *, code: ErrorCode | None = None
+    ) -> None:
         super().__init__(what)
         self.what = what
         self.hint = hint
+        if code is not None:
+            self.code = code
 
     def __str__(self) -> str:
         return self.what if self.hint is None else f"{self.what}\n  → {self.hint}"
@@ -37,27 +72,32 @@ class ConfigError(BridgeError):
     """The configuration is wrong: fix it and start again."""
 
     exit_code = 2
+    code = "config"
 
 
 class SetupError(BridgeError):
     """A server answers, but is not as it must be (missing table, right, feature): fix it there."""
 
     exit_code = 3
+    code = "setup"
 
 
 class UnavailableError(BridgeError):
     """A server cannot be reached or cannot answer now: trying again later may succeed."""
 
     exit_code = 4
+    code = "unavailable"
 
 
 class FencedError(BridgeError):
     """Another relay has taken over: stand down, do not restart by yourself."""
 
     exit_code = 5
+    code = "fenced"
 
 
 class OperatorError(BridgeError):
     """Going on could lose, double or reorder events: a human has to decide."""
 
     exit_code = 6
+    code = "operator"

@@ -1,7 +1,7 @@
 """Configuration: one YAML file, environment overrides, everything checked before use."""
 
 from bridge.config.load import load_config
-from bridge.config.models import Config, Journal, Kafka, Relay, Topics
+from bridge.config.models import Config, Journal, Kafka, Relay, Service, Topics
 from bridge.config.show import ShownValue, as_text, shown_values
 
 __all__ = [
@@ -9,6 +9,7 @@ __all__ = [
     "Journal",
     "Kafka",
     "Relay",
+    "Service",
     "ShownValue",
     "Topics",
     "as_text",

@@ -24,7 +24,9 @@ from bridge.config.values import (
     BatchBytes,
     BatchRecords,
     BootstrapServers,
+    CheckIntervalMs,
     Durability,
+    HoldRetryMs,
     Identifier,
     LogBytes,
     LookMs,
@@ -33,6 +35,7 @@ from bridge.config.values import (
     PartitionSize,
     Percent,
     PollIntervalMs,
+    Port,
     ReplicationFactor,
     RetentionMs,
     SessionMs,
@@ -47,7 +50,7 @@ from bridge.config.values import (
 from bridge.layouts import Layout
 from bridge.redact import MASK, is_secret_name, redact
 
-__all__ = ["Config", "Journal", "Kafka", "Relay", "Section", "Topics", "Watermark"]
+__all__ = ["Config", "Journal", "Kafka", "Relay", "Section", "Service", "Topics", "Watermark"]
 
 _OWN_TABLE: Final = "bridge_events"
 
@@ -329,6 +332,9 @@ class Relay(Section):
             None: nowhere, it is read anew at each start.
         on_poison: what to do with an event that cannot be published: it and the later ones of its
             entity wait in the dead-letter topic (`park`), or the relay stops before it (`stop`).
+        on_fatal: after an error that stops the relay, the process exits (`exit`), or it stays up,
+            unready, and tries again (`hold`).
+        hold_retry_ms: pause between those tries when the error needs an operator.
     """
 
     shards: Shards = 1
@@ -341,6 +347,22 @@ class Relay(Section):
     poll_interval_ms: PollIntervalMs = 20
     cache_dir: Annotated[Path | None, Field(strict=False)] = None
     on_poison: Literal["park", "stop"] = "park"
+    on_fatal: Literal["exit", "hold"] = "exit"
+    hold_retry_ms: HoldRetryMs = 60_000
+
+
+class Service(Section):
+    """The HTTP port for probes, metrics and status.
+
+    Attributes:
+        port: None: no port is opened.
+        host: address to listen on.
+        check_interval_ms: pause between two measurements of lag and reachability.
+    """
+
+    port: Port | None = None
+    host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
+    check_interval_ms: CheckIntervalMs = 5_000
 
 
 class Config(Section):
@@ -356,6 +378,7 @@ class Config(Section):
     journals: Annotated[Mapping[Name, Journal], Field(min_length=1)]
     topics: Topics = Topics()
     relay: Relay = Relay()
+    service: Service = Service()
     _origins: Mapping[KeyPath, str] = PrivateAttr(default_factory=dict)
 
     @model_validator(mode="before")

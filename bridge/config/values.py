@@ -41,7 +41,9 @@ __all__ = [
     "BatchBytes",
     "BatchRecords",
     "BootstrapServers",
+    "CheckIntervalMs",
     "Durability",
+    "HoldRetryMs",
     "Identifier",
     "JsonPath",
     "LogBytes",
@@ -51,6 +53,7 @@ __all__ = [
     "Partitions",
     "Percent",
     "PollIntervalMs",
+    "Port",
     "ReplicationFactor",
     "RetentionMs",
     "SessionMs",
@@ -201,6 +204,9 @@ Shards = Annotated[int, _Whole, Field(ge=1, le=SHARDS_MAX)]
 SessionMs = Annotated[int, _Whole, Field(ge=SESSION_MS_MIN, le=SESSION_MS_MAX)]
 StallMs = Annotated[int, _Whole, Field(ge=STALL_MS_MIN, le=STALL_MS_MAX)]
 PollIntervalMs = Annotated[int, _Whole, Field(ge=1, le=POLL_INTERVAL_MS_MAX)]
+HoldRetryMs = Annotated[int, _Whole, Field(ge=100, le=3_600_000)]
+CheckIntervalMs = Annotated[int, _Whole, Field(ge=100, le=600_000)]
+Port = Annotated[int, _Whole, Field(ge=1, le=65_535)]
 LookMs = Annotated[int, _Whole, Field(ge=0, le=LOOK_MS_MAX)]
 PartitionSize = Annotated[int, _Whole, Field(ge=1, le=PARTITION_SIZE_MAX)]
 Percent = Annotated[int, _Whole, Field(ge=1, le=100)]
