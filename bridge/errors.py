@@ -39,6 +39,10 @@ ErrorCode = Literal[
     "database-unknown",
     "database-privilege",
     "database-unavailable",
+    # Processes
+    "service-port",
+    "shard-stalled",
+    "check-overdue",
 ]
 """Stable names of errors, for alerts and searches. Never rename or reuse one."""
 

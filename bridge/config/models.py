@@ -358,11 +358,14 @@ class Service(Section):
         port: None: no port is opened.
         host: address to listen on.
         check_interval_ms: pause between two measurements of lag and reachability.
+        bypassed_interval_ms: pause between two counts of bypassed rows, each of which reads the
+            whole journal; 0: never.
     """
 
     port: Port | None = None
     host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
     check_interval_ms: CheckIntervalMs = 5_000
+    bypassed_interval_ms: LookMs = 3_600_000
 
 
 class Config(Section):

@@ -89,6 +89,9 @@ class JournalHealth(Protocol):
     All methods raise errors of :mod:`bridge.errors`; the first call connects.
     """
 
+    def ping(self) -> None:
+        """Make one cheap round trip to the database."""
+
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """Why this is not the database that a cursor names; None if it is."""
 

@@ -29,6 +29,10 @@ class GenericHealth:
         self._state = State(self._tables, (app, name))
         self._session: Session | None = None
 
+    def ping(self) -> None:
+        with self._connected().transaction() as connection:
+            connection.execute(select(1))
+
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
         try:

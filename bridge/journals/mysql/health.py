@@ -43,6 +43,9 @@ class MysqlHealth:
         self._claims = ClaimKeeper(self._relay, table.table)
         self._session: Session | None = None
 
+    def ping(self) -> None:
+        self._connected().value("SELECT 1")
+
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
         try:

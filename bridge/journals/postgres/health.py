@@ -53,6 +53,10 @@ class PostgresHealth:
             "time": sql.Identifier("timestamp_ms" if table.shape is None else "timestamp"),
         }
 
+    def ping(self) -> None:
+        with self._session() as conn:
+            conn.execute("SELECT 1")
+
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
         with self._session() as conn:

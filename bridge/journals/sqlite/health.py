@@ -37,6 +37,10 @@ class SqliteHealth:
         self._claims = ClaimKeeper(app, name, table.table)
         self._conn: sqlite3.Connection | None = None
 
+    def ping(self) -> None:
+        with self._session() as conn:
+            conn.execute("PRAGMA schema_version")
+
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
         with self._session() as conn:

@@ -39,6 +39,9 @@ class UnorderedHealth:
         self._heads = heads
         self._connected = False
 
+    def ping(self) -> None:
+        self._connect().now_ms()
+
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
         try:
