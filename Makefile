@@ -1,5 +1,5 @@
-# `make test` is what has to be green before a change goes in; `make test-full` adds the long runs.
-# Both work from nothing on a fresh Debian machine as root.
+# docs/testing.md describes the test targets. `make test` has to pass before a change goes in, and
+# works from nothing on a fresh Debian machine as root.
 VENV := .venv
 BIN := $(VENV)/bin
 # The first interpreter that is new enough and can make environments; asked anew at each use, because
@@ -13,7 +13,8 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
   && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$$@"; \
   else echo "missing, please install: $$*" >&2; fi
 
-.PHONY: setup python packages upgrade demo quickstart lint compiled ferretdb prepared test test-full test-mysqlclient simulate chaos benchmark
+.PHONY: setup python packages upgrade demo quickstart lint compiled prepared \
+  test-fast test test-stores test-full test-versions test-mysqlclient simulate chaos benchmark
 
 # Side by side: each keeps one core busy.
 setup: python
@@ -22,13 +23,14 @@ setup: python
 python:
 	@[ -n "$(PYTHON)" ] || { set -- python3 python3-venv; $(INSTALL); }
 
-# The test servers: PostgreSQL, MariaDB, and Java with Maven for Kafka. Only what is missing, only as
-# root. Services that the packages start are not used: each test run starts servers of its own.
+# The test servers: PostgreSQL, MariaDB, Java with Maven for Kafka, and Chromium. Only what is missing,
+# only as root. Services that the packages start are not used: each run starts its own servers.
 packages:
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || set -- postgresql; \
 	PATH="$$PATH:/usr/sbin" command -v mariadbd >/dev/null || set -- "$$@" mariadb-server; \
 	command -v java >/dev/null || set -- "$$@" default-jre-headless; \
 	command -v mvn >/dev/null || set -- "$$@" maven; \
+	command -v chromium >/dev/null || set -- "$$@" chromium; \
 	[ $$# = 0 ] || { $(INSTALL); }
 
 $(VENV)/.made: | python
@@ -64,32 +66,36 @@ lint: $(VENV)/.ready
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 
-# Four at a time, each with servers of its own: most tests wait for servers.
-# In the order of the files (tests/conftest.py groups them): else the longest ones, which have few
-# tests, would be left for last.
-# A test that only ran out of time gets a second try, and is listed (RERUN): machines are sometimes
-# slow. One that saw a wrong result gets none.
-PYTEST := $(BIN)/pytest -raR -n 4 --dist loadgroup --no-loadscope-reorder \
-  --reruns 1 --only-rerun 'not within [0-9.]+ s: ' \
-  --only-rerun 'Timeout|TimedOut|_TIMED_OUT|timeout (expired|exceeded)'
+# Four workers, because most tests wait for servers. They run in the order of the files
+# (tests/conftest.py groups them): otherwise the longest files, which have few tests, would come last.
+# A test is run again (RERUN) only if a server did not start. helm.mk runs the ignored folders.
+WORKERS ?= 4
+PYTEST = $(BIN)/pytest -raR -n $(WORKERS) --dist loadgroup --no-loadscope-reorder \
+  --reruns 1 --only-rerun ServerStartError \
+  --ignore tests/chart --ignore tests/monitoring --ignore tests/cluster
 
 # Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would compile it anew.
 compiled: $(VENV)/.ready
 	$(BIN)/python -m compileall -q bridge
 
-# Only fills Go's cache, so that the test that builds this server need not wait minutes; that test
-# also says what is wrong if it cannot be built.
-ferretdb:
-	timeout 600 nice tests/services/ferretdb/build.sh /dev/null 2>/dev/null || true
-
 # Side by side: installing and checking keep only one core busy.
 prepared: python
-	@$(MAKE) --no-print-directory -j3 packages ferretdb lint compiled
+	@$(MAKE) --no-print-directory -j3 packages lint compiled
 
 # Properties get the same examples each time, and commands are forked (tests/hostile/launching.py);
 # `test-full` draws new examples, and starts an interpreter for each command.
+EVERYDAY = BRIDGE_TEST_FORK=1 $(PYTEST) --hypothesis-seed 0
+
+test-fast: WORKERS = auto
+test-fast: compiled
+	$(EVERYDAY) -m 'not (servers or stores or slow)'
+
 test: prepared
-	BRIDGE_TEST_FORK=1 $(PYTEST) -m 'not slow' --hypothesis-seed 0
+	$(EVERYDAY) -m 'not (stores or slow)'
+
+test-stores: setup
+	@$(MAKE) --no-print-directory compiled
+	$(EVERYDAY) -m 'stores and not slow'
 
 test-full: prepared
 	$(PYTEST)
@@ -116,3 +122,5 @@ chaos: setup
 
 benchmark: setup
 	$(BIN)/python -m benchmarks
+
+-include helm.mk

@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+pytest_plugins = ["tests.tiers"]
+
 
 # Ignored in a run that a shell has put into the background, it would be so in all processes that
 # tests start and interrupt.

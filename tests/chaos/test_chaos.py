@@ -13,6 +13,7 @@ _EACH_KIND_OF_PROCESS = ("planned hand-over", "relay crash", "broker loss", "dat
 
 
 @pytest.mark.timeout(420)
+@pytest.mark.servers
 def test_blows_to_relays_brokers_and_database_lose_and_double_nothing(tmp_path: Path) -> None:
     number = len(_EACH_KIND_OF_PROCESS)
     report = run(tmp_path, 1, lambda found: found.blows >= number, _EACH_KIND_OF_PROCESS)

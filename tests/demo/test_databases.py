@@ -10,7 +10,7 @@ from bridge.demo.story import Deposit
 from bridge.errors import BridgeError, ConfigError
 
 
-@pytest.fixture(params=["sqlite", "postgresql"])
+@pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.servers)])
 def url(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     """Address of each kind of database."""
     if request.param == "sqlite":

@@ -18,7 +18,6 @@ from tests.journals.s3.subject import S3Subject
 from tests.journals.unordered import UnorderedSubject
 from tests.services import resolve_cassandra
 from tests.services.dynamodb import CREDENTIALS, DynamodbServer
-from tests.services.ferretdb import local_ferretdb
 from tests.services.mongodb import local_mongodb
 from tests.services.s3 import S3Server, local_seaweedfs
 
@@ -77,13 +76,6 @@ def _mongodb(layout: str, replicas: int) -> Iterator[Store]:
 
 
 @contextmanager
-def _ferretdb(layout: str) -> Iterator[Store]:
-    with local_ferretdb() as server:
-        subject = mongodb.SUBJECTS[layout](server, server.new_url())
-        yield Store(subject, subject.url, layout, slow=True)
-
-
-@contextmanager
 def _s3_on_moto() -> Iterator[Store]:
     with DynamodbServer() as moto:
         yield from _bucket(S3Server(moto.endpoint))
@@ -107,8 +99,7 @@ STORES: Mapping[str, Callable[[], AbstractContextManager[Store]]] = {
     "mongodb-bridge": partial(_mongodb, "bridge", replicas=1),
     "mongodb-actor-ts": partial(_mongodb, "actor-ts", replicas=1),
     "mongodb-alone-actor-ts": partial(_mongodb, "actor-ts", replicas=0),
-    "ferretdb-bridge": partial(_ferretdb, "bridge"),
-    "ferretdb-actor-ts": partial(_ferretdb, "actor-ts"),
+    "mongodb-alone-bridge": partial(_mongodb, "bridge", replicas=0),
     "s3-moto": _s3_on_moto,
     "s3-seaweedfs": _seaweedfs,
 }

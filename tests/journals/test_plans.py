@@ -153,6 +153,7 @@ def made(request: pytest.FixtureRequest) -> Iterator[Made]:
         yield made
 
 
+@pytest.mark.servers
 @pytest.mark.parametrize("made", ["postgres snapshot", "mariadb gaps"], indirect=True)
 def test_polls_of_a_journal_look_at_few_rows(made: Made) -> None:
     _hold(*made, rows=_SHORT)

@@ -21,8 +21,8 @@ from cassandra.query import tuple_factory
 
 from tests.services.cassandra_node import cassandra_node
 from tests.services.ports import ReservedPort, reserve_port
+from tests.services.processes import ServerStartError, wait_until_started
 from tests.services.runners import GivenRunner, Runner
-from tests.waiting import wait_until
 
 __all__ = ["CassandraFactory", "CassandraServer", "driver", "given_cassandra", "local_cassandra"]
 
@@ -93,7 +93,7 @@ class CassandraServer:
         hosts, port = _addresses(self._url)
         for runner, host in zip(self._runners, hosts, strict=False):
             _start(runner, (host, port))
-        wait_until(self._serves, _READY_LIMIT_S, f"Cassandra serves at {self._url}")
+        wait_until_started(self._serves, _READY_LIMIT_S, f"Cassandra serves at {self._url}")
 
     def stop(self) -> None:
         """Orderly shutdown."""
@@ -151,13 +151,13 @@ class CassandraServer:
 def _start(runner: Runner, address: tuple[str, int]) -> None:
     def listens() -> bool:
         if not runner.running:
-            raise RuntimeError(f"Cassandra ended at start:\n{runner.log_tail()}")
+            raise ServerStartError(f"Cassandra ended at start:\n{runner.log_tail()}")
         with socket.socket() as probe:
             return probe.connect_ex(address) == 0
 
     if not runner.running:
         runner.start()
-    wait_until(listens, _READY_LIMIT_S, f"Cassandra listens at {address}")
+    wait_until_started(listens, _READY_LIMIT_S, f"Cassandra listens at {address}")
 
 
 class CassandraFactory(Protocol):

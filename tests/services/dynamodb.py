@@ -11,8 +11,12 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError
 
 from tests.services.ports import reserve_port
-from tests.services.processes import ProcessRunner, scratch_folder
-from tests.waiting import wait_until
+from tests.services.processes import (
+    ProcessRunner,
+    ServerStartError,
+    scratch_folder,
+    wait_until_started,
+)
 
 __all__ = ["CREDENTIALS", "DynamodbServer"]
 
@@ -38,7 +42,7 @@ class DynamodbServer:
             [*command, "-p", str(self._port.number)], scratch_folder("moto"), signal.SIGTERM
         )
         self._runner.start()
-        wait_until(self._serves, _READY_LIMIT_S, f"moto serves at {self.endpoint}")
+        wait_until_started(self._serves, _READY_LIMIT_S, f"moto serves at {self.endpoint}")
 
     def url(self) -> str:
         """Address of a table with a name of its own, which is not there yet."""
@@ -73,7 +77,7 @@ class DynamodbServer:
 
     def _serves(self) -> bool:
         if not self._runner.running:
-            raise RuntimeError(f"moto ended at start:\n{self._runner.log_tail()}")
+            raise ServerStartError(f"moto ended at start:\n{self._runner.log_tail()}")
         try:
             self.client().list_tables()
         except BotoCoreError:

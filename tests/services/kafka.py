@@ -17,7 +17,12 @@ from confluent_kafka.admin import AdminClient
 
 from tests.services.kafka_jars import kafka_jars
 from tests.services.ports import reserve_port
-from tests.services.processes import ProcessRunner, scratch_folder
+from tests.services.processes import (
+    ProcessRunner,
+    ServerStartError,
+    scratch_folder,
+    wait_until_started,
+)
 from tests.services.runners import Runner
 from tests.waiting import wait_until
 
@@ -123,7 +128,7 @@ class KafkaBroker:
                 "log_level": 0,
             }
         )
-        wait_until(
+        wait_until_started(
             lambda: self._serves(admin), _READY_LIMIT_S, f"Kafka at {self.bootstrap_servers}"
         )
 
@@ -144,7 +149,7 @@ class KafkaBroker:
     def _serves(self, admin: AdminClient) -> bool:
         running = [runner.running for runner in self._runners]
         if not any(running):
-            raise RuntimeError(f"Kafka ended at start:\n{self._runners[0].log_tail()}")
+            raise ServerStartError(f"Kafka ended at start:\n{self._runners[0].log_tail()}")
         addresses = self.bootstrap_servers.split(",")
         if len(addresses) == len(running) and not all(
             map(_accepts, (a for a, up in zip(addresses, running, strict=True) if up))

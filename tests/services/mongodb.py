@@ -13,8 +13,12 @@ from pymongo.errors import PyMongoError
 
 from tests.services.conda import CondaPackage
 from tests.services.ports import reserve_port
-from tests.services.processes import ProcessRunner, scratch_folder
-from tests.waiting import wait_until
+from tests.services.processes import (
+    ProcessRunner,
+    ServerStartError,
+    scratch_folder,
+    wait_until_started,
+)
 
 __all__ = ["MongodbServer", "local_mongodb", "serving"]
 
@@ -67,7 +71,7 @@ def serving(name: str, command: Sequence[str]) -> Iterator[str]:
         stack.callback(runner.close)
         runner.start()
         address = f"127.0.0.1:{port.number}"
-        wait_until(lambda: _answers(address, runner), _READY_LIMIT_S, f"{name} serves")
+        wait_until_started(lambda: _answers(address, runner), _READY_LIMIT_S, f"{name} serves")
         yield address
 
 
@@ -84,13 +88,15 @@ def local_mongodb(replicas: int = 1, options: Sequence[str] = ()) -> Iterator[Mo
             with MongoClient[Any](hosts[0], directConnection=True) as first:
                 first.admin.command("replSetInitiate", {"_id": "tests", "members": members})
         with MongodbServer(f"mongodb://{','.join(hosts)}") as server:
-            wait_until(lambda: _is_writable(server), _READY_LIMIT_S, "MongoDB has a primary")
+            wait_until_started(
+                lambda: _is_writable(server), _READY_LIMIT_S, "MongoDB has a primary"
+            )
             yield server
 
 
 def _answers(address: str, runner: ProcessRunner) -> bool:
     if not runner.running:
-        raise RuntimeError(f"the server ended at start:\n{runner.log_tail()}")
+        raise ServerStartError(f"the server ended at start:\n{runner.log_tail()}")
     with MongoClient[Any](address, directConnection=True, serverSelectionTimeoutMS=500) as client:
         try:
             client.admin.command("ping")

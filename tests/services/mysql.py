@@ -12,6 +12,7 @@ from urllib.parse import unquote, urlsplit, urlunsplit
 import pymysql
 
 from tests.services.ports import ReservedPort
+from tests.services.processes import ServerStartError, wait_until_started
 from tests.services.runners import Runner
 from tests.waiting import wait_until
 
@@ -153,7 +154,7 @@ class MysqlServer:
     def start(self) -> None:
         """Start the server (after a `kill`: with crash recovery) and wait until it serves."""
         self._runner.start()
-        wait_until(self._serves, _READY_LIMIT_S, f"the server serves on port {self.port}")
+        wait_until_started(self._serves, _READY_LIMIT_S, f"the server serves on port {self.port}")
 
     def stop(self) -> None:
         """Orderly shutdown."""
@@ -185,7 +186,7 @@ class MysqlServer:
 
     def _serves(self) -> bool:
         if not self._runner.running:
-            raise RuntimeError(f"the server ended at start:\n{self._runner.log_tail()}")
+            raise ServerStartError(f"the server ended at start:\n{self._runner.log_tail()}")
         try:
             connect_mysql(self.url()).close()
         except pymysql.OperationalError:

@@ -15,7 +15,13 @@ import psycopg
 from psycopg import sql
 
 from tests.services.ports import ReservedPort, reserve_port
-from tests.services.processes import ProcessRunner, prepare, scratch_folder
+from tests.services.processes import (
+    ProcessRunner,
+    ServerStartError,
+    prepare,
+    scratch_folder,
+    wait_until_started,
+)
 from tests.services.runners import Runner
 from tests.waiting import wait_until
 
@@ -80,7 +86,7 @@ class PostgresServer:
     def start(self) -> None:
         """Start the server (after a `kill`: with crash recovery) and wait until it serves."""
         self._runner.start()
-        wait_until(self._serves, _READY_LIMIT_S, f"PostgreSQL serves on port {self.port}")
+        wait_until_started(self._serves, _READY_LIMIT_S, f"PostgreSQL serves on port {self.port}")
 
     def stop(self) -> None:
         """Fast shutdown: sessions are ended, everything is flushed."""
@@ -112,7 +118,7 @@ class PostgresServer:
 
     def _serves(self) -> bool:
         if not self._runner.running:
-            raise RuntimeError(f"PostgreSQL ended at start:\n{self._runner.log_tail()}")
+            raise ServerStartError(f"PostgreSQL ended at start:\n{self._runner.log_tail()}")
         try:
             psycopg.connect(self.url(), connect_timeout=5).close()
         except psycopg.OperationalError:

@@ -7,17 +7,40 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 
 from tests.services.watchdog import Identity, alive, identify, kill_tree
 from tests.waiting import wait_until
 
-__all__ = ["ProcessRunner", "prepare", "remove_folder", "scratch_folder"]
+__all__ = [
+    "ProcessRunner",
+    "ServerStartError",
+    "prepare",
+    "remove_folder",
+    "scratch_folder",
+    "start_hooks",
+    "wait_until_started",
+]
 
 _STOP_LIMIT_S = 30.0
 _LOG_TAIL_BYTES = 3000
+
+start_hooks: list[Callable[[str], None]] = []
+"""Called with a server's name before its folder is created; see `tests.tiers`."""
+
+
+class ServerStartError(RuntimeError):
+    """A test server did not start. This is the only failure after which a test is run again."""
+
+
+def wait_until_started(serves: Callable[[], object], timeout_s: float, what: str) -> None:
+    """Wait until a server serves, or raise `ServerStartError`."""
+    try:
+        wait_until(serves, timeout_s, what)
+    except AssertionError as error:
+        raise ServerStartError(str(error)) from None
 
 
 @cache
@@ -44,6 +67,8 @@ def _order(line: str) -> None:
 
 def scratch_folder(prefix: str, owner: str | None = None) -> Path:
     """A new temporary folder, removed with the test run; `owner` is a user name."""
+    for hook in start_hooks:
+        hook(prefix)
     folder = Path(tempfile.mkdtemp(prefix=f"bridge-{prefix}-"))
     if owner is not None:
         shutil.chown(folder, user=owner)

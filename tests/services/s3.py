@@ -14,8 +14,12 @@ from botocore.exceptions import BotoCoreError, ClientError
 from tests.services.conda import CondaPackage
 from tests.services.dynamodb import CREDENTIALS
 from tests.services.ports import reserve_port
-from tests.services.processes import ProcessRunner, scratch_folder
-from tests.waiting import wait_until
+from tests.services.processes import (
+    ProcessRunner,
+    ServerStartError,
+    scratch_folder,
+    wait_until_started,
+)
 
 __all__ = ["S3Server", "local_seaweedfs"]
 
@@ -84,13 +88,15 @@ def local_seaweedfs() -> Iterator[S3Server]:
         runner.start()
         server = S3Server(f"http://127.0.0.1:{ports['s3.port'].number}")
         client = ending.enter_context(closing(server.client(tries=1)))
-        wait_until(lambda: _stores(runner, client), _READY_LIMIT_S, "SeaweedFS stores objects")
+        wait_until_started(
+            lambda: _stores(runner, client), _READY_LIMIT_S, "SeaweedFS stores objects"
+        )
         yield server
 
 
 def _stores(runner: ProcessRunner, client: Any) -> bool:
     if not runner.running:
-        raise RuntimeError(f"SeaweedFS ended at start:\n{runner.log_tail()}")
+        raise ServerStartError(f"SeaweedFS ended at start:\n{runner.log_tail()}")
     try:
         if not client.list_buckets().get("Buckets"):
             client.create_bucket(Bucket="ready")

@@ -238,6 +238,7 @@ sys.stdin.read()
 """
 
 
+@pytest.mark.servers
 def test_servers_and_their_data_go_with_a_run_that_was_killed() -> None:
     if find_postgres_binaries() is None:
         pytest.fail("install PostgreSQL: this test is about locally installed servers")

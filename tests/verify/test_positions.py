@@ -102,6 +102,7 @@ def test_history_is_published_up_to_its_place(
     assert_narrowed(PostgresSource(foreign_shop.url, table, later), later)
 
 
+@pytest.mark.servers
 @pytest.mark.parametrize("install", [None, "outbox", "columns"])
 def test_new_rows_are_found_by_an_index(
     request: pytest.FixtureRequest, install: Install | None

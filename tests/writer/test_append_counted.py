@@ -13,6 +13,8 @@ from bridge.writer import Event, SequenceConflictError, append
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.generic.subject import CountedSubject
 
+pytestmark = pytest.mark.servers
+
 _WRITERS, _EACH = 4, 10
 _EVENT = Event(type="Done", payload={}, tags=["a"])
 

@@ -19,7 +19,6 @@ class MongodbSubject(UnorderedSubject):
     layout: ClassVar[str]
     events: ClassVar[str]
     ordering = "auto"
-    large_bytes = 200_000  # FerretDB takes its time for larger ones
 
     def __init__(self, server: MongodbServer, url: str) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""The journal suite on MongoDB, with and without change streams, and on FerretDB."""
+"""The journal suite on MongoDB, with and without change streams."""
 
 from collections.abc import Iterator
 
@@ -7,10 +7,9 @@ import pytest
 from bridge.errors import SetupError
 from tests.contracts.journal_unordered import FedJournalContract, UnorderedJournalContract
 from tests.journals.mongodb.subject import SUBJECTS, MongodbSubject
-from tests.services.ferretdb import local_ferretdb
 from tests.services.mongodb import MongodbServer, local_mongodb
 
-pytestmark = pytest.mark.timeout(1_800)  # the server may have to be built first
+pytestmark = pytest.mark.timeout(1_000)  # the server may have to be installed first
 
 
 class TestReplicaSet(FedJournalContract):
@@ -21,19 +20,19 @@ class TestReplicaSet(FedJournalContract):
         return SUBJECTS[request.param](mongodb, mongodb_url)
 
 
-@pytest.fixture(scope="module", params=["ferretdb", pytest.param("alone", marks=pytest.mark.slow)])
-def server(request: pytest.FixtureRequest) -> Iterator[MongodbServer]:
-    with local_ferretdb() if request.param == "ferretdb" else local_mongodb(replicas=0) as started:
+@pytest.fixture(scope="module")
+def standalone_mongodb() -> Iterator[MongodbServer]:
+    with local_mongodb(replicas=0) as started:
         yield started
 
 
 class TestWithoutChangeStreams(UnorderedJournalContract):
     @pytest.fixture(params=["actor-ts", pytest.param("bridge", marks=pytest.mark.slow)])
     def subject(
-        self, request: pytest.FixtureRequest, server: MongodbServer
+        self, request: pytest.FixtureRequest, standalone_mongodb: MongodbServer
     ) -> Iterator[MongodbSubject]:
-        with server.scratch_url() as url:
-            yield SUBJECTS[request.param](server, url)
+        with standalone_mongodb.scratch_url() as url:
+            yield SUBJECTS[request.param](standalone_mongodb, url)
 
     def test_asking_for_a_change_stream_is_refused(self, subject: MongodbSubject) -> None:
         subject.ordering = "change_stream"
