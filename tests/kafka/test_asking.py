@@ -5,7 +5,6 @@ from concurrent.futures import Future
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
-from bridge.kafka import asking
 from bridge.kafka.asking import answer_of
 
 
@@ -15,8 +14,7 @@ def test_an_answer_is_given() -> None:
     assert answer_of(request) == "answer"
 
 
-def test_a_late_answer_is_a_time_out_of_kafka(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(asking, "_ANSWER_TIMEOUT_S", 0)
+def test_a_late_answer_is_a_time_out_of_kafka() -> None:
     with pytest.raises(KafkaException) as failure:
-        answer_of(Future())
+        answer_of(Future(), 0)
     assert failure.value.args[0].code() == KafkaError._TIMED_OUT
