@@ -1,4 +1,4 @@
-"""``bridge config``: look at the effective configuration."""
+"""``bridge config``: print the effective configuration, or its schema."""
 
 import json
 
@@ -11,7 +11,7 @@ __all__ = ["config"]
 
 @click.group()
 def config() -> None:
-    """Look at the effective configuration."""
+    """Print the effective configuration, or its schema."""
 
 
 @config.command()
@@ -27,3 +27,11 @@ def show(state: State, as_json: bool) -> None:
         return
     rows = [{"key": list(v.path), "value": v.value, "origin": v.origin} for v in values]
     click.echo(json.dumps(rows, ensure_ascii=False, indent=2))
+
+
+@config.command()
+def schema() -> None:
+    """Print the JSON Schema of the configuration file."""
+    from bridge.config.schema import config_schema  # noqa: PLC0415 - slow
+
+    click.echo(json.dumps(config_schema(), indent=2))

@@ -5,6 +5,7 @@ from typing import Final
 
 import click
 
+from bridge import __version__
 from bridge.cli.check import check
 from bridge.cli.config import config
 from bridge.cli.cursors import cursors
@@ -38,30 +39,76 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
 )
 
 
+_CONFIG_FILE: Final = click.Path(dir_okay=False, path_type=Path)
+_LOG_LEVEL: Final = click.Choice(["debug", "info", "warning", "error"], case_sensitive=False)
+
+
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
 @click.option(
     "-c",
     "--config",
     "config_path",
     envvar="BRIDGE_CONFIG",
-    type=click.Path(dir_okay=False, path_type=Path),
-    help="Configuration file (or BRIDGE_CONFIG). Default: bridge.yaml, if there is one.",
+    type=_CONFIG_FILE,
+    help="Configuration file (or BRIDGE_CONFIG). Default: bridge.yaml or bridge.yml.",
 )
 @click.option(
     "--log-level",
-    type=click.Choice(["debug", "info", "warning", "error"]),
+    envvar="BRIDGE_LOG_LEVEL",
+    type=_LOG_LEVEL,
     default="info",
     show_default=True,
-    help="Least severe lines to log; debug also shows tracebacks.",
+    help="Least severe lines to log (or BRIDGE_LOG_LEVEL); debug also shows tracebacks.",
 )
+@click.version_option(__version__, "--version", message="%(version)s")
 @click.pass_context
 def bridge(context: click.Context, config_path: Path | None, log_level: str) -> None:
     """Relay events from journals to Kafka topics: each once, in commit order."""
-    from bridge.logs import configure_logging  # noqa: PLC0415 - slow; help does without it
-
-    configure_logging(log_level)
+    _set_log_level(log_level)
     context.obj = State(config_path)
 
 
+def _set_log_level(level: str) -> None:
+    from bridge.logs import configure_logging  # noqa: PLC0415 - slow; help does without it
+
+    configure_logging(level)
+
+
+def _override_config(context: click.Context, _option: click.Parameter, path: Path | None) -> None:
+    if path is not None:
+        context.find_root().obj.config_path = path
+
+
+def _override_log_level(
+    _context: click.Context, _option: click.Parameter, level: str | None
+) -> None:
+    if level is not None:
+        _set_log_level(level)
+
+
+def _accept_global_options(command: click.Command) -> None:
+    """Let ``-c`` and ``--log-level`` also follow `command` and its subcommands."""
+    command.params += [
+        click.Option(
+            ["-c", "--config"],
+            type=_CONFIG_FILE,
+            expose_value=False,
+            callback=_override_config,
+            help="Configuration file.",
+        ),
+        click.Option(
+            ["--log-level"],
+            type=_LOG_LEVEL,
+            expose_value=False,
+            callback=_override_log_level,
+            help="Least severe lines to log.",
+        ),
+    ]
+    if isinstance(command, click.Group):
+        for subcommand in command.commands.values():
+            _accept_global_options(subcommand)
+
+
 for _command in _COMMANDS:
+    _accept_global_options(_command)
     bridge.add_command(_command)

@@ -14,18 +14,19 @@ if TYPE_CHECKING:
 
 __all__ = ["State", "pass_state"]
 
-_DEFAULT_FILE: Final = Path("bridge.yaml")
+_DEFAULT_FILES: Final = (Path("bridge.yaml"), Path("bridge.yml"))
 
 
 class State:
     """Global options of one invocation.
 
     Args:
-        config_path: file named by the user; None looks for bridge.yaml in the working directory.
+        config_path: file named by the user; None looks for bridge.yaml, then bridge.yml, in the
+            working directory.
     """
 
     def __init__(self, config_path: Path | None) -> None:
-        self._config_path = config_path
+        self.config_path = config_path
 
     @cached_property
     def config(self) -> "Config":
@@ -36,9 +37,7 @@ class State:
         """
         from bridge.config import load_config  # noqa: PLC0415 - slow; not every command needs it
 
-        path = self._config_path
-        if path is None and _DEFAULT_FILE.exists():
-            path = _DEFAULT_FILE
+        path = self.config_path or next(filter(Path.exists, _DEFAULT_FILES), None)
         return load_config(path, os.environ)
 
     def journal(self, name: str | None) -> str:

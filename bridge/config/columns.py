@@ -7,7 +7,7 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from bridge.config.rules import Breach, refuse
-from bridge.config.values import Identifier, JsonPath
+from bridge.config.values import Identifier, JsonPath, OneOrMany
 from bridge.layouts import FOREIGN, FixedTags, Layout, TagColumn, TagFormat, Tags, TimeFormat
 
 __all__ = ["Columns", "shape_of"]
@@ -22,7 +22,7 @@ _CUSTOM: Final = Layout(
 )
 _SAME: Final = ("sequence_nr", "payload", "timestamp", "event_type", "metadata", "id")
 
-Identifiers = Annotated[tuple[Identifier, ...], Field(strict=False)]
+Identifiers = Annotated[tuple[Identifier, ...], Field(strict=False), OneOrMany]
 
 
 class Columns(BaseModel):
@@ -60,7 +60,7 @@ class Columns(BaseModel):
     metadata: Identifier | None = None
     deleted: Identifier | None = None
     id: Identifier | None = None
-    tags: Annotated[tuple[str, ...], Field(strict=False)] | None = None
+    tags: Annotated[tuple[str, ...], Field(strict=False), OneOrMany] | None = None
     tags_column: Identifier | None = None
     tags_format: TagFormat | None = None
     tags_path: JsonPath | None = None
@@ -71,6 +71,8 @@ class Columns(BaseModel):
         return self
 
     def _tag_problems(self) -> Iterator[Breach]:
+        if "" in (self.tags or ()):
+            yield ("tags",), "holds an empty tag, which has no topic"
         if self.tags is not None and self.tags_column is not None:
             yield ("tags",), "is for every event the same, tags_column is each event's own: use one"
         if self.tags_column is None:

@@ -1,10 +1,10 @@
 """Overrides from environment variables: ``BRIDGE_SECTION__KEY``."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Final
 
-from bridge.config.paths import fields_at, is_text, known_paths, member_of
+from bridge.config.paths import fields_at, is_text, known_paths, type_at
 from bridge.config.problems import KeyPath, Problem, suggestion
 from bridge.config.yaml_source import Source, parse_value
 
@@ -12,7 +12,7 @@ __all__ = ["PREFIX", "read_environment", "variable_name"]
 
 PREFIX: Final = "BRIDGE_"
 _SEPARATOR: Final = "__"
-_RESERVED: Final = ("BRIDGE_CONFIG", "BRIDGE_CACHE")
+_RESERVED: Final = ("BRIDGE_CONFIG", "BRIDGE_CACHE", "BRIDGE_LOG_LEVEL")
 _RESERVED_PREFIX: Final = "BRIDGE_TEST_"
 # Kubernetes sets these in every pod of a namespace with a Service whose name begins with "bridge".
 _SERVICE_LINK: Final = re.compile(
@@ -20,19 +20,25 @@ _SERVICE_LINK: Final = re.compile(
 )
 # The only librdkafka property that may be given and has an underscore in its name.
 _UNDERSCORED_PROPERTY: Final = "log_level"
+_BROKERS: Final = ("kafka", "bootstrap_servers")
 
 
-def read_environment(environ: Mapping[str, str], journals: tuple[str, ...]) -> Source:
+def read_environment(
+    environ: Mapping[str, str], journals: tuple[str, ...], referenced: Collection[str] = ()
+) -> Source:
     """Read all variables with our prefix, the more specific ones last.
 
     Args:
         environ: the environment.
         journals: names of the journals in the file, for nearest matches.
+        referenced: variables that the file refers to; they need not name a key.
     """
     source = Source("environment")
     seen: dict[KeyPath, str] = {}
     for name in sorted(filter(_is_ours, environ), key=lambda name: (name.count(_SEPARATOR), name)):
         path = _path_of(name)
+        if path is None and name in referenced:
+            continue
         if path is None:
             known = map(variable_name, known_paths(journals))
             what = f"unknown environment variable; {suggestion(name.upper(), known)}"
@@ -42,7 +48,7 @@ def read_environment(environ: Mapping[str, str], journals: tuple[str, ...]) -> S
             source.problems.append(Problem(what, path, f"environment {name}"))
         else:
             seen[path] = name
-            _take(source, path, name, environ[name])
+            _take(source, path, name, environ[name].rstrip("\r\n"))
     return source
 
 
@@ -77,7 +83,7 @@ def _key(path: KeyPath, segment: str) -> str | None:
     # Variable names can hold neither "-" nor ".", and these names can hold no "_".
     if path == ("journals",):
         return segment.replace("_", "-")
-    if path == ("kafka", "properties"):
+    if path in (("kafka", "properties"), ("kafka", "property_files")):
         return segment if segment == _UNDERSCORED_PROPERTY else segment.replace("_", ".")
     return None  # a tag is case-sensitive: topics.map can only be given as a whole
 
@@ -101,11 +107,11 @@ def _take(source: Source, path: KeyPath, name: str, text: str) -> None:
 
 
 def _value(path: KeyPath, text: str) -> object:
-    kind: object = None
-    for depth, key in enumerate(path):
-        kind = (fields_at(()) or {}).get(key) if depth == 0 else member_of(kind, key)
-    if not is_text(kind):
-        return parse_value(text)
+    kind = type_at(path)
+    # An IPv6 address starts with a bracket, too.
+    is_broker_list = path == _BROKERS and re.match(r"\[(?![0-9A-Fa-f]*:[0-9A-Fa-f]*:)", text)
+    if is_broker_list or not is_text(kind):
+        return parse_value(text, path)
     return None if text == "null" and type(None) in getattr(kind, "__args__", ()) else text
 
 

@@ -1,6 +1,8 @@
 """Validation errors in the words of the configuration file."""
 
-from collections.abc import Iterator, Mapping
+import difflib
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from pydantic import ValidationError
@@ -8,7 +10,9 @@ from pydantic_core import ErrorDetails
 
 from bridge.config.paths import fields_at, known_paths
 from bridge.config.problems import KeyPath, Problem, dotted, suggestion
+from bridge.config.properties import REFUSED
 from bridge.config.rules import BREACHES
+from bridge.redact import MASK, is_secret_name
 
 __all__ = ["explain"]
 
@@ -21,6 +25,10 @@ _EXPECTED: Final = {
     "mapping_type": "a mapping of keys",
     "dict_type": "a mapping of keys",
 }
+_WORD: Final = re.compile(r"[\w.-]+")
+_KEYWORD: Final = re.compile(r"[a-z][a-z_.-]{0,39}")
+_PROPERTY: Final = re.compile(r"[a-z]+([._][a-z]+[0-9]*)+|debug", re.IGNORECASE)
+_PROPERTY_SECTIONS: Final = (("kafka", "properties"), ("kafka", "property_files"))
 
 
 def explain(error: ValidationError, origins: Mapping[KeyPath, str]) -> list[Problem]:
@@ -32,9 +40,36 @@ def _problems(details: ErrorDetails, origins: Mapping[KeyPath, str]) -> Iterator
     path = tuple(str(part) for part in details["loc"] if part != "[key]")
     if details["type"] == BREACHES:
         for key, what in details["ctx"]["breaches"]:
-            yield Problem(what, (*path, *key), _nearest_origin((*path, *key), origins))
+            yield Problem(what, _shown((*path, *key)), _nearest_origin((*path, *key), origins))
     else:
-        yield Problem(_what(details, path), path, _nearest_origin(path, origins))
+        yield Problem(
+            _what(details, path), _shown_key(details, path), _nearest_origin(path, origins)
+        )
+
+
+def _shown_key(details: ErrorDetails, path: KeyPath) -> KeyPath:
+    """Mask a key that may be a misplaced secret; the line number still locates it."""
+    if details["type"] == "extra_forbidden":
+        # An unquoted comma inside { } turns the rest of a password into a key without a value.
+        is_keyword = bool(_KEYWORD.fullmatch(path[-1])) and details["input"] is not None
+        harmless = is_keyword or _is_near(path[-1], (known[-1] for known in known_paths(("",))))
+    else:
+        harmless = details["loc"][-1:] != ("[key]",) or bool(_WORD.fullmatch(path[-1]))
+    return _shown(path) if harmless else (*path[:-1], MASK)
+
+
+def _shown(path: KeyPath) -> KeyPath:
+    """Mask the name of a Kafka property that does not look like one."""
+    if path[:-1] in _PROPERTY_SECTIONS and path[-1] not in REFUSED:
+        return path if _PROPERTY.fullmatch(path[-1]) else (*path[:-1], MASK)
+    return path
+
+
+def _is_near(word: str, candidates: Iterable[str]) -> bool:
+    """Detect a misspelling of a known word, which is safe to quote."""
+    if not _WORD.fullmatch(word):
+        return False
+    return bool(difflib.get_close_matches(word.lower(), list(candidates), n=1, cutoff=0.75))
 
 
 def _nearest_origin(path: KeyPath, origins: Mapping[KeyPath, str]) -> str | None:
@@ -62,8 +97,11 @@ def _what(details: ErrorDetails, path: KeyPath) -> str:
         case "less_than_equal":
             return f"must be at most {context['le']}, got {value}"
         case "literal_error":
-            got = value if isinstance(value, str) else _type_name(value)
-            return f"expected {context['expected']}, got {got or 'empty text'}"
+            choices = context["expected"]
+            if not isinstance(value, str):
+                return f"expected {choices}, got {_type_name(value)}"
+            is_typo = _is_near(value, re.findall(r"'([^']+)'", choices))
+            return f"expected {choices}" + (f", got {value}" if is_typo else "")
     expected = _EXPECTED.get(kind)
     return details["msg"] if expected is None else f"expected {expected}, got {_type_name(value)}"
 
@@ -74,6 +112,8 @@ def _meant(path: KeyPath) -> str:
     same = [dotted(known) for known in known_paths((journal,)) if known[-1] == path[-1]]
     if same:
         return f"did you mean {' or '.join(same)}?"
+    if is_secret_name(path[-1]) or path[-1] in ("user", "username"):
+        return "credentials belong in a journal's url, or in kafka.properties"
     return suggestion(path[-1], fields_at(path[:-1]) or {})
 
 

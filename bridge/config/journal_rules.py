@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, Literal
 from urllib.parse import urlsplit
 
 from bridge.config.rules import Breach
+from bridge.config.secret_files import read_secret
 from bridge.errors import ConfigError
 from bridge.layouts import FixedTags, Layout, TagTable
 
@@ -30,6 +31,7 @@ Database = Literal[
 Strategy = Literal["snapshot", "gaps", "wal", "binlog", "sequence", "counter", "watermark"]
 
 _DATABASES: Final[dict[str, Database]] = {
+    "postgres": "postgresql",
     "postgresql": "postgresql",
     "postgresql+psycopg": "postgresql",
     "mysql": "mysql",
@@ -71,6 +73,8 @@ _UNORDERED: Final[Mapping[Database, str]] = {
     "s3": "prefix",
 }
 """Stores without an order, into which nothing is installed, and what their url names."""
+_MULTI_HOST: Final = ("postgresql", "cassandra", "mongodb")
+_HOSTS: Final = re.compile(r"([^/]*//(?:[^/?#]*@)?)([^/?#]*)(.*)")
 _THROUGH_BOTO3: Final = ("dynamodb", "s3")
 _LAYOUTS: Final[Mapping[Database, tuple[str, ...]]] = {
     "cassandra": ("bridge", "actor-ts", "akka-cassandra", "pekko-cassandra"),
@@ -86,7 +90,6 @@ _SCHEMES: Final = (
     "mongodb://user@host/database or sqlite:///path/to/file"
 )
 _ENCODE: Final = 'percent-encode special characters of user name and password ("@" is %40)'
-_URL_FILE_BYTES_MAX: Final = 65_536
 
 
 def database_of(url: str) -> Database:
@@ -102,13 +105,13 @@ def strategies_of(database: Database) -> tuple[Strategy, ...]:
 def read_url(journal: "Journal") -> str:
     """Return the address of `journal`; see `Journal.read_url`."""
     if journal.url is not None:
-        return journal.url.get_secret_value()
+        return _canonical(journal.url.get_secret_value())
     if journal.url_file is None:
         raise ConfigError("the journal has neither url nor url_file")
     try:
-        return _read_secret(journal.url_file)
-    except (OSError, ValueError) as error:
-        raise ConfigError(f"url_file {journal.url_file}: {_reason(error)}") from None
+        return _canonical(read_secret(journal.url_file))
+    except ValueError as error:
+        raise ConfigError(f"url_file: {error}") from None
 
 
 def names_unordered(data: Mapping[str, object]) -> bool:
@@ -116,8 +119,8 @@ def names_unordered(data: Mapping[str, object]) -> bool:
     url, file = data.get("url"), data.get("url_file")
     if isinstance(file, str | Path):
         try:
-            url = _read_secret(Path(file))
-        except (OSError, ValueError):
+            url = read_secret(Path(file))
+        except ValueError:
             return False  # reported later, with the key
     return isinstance(url, str) and _DATABASES.get(_scheme(url)) in _UNORDERED
 
@@ -141,7 +144,8 @@ def problems(journal: "Journal") -> Iterator[Breach]:
     try:
         url = read_url(journal)
     except ConfigError as error:
-        yield key, error.what
+        is_url = ":/" in str(journal.url_file)
+        yield key, "is a URL, not a path: use url" if is_url else error.what.partition(": ")[2]
         return
     fault = _url_fault(url)
     if fault is not None:
@@ -280,18 +284,12 @@ def _postgres_problems(journal: "Journal") -> Iterator[Breach]:
         yield ("install",), f"{what}; use outbox"
 
 
-def _read_secret(path: Path) -> str:
-    with path.open("rb") as file:
-        raw = file.read(_URL_FILE_BYTES_MAX + 1)
-    if len(raw) > _URL_FILE_BYTES_MAX:
-        raise ValueError(f"longer than {_URL_FILE_BYTES_MAX} bytes")
-    return raw.decode("utf-8").rstrip("\r\n")
-
-
-def _reason(error: OSError | ValueError) -> str:
-    if isinstance(error, UnicodeDecodeError):
-        return "not UTF-8"  # the error itself quotes the bytes
-    return (error.strerror or "cannot be read") if isinstance(error, OSError) else str(error)
+def _canonical(url: str) -> str:
+    """Spell the scheme as every driver takes it: lower case, and PostgreSQL's in full."""
+    scheme, separator, rest = url.partition("://")
+    if not separator:
+        return url
+    return f"{'postgresql' if scheme.lower() == 'postgres' else scheme.lower()}://{rest}"
 
 
 def _scheme(url: str) -> str:
@@ -302,6 +300,8 @@ def _url_fault(url: str) -> str | None:
     """Say what is wrong with an address, without quoting any of it but a known-harmless part."""
     if not url:
         return f"is empty; expected {_SCHEMES}"
+    if url.startswith(("/", "./")):
+        return "is a path, not a URL: use url_file for a file that holds the URL, or sqlite:///PATH"
     if "://" not in url or (_scheme(url) not in _DATABASES and not _is_generic(url)):
         return f"is not an address of a supported database; expected {_SCHEMES}"
     if re.search(r"[\s\x00-\x1f]", url):
@@ -335,13 +335,16 @@ def _sqlite_fault(url: str) -> str | None:
 
 
 def _server_fault(url: str) -> str | None:
-    if database_of(url) == "mongodb":
-        url = re.sub(r",[^/@]*(?=/|$)", "", url)  # each of its hosts may have a port
+    head, hosts, tail = _HOSTS.split(url, maxsplit=1)[1:4]
     try:
-        parts = urlsplit(url)
-        _ = parts.port
+        parts, *others = (urlsplit(head + host + tail) for host in hosts.split(","))
+        ports = [one.port for one in (parts, *others)]
     except ValueError:
         return f"has no number as port: {_ENCODE}"
+    if others and database_of(url) not in _MULTI_HOST:
+        return f"names several hosts, but {_NAMES[database_of(url)]} can only be given one"
+    if database_of(url) == "cassandra" and any(ports[:-1]):
+        return "has a port before the last host: all hosts share one, as in host,host:port"
     if database_of(url) in _THROUGH_BOTO3 and "@" in url:
         return "holds credentials: they are found as the AWS CLI finds them, never in the address"
     rest = parts.path + parts.query + parts.fragment

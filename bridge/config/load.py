@@ -10,6 +10,7 @@ from bridge.config.explain import explain
 from bridge.config.models import Config
 from bridge.config.problems import KeyPath, config_error
 from bridge.config.yaml_source import Source, read_yaml
+from bridge.errors import ConfigError
 
 __all__ = ["load_config"]
 
@@ -19,23 +20,35 @@ def load_config(path: Path | None, environ: Mapping[str, str]) -> Config:
 
     Args:
         path: the YAML file; None takes everything from the environment.
-        environ: environment variables; those with our prefix override the file.
+        environ: variables for ``${VAR}`` in the file; those with our prefix override it.
 
     Raises:
         ConfigError: names every problem that was found, with key, origin and what is expected.
     """
-    file = Source("") if path is None else read_yaml(path)
+    file = Source("") if path is None else read_yaml(path, environ)
     journals = file.values.get("journals")
     names = tuple(map(str, journals)) if isinstance(journals, dict) else ()
-    environment = read_environment(environ, names)
+    environment = read_environment(environ, names, file.variables)
     problems = [*file.problems, *environment.problems]
+    if path is None and not environment.values and not problems:
+        raise ConfigError(
+            "there is no configuration",
+            "create bridge.yaml in the working directory, or name a file with -c FILE",
+        )
     if path is not None and not file.values and file.problems:
         raise config_error(problems)  # nothing was read: every other complaint would be noise
+    unexpanded = [one for one in file.unexpanded if one.path not in environment.origins]
+    problems += unexpanded
     origins: dict[KeyPath, str] = file.origins | environment.origins
+    for key, origin in list(origins.items()):
+        if key[:-1] == ("kafka", "property_files"):
+            origins.setdefault(("kafka", "properties", key[-1]), origin)
     try:
         config = Config.model_validate(_merged(file.values, environment.values))
     except ValidationError as error:
-        problems += explain(error, origins)
+        # A value that still holds ${VAR} is invalid for that reason alone.
+        known = {one.path for one in unexpanded}
+        problems += [one for one in explain(error, origins) if one.path not in known]
     if problems:
         # Not chained: the validation error keeps the input, secrets included.
         raise config_error(problems)

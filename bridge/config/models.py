@@ -20,6 +20,7 @@ from bridge.config.columns import Columns, shape_of
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
 from bridge.config.rules import refuse
+from bridge.config.secret_files import read_property_files
 from bridge.config.values import (
     BatchBytes,
     BatchRecords,
@@ -31,6 +32,7 @@ from bridge.config.values import (
     LogBytes,
     LookMs,
     Name,
+    OneOrMany,
     Partitions,
     PartitionSize,
     Percent,
@@ -57,7 +59,7 @@ _OWN_TABLE: Final = "bridge_events"
 Install = Annotated[
     Literal["outbox", "columns"] | None, BeforeValidator(lambda key: None if key == "none" else key)
 ]
-Texts = Annotated[tuple[str, ...], Field(strict=False)]
+Texts = Annotated[tuple[str, ...], Field(strict=False), OneOrMany]
 
 
 class Section(BaseModel):
@@ -67,17 +69,45 @@ class Section(BaseModel):
         frozen=True, strict=True, extra="forbid", hide_input_in_errors=True, validate_default=True
     )
 
+    @model_validator(mode="before")
+    @classmethod
+    def _empty_sections_are_absent(cls, data: object) -> object:
+        """Treat ``relay:`` with nothing below it, which YAML reads as null, as not given."""
+        if not isinstance(data, dict):
+            return data
+        may_be_empty = {
+            name
+            for name, field in cls.model_fields.items()
+            if isinstance(field.default, Section) or field.default in ({}, ())
+        }
+        return {k: v for k, v in data.items() if v is not None or k not in may_be_empty}
+
 
 class Kafka(Section):
     """How to reach the brokers.
 
     Attributes:
         bootstrap_servers: ``host:port``, several separated by commas.
-        properties: further librdkafka properties, as text; none that safety rests on.
+        properties: further librdkafka properties, as text; none that safety rests on. Includes
+            the values read from `property_files`.
+        property_files: property → file that holds its value. Never show these values.
     """
 
     bootstrap_servers: BootstrapServers
     properties: Mapping[str, str] = {}
+    property_files: Mapping[str, Annotated[Path, Field(strict=False)]] = {}
+
+    @model_validator(mode="before")
+    @classmethod
+    def _read_property_files(cls, data: object) -> object:
+        if not isinstance(data, dict):
+            return data
+        files, properties = data.get("property_files"), data.get("properties") or {}
+        if not isinstance(files, Mapping) or not isinstance(properties, Mapping):
+            return data
+        values, breaches = read_property_files(files, properties)
+        refuse(breaches)
+        return data | {"properties": {**properties, **values}}
 
     @field_validator("properties")
     @classmethod
@@ -85,9 +115,17 @@ class Kafka(Section):
         refuse(((name,), what) for name, what in property_problems(properties))
         return properties
 
+    @property
+    def shown_properties(self) -> Mapping[str, str]:
+        """The properties for output: secrets and all values from files are masked."""
+        return {
+            name: MASK if is_secret_name(name) or name in self.property_files else redact(value)
+            for name, value in self.properties.items()
+        }
+
     def __repr_args__(self) -> list[tuple[str | None, object]]:
         """Keep secrets out of every repr."""
-        shown = {k: MASK if is_secret_name(k) else redact(v) for k, v in self.properties.items()}
+        shown = self.shown_properties
         return [("bootstrap_servers", self.bootstrap_servers), ("properties", shown)]
 
 

@@ -10,7 +10,7 @@ from pydantic import BaseModel, SecretStr
 from bridge.config.models import Config
 from bridge.config.problems import KeyPath
 
-__all__ = ["fields_at", "is_text", "known_paths", "member_of"]
+__all__ = ["fields_at", "is_integer", "is_text", "known_paths", "type_at"]
 
 Annotation = object
 ROOT: Annotation = Config
@@ -18,13 +18,18 @@ ROOT: Annotation = Config
 
 def fields_at(path: KeyPath) -> Mapping[str, Annotation] | None:
     """Return name → type of the keys below `path`; None where any key, or none, may be."""
+    return _fields(type_at(path))
+
+
+def type_at(path: KeyPath) -> Annotation:
+    """Return the type of the key at `path`; None if there is no such key."""
     here: Annotation = ROOT
     for part in path:
-        here = member_of(here, part)
-    return _fields(here)
+        here = _member_of(here, part)
+    return here
 
 
-def member_of(annotation: Annotation, key: str) -> Annotation:
+def _member_of(annotation: Annotation, key: str) -> Annotation:
     """Return the type of `key` in a section or a mapping of that type, None if it has no such."""
     fields = _fields(annotation)
     if fields is not None:
@@ -33,6 +38,11 @@ def member_of(annotation: Annotation, key: str) -> Annotation:
         if get_origin(member) is Mapping:
             return get_args(member)[1]
     return None
+
+
+def is_integer(annotation: Annotation) -> bool:
+    """True when a value of that type may be an integer."""
+    return int in _members(annotation)
 
 
 def is_text(annotation: Annotation) -> bool:
@@ -49,7 +59,7 @@ def _below(annotation: Annotation, path: KeyPath, journals: tuple[str, ...]) -> 
     fields = _fields(annotation)
     if fields is None and path == ("journals",):
         for name in journals:
-            yield from _below(member_of(annotation, name), (*path, name), journals)
+            yield from _below(_member_of(annotation, name), (*path, name), journals)
         return
     for name, kind in (fields or {}).items():
         yield (*path, name)

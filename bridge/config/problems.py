@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from bridge.errors import ConfigError
+from bridge.redact import redact
 
 __all__ = ["KeyPath", "Problem", "config_error", "dotted", "suggestion"]
 
@@ -38,7 +39,7 @@ class Problem:
 
 def dotted(path: Sequence[str]) -> str:
     """Write a key path as users know it: ``journals.orders.url``."""
-    return ".".join(path)
+    return ".".join(map(redact, path))
 
 
 def config_error(problems: Sequence[Problem]) -> ConfigError:

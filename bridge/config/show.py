@@ -7,9 +7,9 @@ from typing import Final
 
 from pydantic import BaseModel, SecretStr
 
-from bridge.config.models import Config
+from bridge.config.models import Config, Kafka
 from bridge.config.problems import KeyPath
-from bridge.redact import MASK, is_secret_name, redact
+from bridge.redact import redact
 
 __all__ = ["ShownValue", "as_text", "shown_values"]
 
@@ -65,6 +65,8 @@ def _key(name: str) -> str:
 
 
 def _leaves(value: object, path: KeyPath) -> Iterator[tuple[KeyPath, object]]:
+    if isinstance(value, Kafka):
+        value = value.model_copy(update={"properties": value.shown_properties})
     match value:
         case BaseModel():
             for name, field in type(value).model_fields.items():
@@ -73,10 +75,10 @@ def _leaves(value: object, path: KeyPath) -> Iterator[tuple[KeyPath, object]]:
             for key, below in value.items():
                 yield from _leaves(below, (*path, key))
         case _:
-            yield path, _plain(value, path)
+            yield path, _plain(value)
 
 
-def _plain(value: object, path: KeyPath) -> object:
+def _plain(value: object) -> object:
     match value:
         case None | bool() | int():
             return value
@@ -87,4 +89,4 @@ def _plain(value: object, path: KeyPath) -> object:
         case SecretStr():
             return redact(value.get_secret_value())
         case _:
-            return MASK if is_secret_name(path[-1]) else redact(str(value))
+            return redact(str(value))

@@ -1,6 +1,7 @@
 """Types of single configuration values, with their named bounds."""
 
 import re
+from string import Formatter
 from typing import Annotated, Final, Literal
 
 from pydantic import (
@@ -24,6 +25,7 @@ __all__ = [
     "LOG_BYTES_MIN",
     "LOOK_MS_MAX",
     "NAME_LENGTH_MAX",
+    "NAME_PATTERN",
     "PARTITIONS_MAX",
     "PARTITION_SIZE_MAX",
     "POLL_INTERVAL_MS_MAX",
@@ -49,6 +51,7 @@ __all__ = [
     "LogBytes",
     "LookMs",
     "Name",
+    "OneOrMany",
     "PartitionSize",
     "Partitions",
     "Percent",
@@ -101,7 +104,8 @@ STANDBYS_MAX: Final = 100
 LOOK_MS_MAX: Final = 604_800_000
 PARTITION_SIZE_MAX: Final = 2_147_483_647
 
-_NAME: Final = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
+NAME_PATTERN: Final = "[a-z0-9]+(-[a-z0-9]+)*"
+_NAME: Final = re.compile(NAME_PATTERN)
 _SERVER: Final = re.compile(
     r"([A-Za-z0-9_]+://)?([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(:(?P<port>[0-9]{1,5}))?"
 )
@@ -123,7 +127,7 @@ def _whole(value: object) -> object:
 def _name(value: str) -> str:
     if len(value) > NAME_LENGTH_MAX or not _NAME.fullmatch(value):
         raise problem(
-            f"{value!r} is no name: groups of lower-case letters and digits, joined by single "
+            "is no name: expected groups of lower-case letters and digits, joined by single "
             f"hyphens, at most {NAME_LENGTH_MAX} characters"
         )
     return value
@@ -133,7 +137,7 @@ def _identifier(value: str) -> str:
     size = len(value.encode("utf-8", "surrogatepass"))
     if not 1 <= size <= IDENTIFIER_BYTES_MAX or not value.isprintable() or '"' in value:
         raise problem(
-            f"{value!r} is no usable SQL name: 1 to {IDENTIFIER_BYTES_MAX} bytes, printable, "
+            f"is no usable SQL name: 1 to {IDENTIFIER_BYTES_MAX} bytes, printable, "
             "without double quotes"
         )
     return value
@@ -141,16 +145,24 @@ def _identifier(value: str) -> str:
 
 def _json_path(value: str) -> str:
     if not _JSON_PATH.fullmatch(value):
-        raise problem(f"{value!r} is no path of members: expected $.name or $.name.name")
+        raise problem("is no path of members: expected $.name or $.name.name")
+    return value
+
+
+def _joined(value: object) -> object:
+    if isinstance(value, list | tuple) and all(isinstance(item, str) for item in value):
+        return ",".join(value)
     return value
 
 
 def _servers(value: str) -> str:
-    for server in value.split(","):
-        match = _SERVER.fullmatch(server.strip())
+    """Return the brokers joined by bare commas, the only form that every client reads."""
+    servers = [server.strip() for server in value.strip().removesuffix(",").split(",")]
+    for server in servers:
+        match = _SERVER.fullmatch(server)
         if match is None or not 1 <= int(match["port"] or 9092) <= 65_535:
-            raise problem("expected host:port, several separated by commas")
-    return value
+            raise problem("expected host:port; several as a list or separated by commas")
+    return ",".join(servers)
 
 
 def _replication(value: int) -> int:
@@ -162,6 +174,12 @@ def _replication(value: int) -> int:
 def _source(value: str) -> str:
     if not _URI_REFERENCE.fullmatch(value):
         raise problem("must be a URI reference: 1 to 1024 visible ASCII characters")
+    try:
+        fields = {parts[1:] for parts in Formatter().parse(value) if parts[1] is not None}
+    except ValueError:
+        raise problem("has an unmatched brace; the placeholders are {app} and {journal}") from None
+    if not fields <= {("app", "", None), ("journal", "", None)}:
+        raise problem("has an unknown placeholder; known are {app} and {journal}")
     return value
 
 
@@ -186,9 +204,12 @@ class Standbys(BaseModel):
 Name = Annotated[str, AfterValidator(_name)]
 Identifier = Annotated[str, AfterValidator(_identifier)]
 JsonPath = Annotated[str, AfterValidator(_json_path)]
-BootstrapServers = Annotated[str, AfterValidator(_servers)]
+BootstrapServers = Annotated[str, BeforeValidator(_joined), AfterValidator(_servers)]
 SourceUri = Annotated[str, AfterValidator(_source)]
 Durability = Annotated[Literal["flushed"] | Standbys, WrapValidator(_durability)]
+
+OneOrMany = BeforeValidator(lambda value: [value] if isinstance(value, str) else value)
+"""Lets a single string stand for a list of one."""
 
 _Whole = BeforeValidator(_whole)
 Partitions = Annotated[int, _Whole, Field(ge=1, le=PARTITIONS_MAX)]

@@ -4,7 +4,10 @@ The node graph is read instead of ruamel's constructed objects, because it alone
 the text of a scalar as it was written.
 """
 
+import codecs
 import re
+import warnings
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
@@ -12,9 +15,15 @@ from ruamel.yaml import YAML
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
+from bridge.config.paths import is_integer, type_at
 from bridge.config.problems import KeyPath, Problem
+from bridge.config.variables import expand, referenced
+from bridge.redact import redact
 
-__all__ = ["Source", "parse_value", "read_yaml"]
+__all__ = ["EXTENSION_PREFIX", "Source", "parse_value", "read_yaml"]
+
+EXTENSION_PREFIX: Final = "x-"
+"""Top-level keys with this prefix are ignored, as in Compose files: they hold anchors."""
 
 _TAG: Final = "tag:yaml.org,2002:"
 _INTEGER: Final = re.compile(r"[-+]?(?:0|[1-9][0-9]*)")
@@ -25,38 +34,57 @@ _VERBATIM: Final = ("kafka", "properties")
 
 
 class Source:
-    """Values of one source with the origin of each key, and the problems met on the way."""
+    """Values of one source with the origin of each key, and the problems met on the way.
+
+    Attributes:
+        variables: names of the environment variables that its values refer to.
+        unexpanded: values whose variables could not be expanded; an override makes that harmless.
+    """
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.values: dict[str, object] = {}
         self.origins: dict[KeyPath, str] = {}
         self.problems: list[Problem] = []
+        self.variables: set[str] = set()
+        self.unexpanded: list[Problem] = []
 
 
-def read_yaml(path: Path) -> Source:
-    """Read a configuration file; whatever is wrong with it is in the result's problems."""
+def read_yaml(path: Path, environ: Mapping[str, str]) -> Source:
+    """Read a configuration file and expand its variables; problems are part of the result."""
     source = Source(path.name)
     try:
-        text = path.read_text(encoding="utf-8-sig")
+        raw = path.read_bytes()
+        # Windows PowerShell redirects output as UTF-16.
+        is_utf16 = raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        text = raw.decode("utf-16" if is_utf16 else "utf-8-sig")
     except (OSError, UnicodeDecodeError) as error:
-        source.problems.append(Problem(f"cannot read {path}: {_reason(error)}"))
+        source.problems.append(Problem(f"cannot read {redact(str(path))}: {_reason(error)}"))
         return source
-    _parse_into(source, text)
+    root = _compose(source, text)
+    if isinstance(root, MappingNode):
+        source.values = _Reader(source, environ).mapping(root, (), ())
+    elif root is not None:
+        what = "expected a mapping of keys at the top of the file"
+        source.problems.append(Problem(what, origin=source.name))
     return source
 
 
-def parse_value(text: str) -> object:
-    """Read a YAML scalar or a flow collection (JSON included) from an environment variable.
+def parse_value(text: str, path: KeyPath) -> object:
+    """Read the key at `path` from an environment variable: a YAML scalar, or JSON.
 
     Raises:
         ValueError: not YAML; the message does not quote the text, which may be a secret.
     """
+    if text.startswith("*"):
+        return text  # a glob: there is no anchor that an alias could refer to
     source = Source("")
-    _parse_into(source, f"value: {text}" if text.strip() else "value: ''")
-    if source.problems or set(source.values) != {"value"}:
-        raise ValueError("is neither a YAML scalar nor JSON")
-    return source.values["value"]
+    root = _compose(source, f"value: {text}" if text.strip() else "value: ''")
+    if isinstance(root, MappingNode) and len(root.value) == 1:
+        value = _Reader(source, None).value(root.value[0][1], path, ())
+        if not source.problems:
+            return value
+    raise ValueError("is neither a YAML scalar nor JSON")
 
 
 def _reason(error: OSError | UnicodeDecodeError) -> str:
@@ -65,24 +93,23 @@ def _reason(error: OSError | UnicodeDecodeError) -> str:
     return error.strerror or type(error).__name__
 
 
-def _parse_into(source: Source, text: str) -> None:
+def _compose(source: Source, text: str) -> Node | None:
     try:
-        root = YAML(typ="safe", pure=True).compose(text)
+        # The warning about a reused anchor quotes lines of the file.
+        with warnings.catch_warnings(action="ignore"):
+            root: Node | None = YAML(typ="safe", pure=True).compose(text)
     except MarkedYAMLError as error:
-        mark = error.problem_mark
-        origin = None if mark is None else f"{source.name} line {mark.line + 1}"
-        source.problems.append(Problem(f"not YAML: {_unquoted(error.problem)}", origin=origin))
-        return
+        what, origin = f"not YAML: {_unquoted(error.problem)}", None
+        if mark := error.problem_mark:
+            origin = f"{source.name} line {mark.line + 1}"
+            if text[: mark.index + 1].endswith("${"):
+                what += "; inside [ ] and { }, put a value with ${NAME} in quotes"
+        source.problems.append(Problem(what, origin=origin))
+        return None
     except YAMLError:
         source.problems.append(Problem("not YAML: unreadable character", origin=source.name))
-        return
-    if root is None:
-        return
-    if not isinstance(root, MappingNode):
-        what = "expected a mapping of keys at the top of the file"
-        source.problems.append(Problem(what, origin=source.name))
-        return
-    source.values = _Reader(source).mapping(root, (), ())
+        return None
+    return root
 
 
 def _unquoted(problem: str | None) -> str:
@@ -91,30 +118,47 @@ def _unquoted(problem: str | None) -> str:
 
 
 class _Reader:
-    def __init__(self, source: Source) -> None:
+    """Turns nodes into plain values. Without `environ`, ``${VAR}`` is left as it is."""
+
+    def __init__(self, source: Source, environ: Mapping[str, str] | None) -> None:
         self._source = source
+        self._environ = environ
 
     def mapping(
         self, node: MappingNode, path: KeyPath, parents: tuple[Node, ...]
     ) -> dict[str, object]:
         values: dict[str, object] = {}
-        lines: dict[str, int] = {}
+        for key, (line, value_node) in self._entries(node, path, parents).items():
+            if path or not key.startswith(EXTENSION_PREFIX):
+                self._source.origins[*path, key] = f"{self._source.name} line {line}"
+                values[key] = self.value(value_node, (*path, key), (*parents, node))
+        return values
+
+    def _entries(
+        self, node: MappingNode, path: KeyPath, parents: tuple[Node, ...]
+    ) -> dict[str, tuple[int, Node]]:
+        """Return key → line and value. Own keys win over merged ones, earlier merges over later."""
+        own: dict[str, tuple[int, Node]] = {}
+        merged: dict[str, tuple[int, Node]] = {}
         for key_node, value_node in node.value:
             line = key_node.start_mark.line + 1
             if not isinstance(key_node, ScalarNode):
                 self._complain("a key must be plain text", path, line)
-                continue
-            key: str = key_node.value
-            if key in lines:
-                what = f"duplicate key, first on line {lines[key]}: remove one"
+            elif _tag(key_node) == f"{_TAG}merge":
+                bases = value_node.value if isinstance(value_node, SequenceNode) else [value_node]
+                for base in bases:
+                    if isinstance(base, MappingNode) and base not in (*parents, node):
+                        merged = self._entries(base, path, (*parents, node)) | merged
+                    else:
+                        self._complain("<< takes other mappings, as in <<: *name", path, line)
+            elif (key := key_node.value) in own:
+                what = f"duplicate key, first on line {own[key][0]}: remove one"
                 self._complain(what, (*path, key), line)
-                continue
-            lines[key] = line
-            self._source.origins[*path, key] = f"{self._source.name} line {line}"
-            values[key] = self._value(value_node, (*path, key), (*parents, node))
-        return values
+            else:
+                own[key] = line, value_node
+        return merged | own
 
-    def _value(self, node: Node, path: KeyPath, parents: tuple[Node, ...]) -> object:
+    def value(self, node: Node, path: KeyPath, parents: tuple[Node, ...]) -> object:
         line = node.start_mark.line + 1
         if any(node is parent for parent in parents):
             self._complain("an alias points to its own parent", path, line)
@@ -125,10 +169,32 @@ class _Reader:
         if isinstance(node, MappingNode):
             return self.mapping(node, path, parents)
         if isinstance(node, SequenceNode):
-            return [self._value(item, path, (*parents, node)) for item in node.value]
+            return [self.value(item, path, (*parents, node)) for item in node.value]
         if not isinstance(node, ScalarNode):
             raise TypeError(f"unexpected node {type(node).__name__}")
-        return _scalar(node, verbatim=path[: len(_VERBATIM)] == _VERBATIM)
+        value = _scalar(node, verbatim=path[: len(_VERBATIM)] == _VERBATIM)
+        if not isinstance(value, str):
+            return value
+        value = value.rstrip("\r\n")  # a block scalar ends with a newline
+        if self._environ is None or "${" not in value:
+            return value
+        return self._expanded(value, path, line, self._environ)
+
+    def _expanded(
+        self, template: str, path: KeyPath, line: int, environ: Mapping[str, str]
+    ) -> object:
+        source, names = self._source, referenced(template)
+        origin = f"{source.name} line {line}"
+        source.variables.update(names)
+        try:
+            text = expand(template, environ, is_url=(path[0], *path[2:]) == ("journals", "url"))
+        except ValueError as error:
+            source.unexpanded.append(Problem(str(error), path, origin))
+            return template
+        if names:
+            source.origins[path] = f"{origin}, variable {', '.join(names)}"
+        # The key decides the type, never the content: a password of digits stays a string.
+        return int(text) if is_integer(type_at(path)) and _INTEGER.fullmatch(text) else text
 
     def _complain(self, what: str, path: KeyPath, line: int) -> None:
         self._source.problems.append(Problem(what, path, f"{self._source.name} line {line}"))

@@ -1,0 +1,117 @@
+"""The loader accepts the forms that people and neighbouring tools write."""
+
+import json
+
+import pytest
+
+from bridge import __version__
+from bridge.cli.exits import run
+from bridge.config import load_config
+from tests.config.build import SOUND, load_text
+
+URL = "postgresql://bridge@localhost/shop"
+
+
+@pytest.mark.parametrize(
+    ("written", "read"),
+    [
+        ("postgres://u:Pw@h/db", "postgresql://u:Pw@h/db"),
+        ("PostgreSQL://u:Pw@h/db", "postgresql://u:Pw@h/db"),
+        ("postgresql://u:a,b@a:1,[::1]:2,c/db?target_session_attrs=primary", None),
+        ("|\n      postgresql://h/db", "postgresql://h/db"),
+    ],
+)
+def test_urls(tmp_path, written, read):
+    journal = load_text(tmp_path, SOUND.replace(URL, written)).journals["orders"]
+    assert (journal.database, journal.read_url()) == ("postgresql", read or written)
+
+
+@pytest.mark.parametrize("written", ["[a:1, b:2]", "a:1, b:2", "a:1,b:2,", '["a:1", "b:2"]'])
+def test_broker_lists(tmp_path, written):
+    from_file = load_text(tmp_path, SOUND.replace("localhost:9092", written))
+    from_variable = load_text(tmp_path, SOUND, {"BRIDGE_KAFKA__BOOTSTRAP_SERVERS": written})
+    assert from_file.kafka.bootstrap_servers == from_variable.kafka.bootstrap_servers == "a:1,b:2"
+
+
+def test_an_ipv6_broker_in_a_variable_is_not_a_list(tmp_path):
+    config = load_text(tmp_path, SOUND, {"BRIDGE_KAFKA__BOOTSTRAP_SERVERS": "[fe80::1]:2"})
+    assert config.kafka.bootstrap_servers == "[fe80::1]:2"
+
+
+def test_one_name_stands_for_a_list(tmp_path):
+    text = SOUND + "    columns: {persistence_id: id, headers: h, tags: t}\ntopics: {include: a}\n"
+    config = load_text(tmp_path, text, {"BRIDGE_TOPICS__EXCLUDE": "*-internal"})
+    columns = config.journals["orders"].columns
+    assert (columns.persistence_id, columns.headers, columns.tags) == (("id",), ("h",), ("t",))
+    assert (config.topics.include, config.topics.exclude) == (("a",), ("*-internal",))
+
+
+def test_own_keys_win_over_merged_ones_and_earlier_merges_over_later(tmp_path):
+    anchors = "x-a: &a {table: a, schema: a}\nx-b: &b {table: b, schema: b, start: now}\n"
+    config = load_text(tmp_path, f"{anchors}{SOUND}    schema: own\n    <<: [*a, *b]\n")
+    journal = config.journals["orders"]
+    assert (journal.schema_name, journal.table, journal.start) == ("own", "a", "now")
+    assert config.origins["journals", "orders", "start"] == "bridge.yaml line 2"
+
+
+def test_empty_sections_have_their_defaults(tmp_path):
+    text = SOUND.replace("kafka:\n", "kafka:\n  properties:\n  property_files:\n")
+    text += "    watermark:\n    columns:\nrelay:\nservice:\ntopics:\n  map:\n  exclude:\n"
+    assert load_text(tmp_path, text).model_dump() == load_text(tmp_path, SOUND).model_dump()
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_files_saved_on_windows(tmp_path, encoding):
+    path = tmp_path / "windows.yaml"
+    path.write_text(SOUND, encoding=encoding, newline="\r\n")
+    assert load_config(path, {}).model_dump() == load_text(tmp_path, SOUND).model_dump()
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["-c", "other.yaml", "config", "show"],
+        ["config", "-c", "other.yaml", "show"],
+        ["config", "show", "--config", "other.yaml"],
+        ["-c", "bridge.yml", "config", "show", "-c", "other.yaml"],
+    ],
+)
+def test_the_file_may_be_named_before_or_after_the_command(tmp_path, monkeypatch, capsys, words):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "bridge.yml").write_text(SOUND)
+    (tmp_path / "other.yaml").write_text(SOUND.replace("app: shop", "app: other"))
+    assert run([*words, "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)[0]["value"] == "other"
+
+
+def test_default_files(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    assert run(["check"]) == 2
+    assert "there is no configuration" in capsys.readouterr().err
+    for name in ("bridge.yml", "bridge.yaml"):
+        (tmp_path / name).write_text(SOUND)
+        assert run(["config", "show"]) == 0
+        assert f"# {name} line 1" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("level", "options", "debug"),
+    [
+        ("DEBUG", [], True),
+        ("info", ["--log-level", "debug"], True),
+        ("debug", ["--log-level", "info"], False),
+    ],
+)
+def test_log_level(tmp_path, monkeypatch, capsys, level, options, debug):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("BRIDGE_LOG_LEVEL", level)
+    (tmp_path / "bridge.yaml").write_text(SOUND)
+    assert run(["check", "--journal", "unknown", *options]) == 2
+    errors = capsys.readouterr().err
+    assert "there is no journal" in errors
+    assert ("Traceback" in errors) is debug
+
+
+def test_version_option(capsys):
+    assert run(["--version"]) == 0
+    assert capsys.readouterr().out == f"{__version__}\n"
