@@ -21,6 +21,7 @@ from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
 from bridge.config.rules import refuse
 from bridge.config.secret_files import read_property_files
+from bridge.config.security import security_breaches
 from bridge.config.values import (
     BatchBytes,
     BatchRecords,
@@ -122,6 +123,11 @@ class Kafka(Section):
             name: MASK if is_secret_name(name) or name in self.property_files else redact(value)
             for name, value in self.properties.items()
         }
+
+    @model_validator(mode="after")
+    def _security_is_consistent(self) -> "Kafka":
+        refuse(security_breaches(self.bootstrap_servers, self.properties))
+        return self
 
     def __repr_args__(self) -> list[tuple[str | None, object]]:
         """Keep secrets out of every repr."""

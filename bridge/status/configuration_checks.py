@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
 
 from bridge.config import Config, Journal
+from bridge.config.security import KafkaSecurity
 from bridge.envelope.naming import TopicNames, broker_form
 from bridge.kafka.from_config import topic_names
 from bridge.status.checked import Checked
@@ -17,6 +18,9 @@ def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Che
     """Say what will be used; nothing is connected."""
     topics = config.topics
     yield Checked("ok", ABOUT, f"app {config.app}, brokers {config.kafka.bootstrap_servers}")
+    security = KafkaSecurity(config.kafka.properties)
+    yield Checked("ok", ABOUT, f"Kafka protocol {security}")
+    yield from (Checked("warning", ABOUT, w.what, w.hint) for w in security.warnings())
     for name in journals:
         journal = config.journals[name]
         install = f", install {journal.install}" if journal.install else ""

@@ -102,7 +102,10 @@ def test_usage(arguments: list[str], code: int, capsys: pytest.CaptureFixture[st
 
 def write_secretive(path: Path) -> None:
     text = SOUND.replace("bridge@localhost", "bridge:s3cr3t@localhost")
-    properties = "{sasl.password: s3cr3t, ssl.key.password: s3cr3t, client.id: me}"
+    properties = (
+        "{security.protocol: sasl_ssl, sasl.mechanism: PLAIN, sasl.username: me, "
+        "sasl.password: s3cr3t, ssl.key.password: s3cr3t, client.id: me}"
+    )
     path.write_text(text.replace("kafka:\n", f"kafka:\n  properties: {properties}\n"))
 
 

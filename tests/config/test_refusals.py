@@ -218,10 +218,8 @@ def test_properties_that_safety_rests_on_are_refused_by_name(tmp_path: Path, nam
 
 
 PASSED_ON = [
-    ("security.protocol", "sasl_ssl"),
-    ("sasl.password", "'p,w\"$'"),
-    ("ssl.ca.location", "/no/such/file"),
-    ("client.id", "c"),
+    ("security.protocol", "ssl"),
+    ("client.id", "'p,w\"$'"),
     ("queue.buffering.max.messages", "100"),
     ("queue.buffering.max.kbytes", "2048"),
     ("debug", "msg"),

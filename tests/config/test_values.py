@@ -51,10 +51,10 @@ def test_large_whole_numbers_may_be_written_with_exponent(tmp_path: Path, text: 
 
 def test_texts_stay_texts(tmp_path: Path) -> None:
     include = "topics: {include: [on, 'null', '1e3', 2024-01-01, no]}\n"
-    properties = "kafka:\n  properties: {client.id: 007, sasl.password: 123456789012}\n"
+    properties = "kafka:\n  properties: {client.id: 007, client.rack: 123456789012}\n"
     config = load_text(tmp_path, SOUND.replace("kafka:\n", properties) + include)
     assert config.topics.include == ("on", "null", "1e3", "2024-01-01", "no")
-    assert config.kafka.properties == {"client.id": "007", "sasl.password": "123456789012"}
+    assert config.kafka.properties == {"client.id": "007", "client.rack": "123456789012"}
 
 
 @pytest.mark.parametrize("ending", ["", "\n", "\r\n"])
@@ -185,7 +185,7 @@ def test_origins_are_kept(tmp_path: Path) -> None:
 
 def test_no_secret_in_any_repr(tmp_path: Path) -> None:
     text = SOUND.replace("bridge@localhost", "bridge:s3cr3t@localhost").replace(
-        "kafka:\n", "kafka:\n  properties: {sasl.password: s3cr3t}\n"
+        "kafka:\n", "kafka:\n  properties: {security.protocol: ssl, ssl.key.password: s3cr3t}\n"
     )
     config = load_text(tmp_path, text)
     assert "s3cr3t" not in repr(config) + str(config) + repr(config.journals) + repr(config.kafka)
