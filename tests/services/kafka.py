@@ -213,10 +213,12 @@ def kafka_properties(
     }
 
 
-def local_kafka(nodes: int = 1, settings: Mapping[str, str] | None = None) -> KafkaBroker:
+def local_kafka(
+    nodes: int = 1, settings: Mapping[str, str] | None = None, ports: Sequence[NodePorts] = ()
+) -> KafkaBroker:
     """A started cluster with data folders of its own, from Kafka's jars and the local Java."""
     jars = kafka_jars()
-    ports = [NodePorts() for _ in range(nodes)]
+    ports = ports or [NodePorts() for _ in range(nodes)]
     cluster_id = urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
     runners = [
         _node(jars, cluster_id, kafka_properties(node, ports, settings))
