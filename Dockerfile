@@ -1,0 +1,26 @@
+# The base must provide Python 3.11 or newer with venv and pip, and glibc.
+ARG BASE=docker.io/library/python:3.11-slim-bookworm
+
+FROM ${BASE} AS build
+# Database drivers to include; see [project.optional-dependencies] in pyproject.toml.
+ARG EXTRAS=postgres,mysql,cassandra,mongodb,dynamodb,s3,msk
+WORKDIR /src
+COPY pyproject.toml constraints.txt README.md LICENSE ./
+COPY schemas schemas
+COPY bridge bridge
+# The constraints select the library versions that the tests ran with.
+RUN python -m venv /opt/bridge \
+ && /opt/bridge/bin/pip install --quiet --no-cache-dir --constraint constraints.txt ".[${EXTRAS}]"
+
+FROM ${BASE}
+LABEL org.opencontainers.image.title="journal-bridge" \
+      org.opencontainers.image.description="Relays events from event-sourcing journals to Kafka" \
+      org.opencontainers.image.licenses="Apache-2.0"
+COPY --from=build /opt/bridge /opt/bridge
+# Any uid works, with or without a passwd entry. Only /tmp has to be writable.
+ENV PATH=/opt/bridge/bin:$PATH HOME=/tmp PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1
+# `journal-bridge project` imports projections from the working directory.
+WORKDIR /app
+USER 65532:65532
+ENTRYPOINT ["journal-bridge"]
+CMD ["--help"]

@@ -1,0 +1,80 @@
+{{- if .Values.init.enabled }}
+{{- $journals := .Values.config.journals | default dict }}
+{{- $settings := .Values.init.journals | default dict }}
+{{- range $name, $_ := $settings }}
+{{- if not (hasKey $journals $name) }}
+{{- fail (printf "init.journals.%s is not in config.journals (%s)" $name (keys $journals | sortAlpha | join ", ")) }}
+{{- end }}
+{{- end }}
+{{- $metadata := include "journal-bridge.metadata" (list . (include "journal-bridge.objectName" (list . "init"))) }}
+{{- $config := deepCopy .Values.config }}
+{{- /* The KafkaUser's Secret does not exist before the install, and init does not connect to Kafka. */}}
+{{- if .Values.kafkaUser.enabled }}
+{{- $_ := set $config "kafka" (pick ($config.kafka | default dict) "bootstrap_servers") }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- $metadata | nindent 2 }}
+  annotations:
+    {{- include "journal-bridge.initSupportHook" . | nindent 4 }}
+data:
+  bridge.yaml: |
+    {{- toYaml $config | nindent 4 }}
+{{- if .Values.serviceAccount.create }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- $metadata | nindent 2 }}
+  annotations:
+    {{- toYaml (merge (include "journal-bridge.initSupportHook" . | fromYaml) (.Values.serviceAccount.annotations | default dict)) | nindent 4 }}
+automountServiceAccountToken: false
+{{- end }}
+{{- if .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- $metadata | nindent 2 }}
+  annotations:
+    {{- include "journal-bridge.initSupportHook" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "journal-bridge.selector" (dict "root" . "component" "init" "selector" dict) | nindent 6 }}
+  {{- include "journal-bridge.networkRules" . | nindent 2 }}
+{{- end }}
+
+{{- range $name, $_ := $journals }}
+{{- $own := get $settings $name | default dict }}
+{{- if dig "enabled" true $own }}
+{{- $args := list "init" "--journal" $name }}
+{{- with $own.relayRole }}
+{{- $args = concat $args (list "--relay-role" .) }}
+{{- end }}
+{{- $env := list }}
+{{- with $own.urlFile }}
+{{- $prefix := printf "BRIDGE_JOURNALS__%s__" ($name | upper | replace "-" "_") }}
+{{- $env = list (dict "name" (print $prefix "URL") "value" "null") (dict "name" (print $prefix "URL_FILE") "value" .) }}
+{{- end }}
+{{- $workload := dict "root" $ "component" "init" "values" $.Values.init "args" $args "env" $env
+  "selector" (dict "journal-bridge/journal" $name) }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "journal-bridge.metadata" (list $ (include "journal-bridge.objectName" (list $ (print "init-" $name))) (include "journal-bridge.selector" $workload | fromYaml)) | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  activeDeadlineSeconds: {{ int $.Values.init.activeDeadlineSeconds }}
+  backoffLimit: {{ int $.Values.init.backoffLimit }}
+  # A failed Job keeps its logs for a day.
+  ttlSecondsAfterFinished: 86400
+  template:
+    {{- include "journal-bridge.pod" $workload | nindent 4 }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,171 @@
+"""Generates the chart's values.schema.json. `make chart-schema` runs it."""
+
+import json
+from pathlib import Path
+
+from bridge.config.schema import config_schema
+from bridge.config.values import NAME_LENGTH_MAX, NAME_PATTERN
+
+CHART = Path(__file__).parents[2] / "helm" / "journal-bridge"
+SCHEMA_FILE = CHART / "values.schema.json"
+
+STRING = {"type": "string"}
+NAME = {"type": "string", "minLength": 1}
+BOOLEAN = {"type": "boolean"}
+OBJECT = {"type": "object"}
+STRING_MAP = {"type": "object", "additionalProperties": STRING}
+
+
+def section(required=(), **keys):
+    schema = {"type": "object", "additionalProperties": False, "properties": keys}
+    return schema | ({"required": list(required)} if required else {})
+
+
+def list_of(items):
+    return {"type": "array", "items": items}
+
+
+def by_name(values):
+    names = {"pattern": f"^{NAME_PATTERN}$", "maxLength": NAME_LENGTH_MAX}
+    return {"type": "object", "propertyNames": names, "additionalProperties": values}
+
+
+def integer(minimum):
+    return {"type": "integer", "minimum": minimum}
+
+
+def one_of(*values):
+    return {"enum": list(values)}
+
+
+IMAGE = section(
+    repository=NAME,
+    tag=STRING,
+    digest={"type": "string", "pattern": "^(sha256:[0-9a-f]{64})?$"},
+    pullPolicy=one_of("Always", "IfNotPresent", "Never"),
+)
+PROBE = section(
+    initialDelaySeconds=integer(0),
+    periodSeconds=integer(1),
+    timeoutSeconds=integer(1),
+    failureThreshold=integer(1),
+)
+# The API server validates the inside of Kubernetes' own structures.
+POD_SETTINGS = {
+    "image": IMAGE,
+    "imagePullSecrets": list_of(section(["name"], name=NAME)),
+    "logLevel": one_of("debug", "info", "warning", "error"),
+    "secretMounts": list_of(NAME),
+    "env": list_of(section(["name"], name=NAME, value=STRING, valueFrom=OBJECT)),
+    "envFrom": list_of(OBJECT),
+    "extraVolumes": list_of(OBJECT),
+    "extraVolumeMounts": list_of(OBJECT),
+    "resources": section(requests=OBJECT, limits=OBJECT, claims=list_of(OBJECT)),
+    "podAnnotations": STRING_MAP,
+    "podLabels": STRING_MAP,
+    "podSecurityContext": OBJECT,
+    "securityContext": OBJECT,
+    "nodeSelector": STRING_MAP,
+    "tolerations": list_of(OBJECT),
+    "affinity": OBJECT,
+    "topologySpreadConstraints": list_of(OBJECT),
+    "priorityClassName": STRING,
+    "terminationGracePeriodSeconds": integer(0),
+    "startupProbe": PROBE,
+    "livenessProbe": PROBE,
+    "readinessProbe": PROBE,
+}
+POD = {key: {"$ref": f"#/definitions/{key}"} for key in POD_SETTINGS}
+# An image of the user's has no default tag.
+OWN_IMAGE = IMAGE | {
+    "required": ["repository"],
+    "anyOf": [{"required": ["tag"]}, {"required": ["digest"]}],
+}
+OPERATIONS = (
+    "All Alter AlterConfigs ClusterAction Create Delete Describe DescribeConfigs IdempotentWrite "
+    "Read Write"
+)
+STRIMZI_ACL = section(
+    ["resource", "operations"],
+    resource=section(
+        ["type"],
+        type=one_of("topic", "group", "cluster", "transactionalId"),
+        name=NAME,
+        patternType=one_of("literal", "prefix"),
+    ),
+    operations=list_of(one_of(*OPERATIONS.split())),
+    host=NAME,
+    type=one_of("allow", "deny"),
+)
+
+
+def values_schema():
+    """Return the schema of the chart's values, with bridge's own schema under `config`."""
+    config = config_schema()
+    draft = config.pop("$schema")
+    values = section(
+        # The default, an empty mapping, has to pass `helm lint`; a template refuses to render it.
+        config={"type": "object", "if": {"minProperties": 1}, "then": config},
+        nameOverride=STRING,
+        fullnameOverride=STRING,
+        commonLabels=STRING_MAP,
+        **POD,
+        relay=section(replicas=integer(0), **POD),
+        projections=by_name(
+            section(
+                ["target", "image"],
+                target={"type": "string", "pattern": "^[^:]+:[^:]+$"},
+                replicas=integer(0),
+                **POD | {"image": OWN_IMAGE},
+            )
+        ),
+        init=section(
+            enabled=BOOLEAN,
+            activeDeadlineSeconds=integer(1),
+            backoffLimit=integer(0),
+            journals=by_name(section(enabled=BOOLEAN, urlFile=NAME, relayRole=NAME)),
+            **POD,
+        ),
+        test=section(**POD),
+        serviceAccount=section(create=BOOLEAN, name=STRING, annotations=STRING_MAP),
+        podDisruptionBudget=section(
+            enabled=BOOLEAN,
+            maxUnavailable={"type": ["integer", "string"], "minimum": 0, "pattern": "^[0-9]+%$"},
+        ),
+        networkPolicy=section(enabled=BOOLEAN, ingressFrom=list_of(OBJECT), egress=list_of(OBJECT)),
+        podMonitor=section(
+            enabled=BOOLEAN,
+            labels=STRING_MAP,
+            interval=STRING,
+            scrapeTimeout=STRING,
+            relabelings=list_of(OBJECT),
+            metricRelabelings=list_of(OBJECT),
+        ),
+        prometheusRule=section(
+            enabled=BOOLEAN,
+            labels=STRING_MAP,
+            alertLabels=STRING_MAP,
+            disabled=list_of(NAME),
+            runbookBaseUrl=STRING,
+        ),
+        dashboard=section(enabled=BOOLEAN, labels=STRING_MAP, annotations=STRING_MAP),
+        kafkaUser=section(
+            enabled=BOOLEAN,
+            apiVersion=one_of("kafka.strimzi.io/v1", "kafka.strimzi.io/v1beta2"),
+            cluster=STRING,
+            name=STRING,
+            authentication=one_of("scram-sha-512", "tls"),
+            secretName=STRING,
+            acls=list_of(STRIMZI_ACL),
+        ),
+        extraObjects=list_of({"type": ["object", "string"]}),
+        # A parent chart sets these two on its dependencies.
+        enabled=BOOLEAN,
+        **{"global": OBJECT},
+    )
+    comment = "Generated by `make chart-schema`; do not edit."
+    return {"$schema": draft, "$comment": comment, **values, "definitions": POD_SETTINGS}
+
+
+if __name__ == "__main__":
+    SCHEMA_FILE.write_text(json.dumps(values_schema(), indent=2) + "\n")

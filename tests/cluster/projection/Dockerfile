@@ -1,0 +1,4 @@
+# A user's image for a projection: the project's image plus one module.
+ARG BASE
+FROM ${BASE}
+COPY shop.py .

@@ -1,0 +1,223 @@
+"""The chart and the image on a real Kubernetes."""
+
+import copy
+import http.client
+import re
+from urllib.parse import urlsplit
+
+import psycopg
+import pytest
+from psycopg import sql
+
+from tests.cluster.load import audit, consume, writing
+from tests.cluster.namespace import CommandError
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.timeout(900)
+
+PASSWORD = "p@ss:w/rd#%"
+WAIT = ("--wait", "--timeout=180s")
+CLEAN = {"lost": 0, "duplicated": 0, "out of order": 0, "unknown": 0}
+
+
+def execute(url, statement):
+    with psycopg.connect(url, autocommit=True) as connection:
+        cursor = connection.execute(statement)
+        return cursor.fetchall() if cursor.description else None
+
+
+def set_password(url, role, password):
+    execute(url, sql.SQL("ALTER ROLE {} PASSWORD {}").format(sql.Identifier(role), password))
+
+
+def get(pod, path):
+    """Return status and body from a pod's service port; (None, "") if it is closed."""
+    if "podIP" not in pod["status"]:
+        return None, ""
+    connection = http.client.HTTPConnection(pod["status"]["podIP"], 8080, timeout=10)
+    try:
+        connection.request("GET", path)
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+    except OSError:
+        return None, ""
+    finally:
+        connection.close()
+
+
+def leaders(namespace):
+    pods = namespace.pods("relay").items()
+    pattern = re.compile(r"^bridge_leader\{.*\} 1", re.MULTILINE)
+    return [name for name, pod in pods if pattern.search(get(pod, "/metrics")[1])]
+
+
+def ready(pod):
+    return any(one["ready"] for one in pod["status"].get("containerStatuses", []))
+
+
+def restarts(pods):
+    return sum(one["restartCount"] for pod in pods for one in pod["status"]["containerStatuses"])
+
+
+def settled(namespace, component, count):
+    """Wait until exactly `count` pods are left, all ready, and return them by name."""
+
+    def found():
+        pods = namespace.pods(component)
+        return len(pods) == count and all(map(ready, pods.values())) and pods
+
+    return wait_until(found, 120, f"{count} ready {component} pods")
+
+
+def uninstall(namespace):
+    namespace.helm("uninstall", "--wait")
+    kinds = "deployments,jobs,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies"
+    assert namespace.kubectl("get", kinds, "-l", "app.kubernetes.io/instance", "-o", "name") == ""
+    wait_until(
+        lambda: not namespace.pods("relay") and not namespace.pods("projection"), 90, "pods end"
+    )
+
+
+@pytest.fixture
+def pod_database(node_ip, postgres, database_url):
+    """The part of the database's URL after the @, as pods reach it."""
+    return f"{node_ip}:{postgres.port}{urlsplit(database_url).path}"
+
+
+@pytest.fixture
+def values(app, namespace, database_url, pod_database, pod_brokers):
+    """Values for an owner that runs init, a relay with the privileges it grants, a projection."""
+    execute(database_url, "CREATE ROLE relay LOGIN")
+    set_password(database_url, "relay", PASSWORD)
+    set_password(database_url, "postgres", "owner")
+    execute(database_url, "CREATE TABLE applied (id serial, entity text, sequence_nr bigint)")
+    owner = f"postgres:owner@{pod_database}"
+    namespace.create_secret("owner", url=f"postgres://{owner}\n")
+    namespace.create_secret("relay", DB_PASSWORD=f"{PASSWORD}\n")
+    namespace.create_secret("kafka", id="from-a-secret\n")
+    namespace.create_secret("read-model", READ_MODEL_URL=f"postgresql+psycopg://{owner}")
+    url = f"postgres://relay:${{DB_PASSWORD}}@{pod_database}"
+    return {
+        "config": {
+            "app": app,
+            "kafka": {
+                "bootstrap_servers": [pod_brokers],
+                "property_files": {"client.id": "/etc/bridge/secrets/kafka/id"},
+            },
+            "journals": {"orders": {"url": url, "layout": "bridge"}},
+        },
+        "secretMounts": ["kafka"],
+        "envFrom": [{"secretRef": {"name": "relay"}}],
+        # Not the image's own uid.
+        "podSecurityContext": {"runAsUser": 12345, "runAsGroup": 23456, "fsGroup": 34567},
+        "networkPolicy": {"enabled": True},
+        "init": {
+            "enabled": True,
+            "secretMounts": ["owner"],
+            "journals": {
+                "orders": {"urlFile": "/etc/bridge/secrets/owner/url", "relayRole": "relay"}
+            },
+        },
+        "projections": {
+            "applied": {
+                "target": "shop:applied",
+                "image": {"repository": "localhost/shop-projection", "tag": "test"},
+                "envFrom": [{"secretRef": {"name": "read-model"}}],
+            }
+        },
+    }
+
+
+def test_events_arrive_once_and_in_order_through_the_life_of_a_release(
+    app, namespace, values, database_url, kafka, capsys
+):
+    def applied():
+        return execute(database_url, "SELECT entity, sequence_nr FROM applied ORDER BY id")
+
+    def rows_flow(step):
+        """Wait until events that are written from now on have reached the read model."""
+        wanted = len(written) + 200
+        wait_until(lambda: len(applied()) >= wanted, 120, f"rows flow after: {step}")
+
+    namespace.deploy(values, *WAIT)
+    with writing(database_url) as written:
+        rows_flow("install")
+        assert "Succeeded" in namespace.helm("test", "--logs")
+
+        (leader,) = leaders(namespace)
+        namespace.kubectl("delete", "pod", leader)
+        rows_flow("the leader is deleted")
+        settled(namespace, "relay", 2)
+        (leader,) = leaders(namespace)
+        namespace.kubectl("delete", "pod", leader, "--grace-period=0", "--force")
+        namespace.kubectl("delete", "pod", *namespace.pods("projection"))
+        rows_flow("the next leader is deleted by force, and the projection")
+
+        before = settled(namespace, "relay", 2)
+        values["config"]["relay"] = {"batch_max_records": 1000}
+        namespace.deploy(values, *WAIT)
+        upgraded = settled(namespace, "relay", 2)
+        assert not before.keys() & upgraded.keys()
+        rows_flow("upgrade")
+
+        # The pods start, but never become ready. Without the hook, which would fail first.
+        broken = copy.deepcopy(values)
+        broken["init"]["enabled"] = False
+        broken["relay"] = {"env": [{"name": "DB_PASSWORD", "value": "wrong"}]}
+        with pytest.raises(CommandError, match="UPGRADE FAILED"):
+            namespace.deploy(broken, "--wait", "--timeout=20s")
+        (new,) = namespace.pods("relay").keys() - upgraded.keys()
+        wait_until(
+            lambda: "password" in get(namespace.pods("relay")[new], "/readyz")[1],
+            60,
+            "the new pod names the cause",
+        )
+        rows_flow("failed upgrade")
+        namespace.helm("rollback", *WAIT)
+        remaining = settled(namespace, "relay", 2)
+        assert remaining.keys() == upgraded.keys()
+        assert restarts([*remaining.values(), *namespace.pods("projection").values()]) == 0
+        rows_flow("rollback")
+
+    wait_until(lambda: len(applied()) >= len(written), 120, "the last events are applied")
+    uninstall(namespace)
+    in_kafka = audit(written, consume(kafka.bootstrap_servers, f"{app}.orders"))
+    in_read_model = audit(written, applied())
+    with capsys.disabled():
+        print(f"\n{len(written)} events\nKafka: {in_kafka}\nread model: {in_read_model}")
+    assert in_kafka == in_read_model == CLEAN
+
+
+def test_config_alone_installs_and_the_relays_hold_until_init_has_run(
+    app, namespace, database_url, pod_database, pod_brokers
+):
+    set_password(database_url, "postgres", "owner")
+    config = {
+        "app": app,
+        "kafka": {"bootstrap_servers": pod_brokers},
+        "journals": {
+            "orders": {"url": f"postgres://postgres:owner@{pod_database}", "layout": "bridge"}
+        },
+        "relay": {"hold_retry_ms": 1000},
+    }
+    assert "config seems to hold a password" in namespace.deploy({"config": config})
+
+    def holding():
+        pods = namespace.pods("relay").values()
+        answers = [get(pod, "/readyz") for pod in pods]
+        return [(status, "bridge init" in body) for status, body in answers] == [(503, True)] * 2
+
+    wait_until(holding, 120, "both relays say that the journal is not installed")
+    assert {get(pod, "/livez")[0] for pod in namespace.pods("relay").values()} == {200}
+    with pytest.raises(CommandError, match="failed"):
+        namespace.helm("test")
+
+    deployment = "deployment/shop-journal-bridge-relay-orders"
+    assert "installed" in namespace.kubectl("exec", deployment, "--", "journal-bridge", "init")
+    assert restarts(settled(namespace, "relay", 2).values()) == 0
+    uninstall(namespace)
+
+
+def test_the_audit_sees_each_kind_of_fault():
+    written = [("a", 1), ("a", 2), ("a", 3)]
+    assert audit(written, [("a", 2), ("a", 2), ("a", 1), ("b", 1)]) == dict.fromkeys(CLEAN, 1)
