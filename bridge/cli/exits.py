@@ -39,7 +39,7 @@ def run(arguments: Sequence[str]) -> int:
         outcome = bridge.main(list(arguments), prog_name="bridge", standalone_mode=False)
         sys.stdout.flush()
     except BridgeError as error:
-        _say(f"bridge: {error}")
+        _say(f"bridge: {error}\n  error code: {error.code}")
         _say_traceback()
         return error.exit_code
     except click.ClickException as error:

@@ -36,25 +36,31 @@ class State:
             ConfigError: see `bridge.config.load_config`.
         """
         from bridge.config import load_config  # noqa: PLC0415 - slow; not every command needs it
+        from bridge.logs import bind_process  # noqa: PLC0415
 
         path = self.config_path or next(filter(Path.exists, _DEFAULT_FILES), None)
-        return load_config(path, os.environ)
+        config = load_config(path, os.environ)
+        bind_process(app=config.app)
+        return config
 
     def journal(self, name: str | None) -> str:
-        """The journal a command is about: the named one, or the only one.
+        """The journal a command is about: the named one, or the only one; log lines name it.
 
         Raises:
             ConfigError: no such journal, or several and none named.
         """
+        from bridge.logs import bind_process  # noqa: PLC0415 - slow; help does without it
+
         known = ", ".join(self.config.journals)
         if name is None and len(self.config.journals) == 1:
-            return next(iter(self.config.journals))
+            name = next(iter(self.config.journals))
         if name is None:
             raise ConfigError(f"there are several journals ({known})", "choose by --journal NAME")
         if name not in self.config.journals:
             raise ConfigError(
                 f"there is no journal {name!r} in the configuration", f"known: {known}"
             )
+        bind_process(journal=name)
         return name
 
     def journals(self, name: str | None) -> list[str]:
@@ -63,7 +69,8 @@ class State:
         Raises:
             ConfigError: no such journal.
         """
-        return list(self.config.journals) if name is None else [self.journal(name)]
+        several = name is None and len(self.config.journals) > 1
+        return list(self.config.journals) if several else [self.journal(name)]
 
 
 pass_state = click.make_pass_decorator(State)

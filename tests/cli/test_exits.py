@@ -64,7 +64,7 @@ def test_exit_code_says_what_the_caller_must_do(
     assert out == ""
     assert "Traceback" not in err
     if isinstance(error, BridgeError):
-        assert err == "bridge: w\n  → h\n"
+        assert err == f"bridge: w\n  → h\n  error code: {error.code}\n"
 
 
 @pytest.mark.usefixtures("failing")

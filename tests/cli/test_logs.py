@@ -1,14 +1,19 @@
 """Log lines: form, levels, and nothing secret in them."""
 
 import io
+import itertools
 import json
 import logging
+import threading
+from collections import Counter
 from collections.abc import Iterator
 
 import pytest
 import structlog
 
-from bridge.logs import configure_logging
+from bridge.logs import bind_process, configure_logging
+from bridge.logs.messages import MESSAGES
+from bridge.logs.rate_limit import ClientLogLimit
 
 
 class Terminal(io.StringIO):
@@ -55,3 +60,50 @@ def test_debug_is_ours_alone() -> None:
     structlog.stdlib.get_logger("bridge.relay").debug("ours")
     logging.getLogger("sqlalchemy").debug("theirs")
     assert [json.loads(line)["event"] for line in out.getvalue().splitlines()] == ["ours"]
+
+
+def test_the_fields_of_the_process_reach_other_threads_and_libraries():
+    out = io.StringIO()
+    configure_logging("info", out)
+    bind_process(app="shop", journal="orders")
+    thread = threading.Thread(target=lambda: structlog.get_logger("bridge.relay").info("leads"))
+    thread.start()
+    thread.join()
+    logging.getLogger("aiokafka").warning("broker down")
+    lines = [json.loads(line) for line in out.getvalue().splitlines()]
+    assert [(line["app"], line["journal"], line["message"]) for line in lines] == [
+        ("shop", "orders", MESSAGES["leads"]),
+        ("shop", "orders", "broker down"),
+    ]
+
+
+def test_only_the_warnings_of_clients_are_rate_limited():
+    out, clock = io.StringIO(), [0.0]
+    configure_logging("info", out)
+    logging.getLogger().handlers[0].filters[0]._clock_s = lambda: clock[0]
+
+    def repeat():
+        out.seek(0)
+        out.truncate()
+        for number in range(50):
+            logging.getLogger("aiokafka.conn").error("Unable to connect to node %s", number)
+            logging.getLogger("shop.handler").warning("mine")
+            structlog.get_logger("bridge.kafka").warning("throttled")
+        return [json.loads(line) for line in out.getvalue().splitlines()]
+
+    assert Counter(line["logger"] for line in repeat()) == {
+        "aiokafka.conn": 1,
+        "shop.handler": 50,
+        "bridge.kafka": 50,
+    }
+    clock[0] += 31
+    assert repeat()[0]["suppressed"] == 49
+
+
+def test_ever_new_client_warnings_are_limited_too():
+    limit = ClientLogLimit(lambda: 0.0)
+    records = [
+        logging.LogRecord("aiokafka", logging.ERROR, "", 0, "".join(letters), (), None)
+        for letters in itertools.product("abcdefghij", repeat=3)
+    ]
+    assert sum(map(limit.filter, records)) == 101

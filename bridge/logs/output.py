@@ -1,4 +1,4 @@
-"""Set-up of logging: structlog on top of the standard library, everything to stderr, redacted.
+"""The form of log lines, and where they go.
 
 Library loggers come out in the same form, so librdkafka can be given
 ``logging.getLogger("bridge.kafka")``.
@@ -11,11 +11,20 @@ from typing import Final, TextIO
 import structlog
 from structlog.typing import EventDict, Processor, WrappedLogger
 
+from bridge.logs.messages import MESSAGES
+from bridge.logs.rate_limit import ClientLogLimit
 from bridge.redact import MASK, is_secret_name, redact
 
-__all__ = ["configure_logging", "redact_event"]
+__all__ = ["bind_process", "configure_logging", "redact_event"]
 
 _LOGGER: Final = "bridge"
+
+_process_fields: dict[str, str] = {}
+
+
+def bind_process(**fields: str) -> None:
+    """Add fields to every line from now on. Unlike context variables they reach every thread."""
+    _process_fields.update(fields)
 
 
 def configure_logging(level: str, stream: TextIO | None = None) -> None:
@@ -28,13 +37,16 @@ def configure_logging(level: str, stream: TextIO | None = None) -> None:
     """
     target = sys.stderr if stream is None else stream
     shared = _shared_processors()
+    _process_fields.clear()
     handler = logging.StreamHandler(target)
+    handler.addFilter(ClientLogLimit())
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(
-            foreign_pre_chain=shared,
+            foreign_pre_chain=[*shared, structlog.stdlib.ExtraAdder(["suppressed"])],
             processors=[
                 structlog.stdlib.ProcessorFormatter.remove_processors_meta,
                 structlog.processors.format_exc_info,
+                _add_context,
                 redact_event,
                 _renderer(terminal=target.isatty()),
             ],
@@ -63,6 +75,12 @@ def _shared_processors() -> list[Processor]:
         structlog.processors.StackInfoRenderer(),
         structlog.processors.TimeStamper(fmt="iso", utc=True),
     ]
+
+
+def _add_context(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
+    """Add the process's fields and a message; a library's line is its own message."""
+    name = str(event.get("event"))
+    return {"event": name, "message": MESSAGES.get(name, name), **_process_fields, **event}
 
 
 def _renderer(*, terminal: bool) -> Processor:

@@ -1,0 +1,70 @@
+"""Limits the warnings of client libraries, which repeat many times a second during an outage."""
+
+import logging
+import re
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+__all__ = ["ClientLogLimit"]
+
+_CLIENTS = (
+    "aiokafka",
+    "botocore",
+    "bridge.kafka",  # librdkafka
+    "cassandra",
+    "psycopg",
+    "pymongo",
+    "pymysqlreplication",
+    "urllib3",
+    "uvicorn",
+)
+_PERIOD_S = 30.0
+_MAX_KINDS = 100
+"""Kinds of lines that are told apart; all further ones count as one."""
+
+_KIND_LENGTH = 120
+_NUMBERS = re.compile(r"0x[0-9a-f]+|\d+")
+
+
+@dataclass(slots=True)
+class _Kind:
+    until_s: float
+    suppressed: int = 0
+
+
+class ClientLogLimit(logging.Filter):
+    """Passes each kind of warning once in 30 s; the next one gets the count as ``suppressed``.
+
+    Lines are of one kind when they differ only in numbers. Lines of bridge itself and of a
+    projection's handler always pass, and so does debug output that the user has asked for.
+    """
+
+    def __init__(self, clock_s: Callable[[], float] = time.monotonic) -> None:
+        super().__init__()
+        self._clock_s = clock_s
+        self._lock = threading.RLock()  # a finalizer may log in the middle of `filter`
+        self._kinds: dict[str, _Kind] = {}
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        ours = isinstance(record.msg, dict)  # as structlog passes its lines
+        if ours or record.levelno < logging.WARNING or not record.name.startswith(_CLIENTS):
+            return True
+        try:
+            text = record.getMessage()
+        except (TypeError, ValueError):  # the handler reports it; a filter must not raise
+            return True
+        key, now_s = _NUMBERS.sub("", text)[:_KIND_LENGTH], self._clock_s()
+        with self._lock:
+            if key not in self._kinds and len(self._kinds) >= _MAX_KINDS:
+                self._kinds = {k: one for k, one in self._kinds.items() if one.until_s > now_s}
+                key = key if len(self._kinds) < _MAX_KINDS else ""
+            kind = self._kinds.get(key)
+            if kind is not None and now_s < kind.until_s:
+                kind.suppressed += 1
+                return False
+            self._kinds[key] = _Kind(now_s + _PERIOD_S)
+        if kind is not None and kind.suppressed:
+            record.suppressed = kind.suppressed
+        return True
