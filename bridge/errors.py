@@ -14,6 +14,7 @@ __all__ = [
     "OperatorError",
     "SetupError",
     "UnavailableError",
+    "needs_operator",
 ]
 
 ErrorCode = Literal[
@@ -42,6 +43,8 @@ ErrorCode = Literal[
     # Processes
     "service-port",
     "shard-stalled",
+    "journal-stalled",
+    "journal-unfit",
     "check-overdue",
 ]
 """Stable names of errors, for alerts and searches. Never rename or reuse one."""
@@ -70,6 +73,12 @@ class BridgeError(Exception):
 
     def __str__(self) -> str:
         return self.what if self.hint is None else f"{self.what}\n  → {self.hint}"
+
+    def detached(self) -> "BridgeError":
+        """Return a copy to keep: a traceback would keep the failed clients and sockets alive."""
+        copy = type(self).__new__(type(self))
+        BridgeError.__init__(copy, self.what, self.hint, code=self.code)
+        return copy
 
 
 class ConfigError(BridgeError):
@@ -105,3 +114,9 @@ class OperatorError(BridgeError):
 
     exit_code = 6
     code = "operator"
+
+
+def needs_operator(error: BridgeError) -> bool:
+    """Return whether waiting cannot fix the error: a person has to change something."""
+    denied = error.code in ("kafka-login", "kafka-acl", "database-login", "database-privilege")
+    return denied or not isinstance(error, UnavailableError | FencedError)

@@ -1,10 +1,12 @@
 """``bridge project``."""
 
 import asyncio
+from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING
 
 import click
 
+from bridge.cli.lifecycle import log_start, logged_end
 from bridge.cli.state import State, pass_state
 from bridge.cli.stopping import StopRequest
 
@@ -14,31 +16,52 @@ if TYPE_CHECKING:
 
 __all__ = ["project"]
 
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
+
 
 @click.command()
 @click.argument("target", metavar="MODULE:NAME")
 @click.option(
     "--until-caught-up",
     is_flag=True,
-    help="End with 0 once everything committed when the projection started is applied.",
+    help="Exit with code 0 once everything committed when the projection started is applied.",
 )
 @pass_state
 def project(state: State, target: str, *, until_caught_up: bool) -> None:
     """Run the projection NAME of MODULE until stopped by SIGTERM or SIGINT."""
     stop = StopRequest()
     stop.listen()
-    from bridge.projections.loading import load_projection  # noqa: PLC0415 - slow
+    from bridge.logs import bind_process
+    from bridge.projections.loading import load_projection
 
-    config = state.config
-    projection = load_projection(target)
-    asyncio.run(_run(projection, config, stop, until_caught_up=until_caught_up))
+    with logged_end():
+        config = state.config
+        bind_process(journal=",".join(config.journals))
+        projection = load_projection(target)
+        bind_process(projection=projection.name)
+        asyncio.run(_run(projection, config, stop, until_caught_up=until_caught_up))
 
 
 async def _run(
     projection: "Projection", config: "Config", stop: StopRequest, *, until_caught_up: bool
 ) -> None:
-    loop = asyncio.get_running_loop()
-    async with projection.running(config) as running:
+    from bridge.projections.assemble import assemble_worker
+    from bridge.projections.running import run_beside
+
+    loop, port = asyncio.get_running_loop(), None if until_caught_up else config.service.port
+    log_start("project", port, tags=list(projection.tags), delivery=projection.delivery)
+    async with AsyncExitStack() as stack:
+        if port is None:
+            running = await stack.enter_async_context(projection.running(config))
+        else:
+            from bridge.service.projection_monitor import ProjectionMonitor
+            from bridge.service.server import serving
+
+            monitor = ProjectionMonitor(projection, config)
+            stack.enter_context(serving(monitor, config.service.host, port))
+            worker = assemble_worker(projection, config, observer=monitor)
+            running = await stack.enter_async_context(run_beside(worker))
+            await stack.enter_async_context(monitor.checking(worker))
 
         def end() -> None:
             loop.call_soon_threadsafe(running.stop)  # wakes the loop, also from a signal handler

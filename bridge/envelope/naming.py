@@ -5,6 +5,7 @@ cannot be taken for the beginning of an escape, so that a name can be read back 
 """
 
 import hashlib
+import re
 from fnmatch import fnmatchcase
 
 __all__ = ["TopicNames", "broker_form", "escape_tag"]
@@ -29,6 +30,11 @@ def escape_tag(tag: str) -> str:
         else f"--{byte:02x}"
         for i, byte in enumerate(raw)
     )
+
+
+def _unescaped(text: str) -> str:
+    raw = re.sub(rb"--([0-9a-f]{2})", lambda found: bytes([int(found[1], 16)]), text.encode())
+    return raw.decode(errors="replace")
 
 
 def _plain_dash(raw: bytes, i: int, last: int) -> bool:
@@ -92,6 +98,13 @@ class TopicNames:
         if any(fnmatchcase(tag, glob) for glob in self._exclude):
             return None
         return self._mapping.get(tag) or self._from_template(tag)
+
+    def tag_of(self, topic: str) -> str | None:
+        """Return the tag of a topic; None for the complete topic and for a name with a hash."""
+        mapped = [tag for tag, name in self._mapping.items() if name == topic]
+        escaped = topic.removeprefix(self._before).removesuffix(self._after)
+        tag = mapped[0] if mapped else _unescaped(escaped)
+        return tag if self.of_tag(tag) == topic else None
 
     def may_be_tag_topic(self, name: str) -> bool:
         """True when a topic of this name is, or could be, written by this journal's relay."""

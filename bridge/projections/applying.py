@@ -15,6 +15,7 @@ from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, 
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError
 from bridge.projections.handlers import caller, cause_of
+from bridge.projections.observer import WorkerObserver
 from bridge.projections.projection import Projection
 from bridge.readmodels.base import ClaimLostError
 
@@ -84,7 +85,9 @@ class Applier:
         projection: Projection,
         subscription: Subscription,
         pause: Callable[[float], Awaitable[bool]],
+        observer: WorkerObserver,
     ) -> None:
+        self._observer = observer
         self._projection = projection
         self._subscription = subscription
         self._store = projection.store
@@ -135,6 +138,7 @@ class Applier:
                 pass
         except ClaimLostError:
             return None
+        self._observer.committed((), 0.0)
         return replace(claim, next_offset=to)
 
     async def _take(self, claim: Claim, chunk: Sequence[InboundRecord]) -> _Progress:
@@ -146,7 +150,13 @@ class Applier:
             progress = await self._together(claim, chunk, items)
         else:
             progress = await self._offset_after(claim, chunk, items)
-        self._pace.took(len(chunk), clock() - started)
+        took_s = clock() - started
+        self._pace.took(len(chunk), took_s)
+        if progress.applied:
+            done = [item.event for item in items if item.event and item.index < progress.applied]
+            self._observer.committed(done, took_s)
+        if progress.failure is not None:
+            self._observer.failed()
         return progress
 
     async def _together(
@@ -203,6 +213,7 @@ class Applier:
         known = await self._store.known(claim.key, entities)
         wanted = [item for item in items if item.seen is None or known.is_new(item.seen)]
         if len(wanted) < len(items):
+            self._observer.dropped(len(items) - len(wanted))
             _log.warning(
                 "repetitions_dropped", number=len(items) - len(wanted), **self._where(chunk[0])
             )

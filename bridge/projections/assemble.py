@@ -8,6 +8,7 @@ from bridge.kafka.consuming import GroupConsumer
 from bridge.kafka.from_config import topic_names
 from bridge.kafka.partition_logs import PartitionLogs
 from bridge.projections.claiming import Claims
+from bridge.projections.observer import WorkerObserver
 from bridge.projections.projection import Projection
 from bridge.projections.worker import Worker
 
@@ -15,7 +16,10 @@ __all__ = ["assemble_worker", "subscription_of"]
 
 
 def assemble_worker(
-    projection: Projection, config: Config, brokers: Brokers | None = None
+    projection: Projection,
+    config: Config,
+    brokers: Brokers | None = None,
+    observer: WorkerObserver | None = None,
 ) -> Worker:
     """Make the worker of a projection.
 
@@ -31,6 +35,7 @@ def assemble_worker(
         GroupConsumer(brokers.settings, group, check_crcs=brokers.check_crcs),
         topics,
         Claims(projection, topics, logs),
+        observer,
     )
 
 

@@ -46,10 +46,14 @@ class Claims:
             for place in there
         }
 
+    async def ranges(self, topics: Iterable[TopicIdentity]) -> Mapping[Place, LogRange]:
+        """Return the first offset and the high watermark of all partitions."""
+        places = [(topic.name, p) for topic in topics for p in range(topic.partitions)]
+        return await asyncio.to_thread(self._logs.ranges, places)
+
     async def ends(self, topics: Iterable[TopicIdentity]) -> dict[Place, int]:
         """Ends of all partitions that hold, or once held, a record."""
-        places = [(topic.name, p) for topic in topics for p in range(topic.partitions)]
-        ranges = await asyncio.to_thread(self._logs.ranges, places)
+        ranges = await self.ranges(topics)
         return {place: log.end for place, log in ranges.items() if log.end > 0}
 
     async def is_behind(

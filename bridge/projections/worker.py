@@ -10,9 +10,10 @@ from bridge.core.backoff import Backoff
 from bridge.core.projected import Claim
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.subscription import Subscription
-from bridge.errors import UnavailableError
+from bridge.errors import BridgeError, UnavailableError
 from bridge.projections.applying import Applier
 from bridge.projections.claiming import Claims
+from bridge.projections.observer import WorkerObserver
 from bridge.projections.ports import Consumer, Place, Topics
 from bridge.projections.projection import Projection
 
@@ -37,6 +38,9 @@ class Worker:
 
     Args:
         claims: takes partitions over.
+
+    Attributes:
+        error: why its latest round failed; None when it did not.
     """
 
     def __init__(
@@ -46,14 +50,16 @@ class Worker:
         consumer: Consumer,
         topics: Topics,
         claims: Claims,
+        observer: WorkerObserver | None = None,
     ) -> None:
+        self.error: BridgeError | None = None
         self._projection = projection
         self._store = projection.store
         self._subscription = subscription
         self._consumer = consumer
         self._topics = topics
         self._claiming = claims
-        self._applier = Applier(projection, subscription, self._pause)
+        self._applier = Applier(projection, subscription, self._pause, observer or WorkerObserver())
         self._claims: dict[Place, Claim] = {}
         self._not_before: dict[Place, float] = {}
         self._batch = asyncio.Lock()
@@ -64,6 +70,16 @@ class Worker:
         self._stopping = False
         self._subscribed: frozenset[str] = frozenset()
         self._next_look_s = self._next_warning_s = 0.0
+
+    @property
+    def stopping(self) -> bool:
+        """Whether it was asked to stop, or has ended."""
+        return self._stopping
+
+    @property
+    def owned(self) -> frozenset[Place]:
+        """The partitions that the group has assigned to it."""
+        return frozenset(self._consumer.assigned() if self._subscribed else ())
 
     def stop(self) -> None:
         """Ask for a clean end: the batch in flight is finished, and no other begun."""
@@ -86,10 +102,12 @@ class Worker:
             while not self._stopping:
                 try:
                     await self._round()
-                    failures = 0
+                    failures, self.error = 0, None
                 except UnavailableError as e:
-                    failures += 1
-                    _log.warning("unavailable", projection=self._projection.name, error=e.what)
+                    failures, self.error = failures + 1, e.detached()
+                    _log.warning(
+                        "unavailable", projection=self._projection.name, code=e.code, error=e.what
+                    )
                     # What was fetched may have been passed over: everything is sought again.
                     self._claims.clear()
                     await self._pause(_RETRY_PAUSE.delay_ms(failures))
@@ -132,6 +150,24 @@ class Worker:
                 if not await self._claiming.is_behind(found, ends):
                     return True
             await asyncio.sleep(_CAUGHT_UP_PAUSE_S)
+
+    async def lag(self) -> Mapping[Place, int]:
+        """Return, for every partition, the offsets between the stored one and the end of the log.
+
+        It waits until the worker has started, and queries both the brokers and the read model.
+
+        Raises:
+            BridgeError: one of them does not respond.
+        """
+        await self._ready.wait()
+        found = await asyncio.to_thread(self._topics.identities, self._subscription.topics)
+        ranges = await self._claiming.ranges(found.values())
+        async with self._looking:
+            stored = {} if self._stopping else await self._store.stored(self._projection.name)
+        return {
+            place: max(0, log.end - (stored[place].next_offset if place in stored else log.start))
+            for place, log in ranges.items()
+        }
 
     async def _pause(self, ms: float) -> bool:
         """Wait; True, and at once, when partitions are to be given up."""

@@ -15,6 +15,7 @@ from bridge.kafka.membership import GroupMember, GroupMembership, RelayGroup, re
 from bridge.kafka.topics import cursor_topic_name
 from bridge.relay.alone import AloneMembership
 from bridge.relay.instance import InstanceSettings, RelayInstance
+from bridge.relay.observer import ShardObserver
 from bridge.relay.purging import OutboxPurger, published_by_all
 from bridge.relay.runtime import ThreadRuntime
 from bridge.relay.shards import RelayShards
@@ -27,7 +28,13 @@ _REBALANCE_S = 30.0
 
 
 def assemble_relay(
-    config: Config, journal: str, *, until_caught_up: bool, brokers: Brokers | None = None
+    config: Config,
+    journal: str,
+    *,
+    until_caught_up: bool,
+    brokers: Brokers | None = None,
+    owner: str | None = None,
+    observer: ShardObserver | None = None,
 ) -> RelayInstance:
     """Make a relay of one journal.
 
@@ -35,10 +42,11 @@ def assemble_relay(
 
     Args:
         brokers: in place of the configured ones; they have no groups, the relay is alone there.
+        owner: the relay's name in cursors and in its group; None: a new `process_name`.
     """
     given, brokers = brokers, brokers or brokers_of(config)
     runtime, shards = ThreadRuntime(), config.relay.shards
-    owner = process_name()
+    owner = owner or process_name()
     membership: GroupMembership | None = None
     if not until_caught_up and given is None:
         membership = GroupMembership(
@@ -57,6 +65,7 @@ def assemble_relay(
         runtime,
         until_caught_up=until_caught_up,
         membership=membership,
+        observer=observer,
     )
     settings = InstanceSettings(
         journal,

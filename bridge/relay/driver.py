@@ -1,6 +1,7 @@
 """Effect → adapter → outcome: the loop around the machine."""
 
 from collections import deque
+from dataclasses import replace
 from functools import partial
 
 import structlog
@@ -14,6 +15,7 @@ from bridge.core.effects import (
     JournalEffect,
     Outcome,
     PageRead,
+    Publish,
     Published,
     ReadPage,
     ReadParked,
@@ -23,9 +25,11 @@ from bridge.core.effects import (
     WaitUntil,
 )
 from bridge.core.positions import BinlogPosition, HistoryPosition
-from bridge.core.relay_machine import RelayMachine
+from bridge.core.relay_machine import Phase, RelayMachine
 from bridge.envelope.records import OutboundRecord
+from bridge.errors import BridgeError, UnavailableError
 from bridge.relay.journal_lane import JournalLane
+from bridge.relay.observer import Commit, ShardObserver, ShardReport
 from bridge.relay.publisher_lane import PublisherLane
 from bridge.relay.runtime import Inbox, Runtime
 from bridge.relay.worker import LaneWorker
@@ -39,6 +43,8 @@ FENCED_ALARM = 3
 
 MINUTE_MS = 60_000
 
+_WORKING = ShardReport(claimed=True, proven=True)
+
 Worker = LaneWorker[JournalEffect, Outcome[OutboundRecord]]
 Message = tuple[JournalEffect, Outcome[OutboundRecord] | BaseException] | tuple[()]
 """An effect and its outcome; nothing: look whether to stop."""
@@ -49,8 +55,10 @@ class RelayDriver:
 
     Args:
         runtime: its clock is the machine's clock.
+        shard: its number, for logs and the observer.
 
     Attributes:
+        report: its state; replaced as a whole, so any thread may read it.
         released: whether its producer is gone, at its end.
         detached_at_ms: since when the journal cannot be reached; None: it can be.
     """
@@ -61,7 +69,14 @@ class RelayDriver:
         journal_lane: JournalLane,
         publisher_lane: PublisherLane,
         runtime: Runtime,
+        shard: int = 0,
+        observer: ShardObserver | None = None,
     ) -> None:
+        self._shard = shard
+        self._observer = observer or ShardObserver()
+        self._log = _log.bind(shard=shard)
+        self.report = ShardReport()
+        self._read_rows = False
         self._machine = machine
         self._journal = journal_lane
         self._publisher = publisher_lane
@@ -138,8 +153,9 @@ class RelayDriver:
                 case AttachJournal() | CheckTopics() | ReadPage() | ReadParked() | RenewWitness():
                     worker.submit(effect)
                 case _:
-                    meanwhile = partial(self._meanwhile, worker)
-                    self._receive(effect, self._publisher.perform(effect, meanwhile))
+                    began_ms = self._clock_ms()
+                    outcome = self._publisher.perform(effect, partial(self._meanwhile, worker))
+                    self._receive(effect, outcome, self._clock_ms() - began_ms)
 
     def _meanwhile(self, worker: Worker) -> None:
         self._take_outcomes(wait_ms=0)
@@ -163,26 +179,66 @@ class RelayDriver:
                 self._receive(effect, outcome)
             message = self._inbox.get(0)
 
-    def _receive(self, effect: Effect[OutboundRecord], outcome: Outcome[OutboundRecord]) -> None:
+    def _receive(
+        self, effect: Effect[OutboundRecord], outcome: Outcome[OutboundRecord], took_ms: float = 0.0
+    ) -> None:
+        was_running = self._machine.phase is Phase.RUNNING
         self._machine.receive(effect, outcome, self._clock_ms())
         if isinstance(effect, AttachJournal):
             self._note_attachment(isinstance(outcome, Attached))
-        match outcome:
-            case Failed():
-                _log.warning(
+        match effect, outcome:
+            case _, Failed():
+                self._log.warning(
                     "failed", during=type(effect).__name__, verdict=outcome.verdict.name,
-                    error=outcome.error.what,
+                    code=outcome.error.code, error=outcome.error.what,
                 )  # fmt: skip
                 self._alarm_if_fenced_often(outcome)
-            case PageRead():
+                self._note_failure(outcome.error.detached())
+                publishing = isinstance(effect, Publish)
+                self._observer.failed(self._shard, outcome, in_transaction=publishing)
+            case _, PageRead():
                 self._report_stall()
-            case Attached():
-                _log.info("attached", position=str(outcome.position))
-            case Published():
+                self._read_rows = self._read_rows or bool(outcome.rows)
+                if was_running and not self._read_rows:
+                    self._note_success()
+            case _, Attached():
+                self._log.info("attached", position=str(outcome.position))
+            case Publish(), Published():
+                self._observer.committed(self._commit_of(effect, outcome, took_ms))
                 self._report_dropped()
                 self._report_parked()
+                if was_running:
+                    self._note_success()
+                else:  # the claim succeeds even where every tag topic refuses
+                    self.report = replace(self.report, claimed=True)
             case _:
                 pass
+
+    def _commit_of(
+        self, effect: Publish[OutboundRecord], outcome: Published, took_ms: float
+    ) -> Commit:
+        intake = self._machine.intake
+        return Commit(
+            effect.cursor,
+            outcome.cursor,
+            effect.batch.steps[: outcome.steps],
+            took_ms,
+            duplicates=intake.duplicates_dropped - self._reported[0],
+            dead_letters=intake.parkings[0] - self._reported_parkings[0],
+            parked=intake.parked,
+        )
+
+    def _note_failure(self, error: BridgeError) -> None:
+        self._read_rows = False
+        self.report = replace(self.report, error=error)
+
+    def _note_success(self) -> None:
+        """The whole path works: rows were committed, or a poll found nothing to commit."""
+        if self._reported_stall is not None:
+            return
+        if self.report.error is not None:
+            self._log.info("recovered")
+        self.report = _WORKING
 
     def _note_attachment(self, attached: bool) -> None:
         if attached:
@@ -193,7 +249,7 @@ class RelayDriver:
     def _report_dropped(self) -> None:
         dropped, late = self._machine.intake.duplicates_dropped, self._machine.intake.late
         if (dropped, late) != self._reported:
-            _log.warning("rows_out_of_the_ordinary", duplicates_dropped=dropped, late=late)
+            self._log.warning("rows_out_of_the_ordinary", duplicates_dropped=dropped, late=late)
             self._reported = (dropped, late)
 
     def _report_stall(self) -> None:
@@ -201,15 +257,17 @@ class RelayDriver:
         if stalled != self._reported_stall:
             self._reported_stall = stalled
             if stalled is None:
-                _log.info("journal_read_again")
+                self._log.info("journal_read_again")
             else:
-                _log.error("journal_stalled", why=stalled)
+                self._log.error("journal_stalled", why=stalled)
+                hint = "end the open transactions that `bridge status` names"
+                self._note_failure(UnavailableError(stalled, hint, code="journal-stalled"))
 
     def _report_parked(self) -> None:
         intake = self._machine.intake
         if intake.parkings != self._reported_parkings:
             parked, released = self._reported_parkings = intake.parkings
-            _log.warning(
+            self._log.warning(
                 "parked", events=parked, releases=released, entities_waiting=len(intake.parked)
             )
 
@@ -219,7 +277,7 @@ class RelayDriver:
         now_ms = self._clock_ms()
         self._fenced_ms.append(now_ms)
         if len(self._fenced_ms) == FENCED_ALARM and now_ms - self._fenced_ms[0] <= MINUTE_MS:
-            _log.error("fenced_repeatedly", times=FENCED_ALARM, within_s=MINUTE_MS // 1000)
+            self._log.error("fenced_repeatedly", times=FENCED_ALARM, within_s=MINUTE_MS // 1000)
 
 
 def _takes_its_time(effect: JournalEffect) -> bool:

@@ -1,7 +1,7 @@
 """One relay process: runs the shards that its group gives it, and stands by for the others."""
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 import structlog
@@ -9,6 +9,7 @@ import structlog
 from bridge.core.backoff import Backoff
 from bridge.errors import BridgeError, FencedError, UnavailableError
 from bridge.relay.driver import RelayDriver
+from bridge.relay.observer import InstanceReport, ShardReport
 from bridge.relay.ports import Purger
 from bridge.relay.runtime import Runtime
 from bridge.relay.shard_run import ShardRun
@@ -104,6 +105,10 @@ class RelayInstance:
 
     Args:
         purger: None when nothing is to be purged.
+
+    Attributes:
+        report: its state; replaced as a whole, so any thread may read it.
+        heartbeat_ms: when its main loop last turned, on the runtime's clock.
     """
 
     def __init__(
@@ -126,6 +131,8 @@ class RelayInstance:
         self._stopping = False
         self._leads: frozenset[int] | None = None
         self._ask_others_at_ms = 0.0
+        self.report = InstanceReport()
+        self.heartbeat_ms = runtime.clock_ms()
 
     def stop(self) -> None:
         """Ask for a clean end; safe in a signal handler and from any thread."""
@@ -157,6 +164,7 @@ class RelayInstance:
             while not self._is_over():
                 self._membership.poll(self._settings.poll_ms)
                 self._reconcile()
+                self.heartbeat_ms = self._runtime.clock_ms()
             if self._purger is not None and self._settings.until_caught_up and not self._failures:
                 self._purger.finish()
         finally:
@@ -175,14 +183,16 @@ class RelayInstance:
         """Brokers in trouble may be why this process was started: they get time to recover."""
         limit_ms, tries = self._runtime.clock_ms() + self._settings.start_limit_ms, 0
         while not self._stopping:
+            self.heartbeat_ms = self._runtime.clock_ms()
             try:
                 return self._maker.prepare()
             except UnavailableError as e:
+                self.report = InstanceReport(error=e.detached())
                 tries += 1
                 pause_ms = _START_RETRY.delay_ms(tries)
                 if self._runtime.clock_ms() + pause_ms > limit_ms:
                     raise
-                _log.warning("unavailable", error=e.what, retry_in_s=pause_ms / 1000)
+                _log.warning("unavailable", code=e.code, error=e.what, retry_in_s=pause_ms / 1000)
                 self._runtime.pause(pause_ms)
         return None
 
@@ -219,8 +229,17 @@ class RelayInstance:
         if self._purger is not None and not self._settings.until_caught_up:
             self._purger.lead(_PURGING_SHARD in self._runs)
         self._tell(assigned)
+        self.report = InstanceReport({shard: self._report_of(shard) for shard in assigned})
         for shard in set(range(self._settings.shards)) - assigned - self._runs.keys():
             self._maker.warm(shard)
+
+    def _report_of(self, shard: int) -> ShardReport:
+        """A shard that was started again keeps its last error until it has proven to work."""
+        run, failure = self._runs.get(shard), self._failures.get(shard)
+        report = ShardReport() if run is None else run.report
+        if failure is None or report.proven or report.error is not None:
+            return report
+        return replace(report, error=failure.error)
 
     def _start(self, shard: int) -> None:
         self._runs[shard] = ShardRun(shard, self._maker.driver(shard), self._runtime)
@@ -249,7 +268,7 @@ class RelayInstance:
             _log.warning("gave_way", shard=shard, reason=error.what)
             return
         _log.error(
-            "shard_failed", shard=shard, error=error.what, hint=error.hint,
+            "shard_failed", shard=shard, code=error.code, error=error.what, hint=error.hint,
             retry_in_s=retry_in_ms / 1000,
         )  # fmt: skip
         self._failures[shard] = _Failure(error, times, self._runtime.clock_ms() + retry_in_ms)
@@ -290,8 +309,9 @@ class RelayInstance:
         return UnavailableError(
             f"journal {self._settings.journal}: shard {shard} has not reached the database for "
             f"{for_ms / 1000:.0f} s",
-            "the process ends, so that another relay can take the shard over; started again, it "
-            "joins them once it reaches the database",
+            "this relay leaves its group, so that another can take the shard over; check its "
+            "connection to the database",
+            code="database-unavailable",
         )
 
     def _stalled(self, shard: int, idle_ms: float) -> UnavailableError:
@@ -300,6 +320,7 @@ class RelayInstance:
             f"{idle_ms / 1000:.0f} s",
             "the process ends, so that another relay takes the shard over; if it comes again, see "
             "what the brokers or the database answer, or raise relay.stall_ms",
+            code="shard-stalled",
         )
 
 

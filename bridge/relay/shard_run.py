@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from bridge.relay.driver import RelayDriver
+from bridge.relay.observer import ShardReport
 from bridge.relay.runtime import Runtime
 
 __all__ = ["ShardRun"]
@@ -40,6 +41,11 @@ class ShardRun:
     def released(self) -> bool:
         """Whether its producer is gone: whoever comes next waits for nothing."""
         return self.ended or self._driver.released
+
+    @property
+    def report(self) -> ShardReport:
+        """Its state."""
+        return self._driver.report
 
     @property
     def published(self) -> bool:

@@ -29,6 +29,7 @@ from bridge.relay.driver import RelayDriver
 from bridge.relay.internal_topics import ensure_heads_topic, ensure_internal_topics
 from bridge.relay.journal_lane import JournalLane
 from bridge.relay.left_open import LeftOpen
+from bridge.relay.observer import ShardObserver
 from bridge.relay.ports import Sieve
 from bridge.relay.publisher_lane import PublisherLane
 from bridge.relay.runtime import Runtime
@@ -85,7 +86,9 @@ class RelayShards:
         until_caught_up: bool,
         membership: GroupMembership | None = None,
         step: ReshardingStep | None = None,
+        observer: ShardObserver | None = None,
     ) -> None:
+        self._observer = observer
         self._config = config
         self._journal = journal
         self._owner = owner
@@ -191,6 +194,8 @@ class RelayShards:
                 heads=self._heads,
             ),
             runtime,
+            shard,
+            self._observer,
         )
 
     def _published(self, shard: int) -> KafkaHeads | None:

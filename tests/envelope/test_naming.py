@@ -161,3 +161,13 @@ def test_a_topic_is_recognised_by_template_map_and_complete_topic(name: str, may
 def test_many_different_tags_are_all_named() -> None:
     names = _names("{tag}")
     assert all(names.of_tags((f"t{i}",)) == (f"t{i}",) for i in range(20_001))
+
+
+@given(st.text(max_size=20))
+def test_a_topic_names_its_tag(tag):
+    names = TopicNames(app="shop", journal="orders", template="{app}.{tag}.v1", everything="all")
+    topic = names.of_tag(tag)
+    assert (
+        names.tag_of(topic) == tag or (names.tag_of(topic) is None and len(topic) == 249) or not tag
+    )
+    assert names.tag_of("all") is None

@@ -49,7 +49,7 @@ def write_config(
         "relay": {"batch_max_records": 500, "session_timeout_ms": 2000},
     }
     for section, keys in (more or {}).items():
-        config[section] |= keys
+        config[section] = config.get(section, {}) | keys
     YAML(typ="safe").dump(config, path)
 
 

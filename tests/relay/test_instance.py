@@ -10,6 +10,7 @@ import pytest
 from bridge.errors import FencedError, OperatorError, UnavailableError
 from bridge.relay.driver import RelayDriver
 from bridge.relay.instance import InstanceSettings, RelayInstance
+from bridge.relay.observer import ShardReport
 from bridge.relay.runtime import ThreadRuntime
 from tests.waiting import wait_until
 
@@ -37,6 +38,7 @@ class _Driver:
     def __init__(self, error: BaseException | None, runtime: _Runtime, finishes: bool) -> None:
         self.topics = ["shop.a"]
         self.rows = 0
+        self.report = ShardReport()
         self.released = False
         self.progress_ms = runtime.clock_ms()
         self.detached_at_ms: float | None = None

@@ -40,7 +40,8 @@ class UnorderedHealth:
         self._connected = False
 
     def ping(self) -> None:
-        self._connect().now_ms()
+        """Read by key: some stores estimate their clock without a request."""
+        self._connect().read([EventRange("bridge-ping", 1, 1)], _PAGE, thorough=False)
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""

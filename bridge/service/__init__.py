@@ -1,0 +1,1 @@
+"""The service port of relays and projections: probes, metrics and status."""

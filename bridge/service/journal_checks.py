@@ -1,0 +1,189 @@
+"""Measurements of a journal for the service port, by queries and connections of their own."""
+
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass
+
+from bridge.config import Config
+from bridge.core.cursor import Cursor
+from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
+from bridge.journals.health import Blocker, JournalHealth, KeptLog, Lag
+from bridge.journals.opening import open_health, open_installer
+from bridge.kafka.from_config import kafka_topics
+from bridge.status.cursors import read_cursors
+from bridge.status.journal_status import BYPASSED_LIMIT, health_of, waiting_rows
+
+__all__ = ["BypassedRows", "JournalContact", "JournalFacts", "LagMeter", "MeasuredLag"]
+
+_REST_FACTOR = 50
+"""A query is followed by a pause this many times as long, so it takes 2 % of the time at most."""
+
+_FIRST_COUNT_S = 60.0
+"""Bypassed rows are not counted sooner: a process that keeps restarting would scan each time."""
+
+
+@dataclass(frozen=True, slots=True)
+class JournalFacts:
+    """A journal that responds.
+
+    Attributes:
+        unfit: the first error that `bridge check --connect` would find in it.
+        blockers: None where open transactions cannot be seen.
+        at_s: when, in seconds since 1970.
+    """
+
+    unfit: BridgeError | None
+    blockers: Sequence[Blocker] | None
+    kept_log: KeptLog | None
+    at_s: float
+
+
+class JournalContact:
+    """Checks that the journal responds, over one connection that it keeps.
+
+    Args:
+        is_leading: whether the relay shows by its work that the journal is fit.
+    """
+
+    def __init__(self, config: Config, journal: str, is_leading: Callable[[], bool]) -> None:
+        self._config = config
+        self._journal = journal
+        self._is_leading = is_leading
+        self._health: JournalHealth | None = None
+        self._fit = False
+
+    def measure(self) -> JournalFacts:
+        """Raises BridgeError."""
+        health = self._health = self._health or open_health(self._config, self._journal)
+        health.ping()
+        unfit = None if self._fit or self._is_leading() else self._inspect()
+        self._fit = unfit is None
+        blockers = kept_log = None
+        # Neither decides readiness: the relay names what it cannot do without.
+        with suppress(SetupError, OperatorError):
+            blockers = health.blockers()
+        with suppress(SetupError, OperatorError):
+            kept_log = health.kept_log()
+        return JournalFacts(unfit, blockers, kept_log, time.time())
+
+    def close(self) -> None:
+        """Drop the connection; the next one may reach another server, so it is inspected again."""
+        health, self._health, self._fit = self._health, None, False
+        if health is not None:
+            health.close()
+
+    def _inspect(self) -> BridgeError | None:
+        errors = open_installer(self._config, self._journal).inspect().errors
+        return SetupError(errors[0].what, errors[0].hint, code="journal-unfit") if errors else None
+
+
+@dataclass(frozen=True, slots=True)
+class MeasuredLag:
+    """The committed rows after a shard's cursor; `at_s` is in seconds since 1970."""
+
+    lag: Lag
+    at_s: float
+
+    @property
+    def seconds(self) -> float:
+        """The age of the oldest of them when they were counted; 0 without any."""
+        oldest_ms = self.lag.oldest_ms
+        return 0.0 if oldest_ms is None else max(0.0, self.at_s - oldest_ms / 1000)
+
+
+class LagMeter:
+    """Counts unpublished rows in the journal, at a pace that suits the cost of counting.
+
+    Args:
+        config: returns the current configuration.
+        watched: returns the shards to measure. The value is the committed cursor of a shard that
+            this process leads, and None for a shard that no relay leads.
+        last_known: returns a shard's last cursor that this process committed.
+    """
+
+    def __init__(
+        self,
+        config: Callable[[], Config],
+        journal: str,
+        watched: Callable[[], Mapping[int, Cursor | None]],
+        last_known: Callable[[int], Cursor | None],
+    ) -> None:
+        self._config = config
+        self._journal = journal
+        self._watched = watched
+        self._last_known = last_known
+        self._measured: Mapping[int, MeasuredLag] = {}
+        self._rest_until_s = 0.0
+
+    def measure(self) -> Mapping[int, MeasuredLag]:
+        """Return the lag by shard, the previous one during a pause; raises BridgeError."""
+        config, watched = self._config(), self._watched()
+        settings = config.journals[self._journal]
+        unordered = settings.strategy == "watermark"
+        if unordered:  # one sweep covers all shards
+            watched = {shard: cursor for shard, cursor in watched.items() if shard == 0}
+        if not watched or time.monotonic() < self._rest_until_s:
+            return {shard: lag for shard, lag in self._measured.items() if shard in watched}
+        self._measured = {}
+        leaderless = [shard for shard, cursor in watched.items() if cursor is None]
+        cursors = {shard: cursor for shard, cursor in watched.items() if cursor is not None}
+        health = (
+            health_of(config, self._journal, kafka_topics(config))
+            if unordered
+            else open_health(config, self._journal)
+        )
+        with closing(health):
+            health.ping()
+            stored = self._stored_cursors(config, leaderless)
+            began_s = time.monotonic()
+            found = {
+                shard: MeasuredLag(lag, time.time())
+                for shard, cursor in {**stored, **cursors}.items()
+                if (lag := waiting_rows(config, self._journal, health, cursor)) is not None
+            }
+        ended_s = time.monotonic()
+        least_s = settings.watermark.reconcile_period_ms / 1000 if unordered else 0
+        self._rest_until_s = ended_s + max(least_s, _REST_FACTOR * (ended_s - began_s))
+        self._measured = found
+        return found
+
+    def _stored_cursors(self, config: Config, shards: Collection[int]) -> dict[int, Cursor | None]:
+        """Read cursors from Kafka; None stands for a shard that has never committed."""
+        if not shards:
+            return {}
+        try:
+            found = read_cursors(config, self._journal, kafka_topics(config))
+        except UnavailableError:  # the lag matters most while the brokers are down
+            return {shard: cursor for shard in shards if (cursor := self._last_known(shard))}
+        by_shard = {one.cursor.shard: one.cursor for one in found}
+        return {shard: by_shard.get(shard) for shard in shards}
+
+
+class BypassedRows:
+    """Counts rows that the trigger did not see. A count reads the whole journal, so it is rare.
+
+    Args:
+        is_responsible: whether this is the one process of the journal that counts.
+    """
+
+    def __init__(self, config: Config, journal: str, is_responsible: Callable[[], bool]) -> None:
+        self._config = config
+        self._journal = journal
+        self._is_responsible = is_responsible
+        self._interval_s = config.service.bypassed_interval_ms / 1000
+        self._due_s = time.monotonic() + min(self._interval_s, _FIRST_COUNT_S)
+        self._rows: int | None = None
+
+    def measure(self) -> int | None:
+        """Return the latest count, None without one; raises BridgeError."""
+        if not self._interval_s or not self._is_responsible():
+            self._rows = None
+        elif (began_s := time.monotonic()) >= self._due_s:
+            self._rows = None
+            try:
+                self._rows = open_installer(self._config, self._journal).bypassed(BYPASSED_LIMIT)
+            finally:  # a count that runs into a time-out has cost as much
+                took_s = time.monotonic() - began_s
+                self._due_s = time.monotonic() + max(self._interval_s, _REST_FACTOR * took_s)
+        return self._rows

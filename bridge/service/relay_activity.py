@@ -1,0 +1,137 @@
+"""What a relay process has done: counters, histograms, and the latest commit of each shard."""
+
+import time
+from collections import Counter as Tally
+from dataclasses import dataclass
+from itertools import islice
+from operator import itemgetter
+
+from prometheus_client import CollectorRegistry, Counter, Histogram
+
+from bridge.core.cursor import Cursor
+from bridge.core.effects import Failed, Verdict
+from bridge.core.parking import ParkedEntity
+from bridge.core.positions import GapsPosition, Position, WatermarkPosition
+from bridge.envelope.headers import LATE_HEADER
+from bridge.errors import BridgeError
+from bridge.relay.observer import Commit, ShardObserver
+from bridge.service.metrics import LATENCY_BUCKETS, TRANSACTION_BUCKETS
+
+__all__ = ["LastCommit", "RelayActivity"]
+
+_SHOWN_PARKED = 10
+
+
+@dataclass(frozen=True, slots=True)
+class LastCommit:
+    """A shard as of the latest commit of this process.
+
+    Attributes:
+        parked: the first few of its parked entities.
+        late_records: published by this process so far.
+    """
+
+    cursor: Cursor
+    parked_entities: int
+    parked: tuple[ParkedEntity, ...]
+    late_records: int
+
+
+class RelayActivity(ShardObserver):
+    """Counts for all relay instances of the process, once per transaction.
+
+    Attributes:
+        commits: by shard.
+        last_error: the latest failure of any shard, with its time in ms since 1970.
+    """
+
+    def __init__(self, journal: str, shards: int, registry: CollectorRegistry) -> None:
+        self._journal = journal
+        self.commits: dict[int, LastCommit] = {}
+        self.last_error: tuple[BridgeError, int] | None = None
+
+        def counter(name: str, description: str, *labels: str) -> Counter:
+            names = ("journal", "shard", *labels)
+            return Counter(f"bridge_{name}", description, names, registry=registry)
+
+        def histogram(name: str, description: str, buckets: tuple[float, ...]) -> Histogram:
+            names = ("journal", "shard")
+            return Histogram(
+                f"bridge_{name}", description, names, registry=registry, buckets=buckets
+            )
+
+        self._records = counter("records_published", "Records in committed transactions.", "topic")
+        self._transactions = counter("transactions", "Kafka transactions.", "outcome")
+        self._gaps = counter("gaps", "Missing ids or sequence numbers.", "outcome")
+        self._late = counter("late_records", "Records published with the header bridge_late.")
+        self._duplicates = counter("duplicates_dropped", "Rows dropped as duplicates.")
+        self._fenced = counter("fenced", "Times that the producer was fenced.")
+        self._dead_letters = counter("dead_letters", "Events parked.")
+        self._latency = histogram(
+            "end_to_end_latency_seconds",
+            "From the event time of a transaction's first row to its commit.",
+            LATENCY_BUCKETS,
+        )
+        self._duration = histogram(
+            "transaction_commit_seconds", "From begin to commit.", TRANSACTION_BUCKETS
+        )
+        # increase() misses the first step of a counter that does not begin at 0.
+        for shard in range(shards):
+            for metric in (self._late, self._duplicates, self._fenced, self._dead_letters):
+                metric.labels(journal, shard)
+            for outcome in ("committed", "failed"):
+                self._transactions.labels(journal, shard, outcome)
+            for outcome in ("filled", "expired"):
+                self._gaps.labels(journal, shard, outcome)
+
+    def committed(self, commit: Commit) -> None:
+        shard = commit.after.shard
+        labels = (self._journal, shard)
+        rows = [step.row for step in commit.steps if step.row is not None]
+        records = [record for row in rows for record in row.records]
+        for topic, count in Tally(map(itemgetter(0), records)).items():
+            self._records.labels(*labels, topic).inc(count)
+        # The mark is always appended last; this spares a search of every record's headers.
+        late = len([r for r in records if r.headers and r.headers[-1] is LATE_HEADER])
+        filled, expired = _closed_gaps(commit.before.position, commit.after.position)
+        for metric, more, count in (
+            (self._transactions, ("committed",), 1),
+            (self._gaps, ("filled",), filled),
+            (self._gaps, ("expired",), expired),
+            (self._late, (), late),
+            (self._duplicates, (), commit.duplicates),
+            (self._dead_letters, (), commit.dead_letters),
+        ):
+            if count:
+                metric.labels(*labels, *more).inc(count)
+        self._duration.labels(*labels).observe(commit.duration_ms / 1000)
+        if rows and rows[0].source is not None:
+            latency_ms = commit.after.committed_at_ms - rows[0].source.timestamp_ms
+            self._latency.labels(*labels).observe(max(0, latency_ms) / 1000)
+        before = self.commits.get(shard)
+        self.commits[shard] = LastCommit(
+            commit.after,
+            len(commit.parked),
+            tuple(islice(commit.parked.values(), _SHOWN_PARKED)),
+            late + (before.late_records if before else 0),
+        )
+
+    def failed(self, shard: int, failure: Failed, *, in_transaction: bool) -> None:
+        self.last_error = (failure.error.detached(), time.time_ns() // 1_000_000)
+        if in_transaction:
+            self._transactions.labels(self._journal, shard, "failed").inc()
+        if failure.verdict is Verdict.FENCED:
+            self._fenced.labels(self._journal, shard).inc()
+
+
+def _closed_gaps(before: Position, after: Position) -> tuple[int, int]:
+    """Return how many missing ids or sequence numbers appeared, and how many expired."""
+    match before, after:
+        case GapsPosition(), GapsPosition() if before.missing:
+            closed = before.missing - after.missing
+            expired = (closed & after.retired).size
+            return closed.size - expired, expired
+        case WatermarkPosition(), WatermarkPosition():
+            return 0, max(0, after.tally.given_up - before.tally.given_up)
+        case _:
+            return 0, 0

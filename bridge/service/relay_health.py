@@ -1,0 +1,64 @@
+"""Decides the state of a relay process from its own report and from the independent checks."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from bridge.errors import BridgeError
+from bridge.relay.observer import InstanceReport
+from bridge.service.health import Health, State
+
+__all__ = ["RELAY_STATES", "RelayFacts", "relay_health"]
+
+RELAY_STATES: Sequence[State] = (
+    "starting",
+    "leading",
+    "standby",
+    "unavailable",
+    "needs_operator",
+    "stopping",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class RelayFacts:
+    """Everything that readiness depends on.
+
+    Attributes:
+        report: None between two instances.
+        held: the fatal error of an earlier instance, until a later one has been ready.
+        unreachable: why the check of the journal or of the group fails.
+        unfit: why the journal could not be relayed with this process's configuration.
+        waiting_in_group: the coordinator lists this relay without shards, and the journal responds.
+    """
+
+    report: InstanceReport | None = None
+    stopping: bool = False
+    held: BridgeError | None = None
+    unreachable: BridgeError | None = None
+    unfit: BridgeError | None = None
+    waiting_in_group: bool = False
+
+
+def relay_health(facts: RelayFacts) -> Health:
+    """Return the state; the relay's own error goes before that of a check, as it is more exact."""
+    if facts.stopping:
+        return Health("stopping")
+    report = facts.report or InstanceReport()
+    shards = report.shards.values()
+    # A held error stands through the next try, or alerts would reset at each one.
+    recovered = any(shard.proven for shard in shards) or (facts.waiting_in_group and not shards)
+    leading = any(shard.claimed for shard in shards)
+    errors = (
+        *(shard.error for shard in shards),
+        report.error,
+        None if recovered and facts.report else facts.held,
+        facts.unreachable,
+        # A standby has not tried the journal. Were it ready with a wrong table, a rolling upgrade
+        # would replace the last working relay.
+        None if leading else facts.unfit,
+    )
+    if error := next((error for error in errors if error is not None), None):
+        return Health.failing(error)
+    if leading:
+        return Health("leading")
+    return Health("standby" if facts.waiting_in_group else "starting")

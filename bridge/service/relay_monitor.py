@@ -1,0 +1,245 @@
+"""A relay process as the service port shows it."""
+
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import asdict
+from typing import Any
+
+from prometheus_client import Metric
+
+from bridge import __version__
+from bridge.core.cursor import Cursor
+from bridge.core.positions import WatermarkPosition
+from bridge.errors import BridgeError
+from bridge.kafka.from_config import relay_group, topic_names
+from bridge.kafka.membership import GroupMember, RelayGroup
+from bridge.relay.supervisor import RelaySupervisor
+from bridge.service.checks import OVERDUE_S, Check, running
+from bridge.service.health import Health, HealthLog, error_json
+from bridge.service.journal_checks import BypassedRows, JournalContact, LagMeter, MeasuredLag
+from bridge.service.metrics import gauge, health_gauges, new_registry
+from bridge.service.relay_activity import LastCommit, RelayActivity
+from bridge.service.relay_health import RELAY_STATES, RelayFacts, relay_health
+
+__all__ = ["RelayMonitor"]
+
+_STUCK_MARGIN_MS = 120_000
+"""Added to ``relay.stall_ms``, the longest that the main thread waits for a shard or a server."""
+
+_LOG_INTERVAL_S = 0.5
+
+
+class RelayMonitor:
+    """Joins the relay's own reports with independent checks of the journal and the group.
+
+    Attributes:
+        activity: to be given to the relay as its observer.
+    """
+
+    def __init__(self, process: RelaySupervisor) -> None:
+        self._process = process
+        config, self._journal = process.config, process.journal
+        self._shards = range(config.relay.shards)
+        self.registry = new_registry(self._gauges)
+        self.activity = RelayActivity(self._journal, config.relay.shards, self.registry)
+        self._log = HealthLog()
+        self._lock = threading.Lock()
+        self._resolved: BridgeError | None = None
+        self._outdated: dict[int, LastCommit | None] = {}
+        self._group: RelayGroup | None = None
+        interval_s = config.service.check_interval_ms / 1000
+        contact = JournalContact(config, self._journal, lambda: bool(self._led()))
+        self._contact = Check("the journal", contact.measure, interval_s, OVERDUE_S, contact.close)
+        self._members = Check(
+            "the relay group", self._read_members, interval_s, OVERDUE_S, self._drop_group
+        )
+        meter = LagMeter(lambda: process.config, self._journal, self._watched, self._last_cursor)
+        self._lag = Check("the lag", meter.measure, interval_s)
+        bypassed = BypassedRows(config, self._journal, lambda: 0 in self._led())
+        self._bypassed = Check("for bypassed rows", bypassed.measure, interval_s)
+
+    def checking(self) -> AbstractContextManager[None]:
+        """Run the checks while the block runs."""
+        state = Check("the state", self.health, _LOG_INTERVAL_S)  # logs changes that nobody probes
+        return running(self._contact, self._members, self._lag, self._bypassed, state)
+
+    def stuck(self) -> str | None:
+        silent_ms = self._process.silent_ms
+        if silent_ms <= self._process.config.relay.stall_ms + _STUCK_MARGIN_MS:
+            return None
+        return f"the relay's main thread has not moved for {silent_ms / 1000:.0f} s"
+
+    def health(self) -> Health:
+        with self._lock:
+            process, contact, members = self._process, self._contact.result, self._members.result
+            held = process.held
+            waiting = GroupMember(process.owner, ()) in (members.value or ())
+            facts = RelayFacts(
+                process.report,
+                process.stopping,
+                held=None if held is self._resolved else held,
+                unreachable=contact.error or members.error,
+                unfit=contact.value.unfit if contact.value else None,
+                waiting_in_group=waiting and contact.value is not None,
+            )
+            health = relay_health(facts)
+            if health.ready:
+                self._resolved = held
+            return self._log.note(health)
+
+    def status(self) -> dict[str, Any]:
+        config, journal, led = self._process.config, self._contact.result.value, self._led()
+        members, last_error = self._members.result.value, self.activity.last_error
+        names = topic_names(config, self._journal)
+        topics = {topic.name: topic for last in led.values() for topic in last.cursor.topics}
+        lags = self._lag.result.value or {}
+        blockers = journal.blockers if journal else None
+        return {
+            "kind": "relay",
+            "version": __version__,
+            "app": config.app,
+            "journal": self._journal,
+            "owner": self._process.owner,
+            **self.health().as_json(),
+            "last_error": last_error
+            and {**(error_json(last_error[0]) or {}), "at_ms": last_error[1]},
+            "relays": None if members is None else [asdict(member) for member in members],
+            "shards": [
+                _shard_json(shard, led.get(shard), lags.get(shard)) for shard in self._shards
+            ],
+            "blockers": None if blockers is None else [asdict(one) for one in blockers],
+            "retained_bytes": journal.kept_log.bytes if journal and journal.kept_log else None,
+            "bypassed_rows": self._bypassed.result.value,
+            "topics": [
+                {"tag": names.tag_of(name), "topic": name, "partitions": topic.partitions}
+                for name, topic in sorted(topics.items())
+                if names.may_be_tag_topic(name) and not name.startswith(f"{config.app}--")
+            ],
+        }
+
+    def _gauges(self) -> Iterator[Metric]:
+        journal = {"journal": self._journal}
+        led, lags, facts = self._led(), self._lag.result.value or {}, self._contact.result.value
+
+        def by_shard(name: str, description: str, values: Mapping[int, float | None]) -> Metric:
+            samples = [({**journal, "shard": shard}, value) for shard, value in values.items()]
+            return gauge(f"bridge_{name}", description, samples)
+
+        def single(name: str, description: str, value: float | None) -> Metric:
+            return gauge(f"bridge_{name}", description, [(journal, value)])
+
+        yield from health_gauges("bridge_relay", journal, RELAY_STATES, self.health())
+        yield by_shard(
+            "leader", "1 if this process leads the shard.", {s: s in led for s in self._shards}
+        )
+        yield by_shard(
+            "lag_records",
+            "Committed rows after the shard's cursor, counted in the journal up to a limit.",
+            {shard: one.lag.rows for shard, one in lags.items()},
+        )
+        yield by_shard(
+            "lag_seconds",
+            "Age of the oldest of those rows; 0 without any.",
+            {shard: one.seconds for shard, one in lags.items()},
+        )
+        yield by_shard(
+            "lag_measured_timestamp_seconds",
+            "When the lag was measured.",
+            {shard: one.at_s for shard, one in lags.items()},
+        )
+        yield by_shard(
+            "last_commit_timestamp_seconds",
+            "When the shard last committed a transaction.",
+            {shard: last.cursor.committed_at_ms / 1000 for shard, last in led.items()},
+        )
+        yield by_shard(
+            "watermark_timestamp_seconds",
+            "Event time up to which the index of a store without an order was read.",
+            {s: (ms := _watermark_ms(last.cursor)) and ms / 1000 for s, last in led.items()},
+        )
+        yield by_shard(
+            "parked_entities",
+            "Entities whose events wait in the dead-letter topic.",
+            {shard: last.parked_entities for shard, last in led.items()},
+        )
+        yield single(
+            "bypassed_rows", "Rows that the trigger did not see.", self._bypassed.result.value
+        )
+        if facts is None:
+            return
+        ages = [one.age_s for one in facts.blockers or () if one.age_s is not None]
+        yield single(
+            "oldest_inflight_timestamp_seconds",
+            "Start of the oldest open transaction that has written to the journal.",
+            facts.at_s - max(ages) if ages else None,
+        )
+        if (kept := facts.kept_log) is not None:
+            limit = self._process.config.journals[self._journal].kept_log_max_bytes
+            yield single("source_retained_bytes", "WAL retained for the relays.", kept.bytes)
+            yield single(
+                "source_retained_limit_bytes",
+                "The lower of kept_log_max_bytes and the server's own limit.",
+                limit if kept.left is None else min(limit, kept.bytes + max(0, kept.left)),
+            )
+
+    def _led(self) -> dict[int, LastCommit]:
+        """Return the shards that this process leads now."""
+        report = self._process.report
+        shards = report.shards.items() if report else ()
+        return {shard: self.activity.commits[shard] for shard, one in shards if one.claimed}
+
+    def _watched(self) -> dict[int, Cursor | None]:
+        """Return the shards whose lag no other process measures, with their cursors if led here."""
+        members, owner = self._members.result, self._process.owner
+        elsewhere = {s for one in members.value or () if one.owner != owner for s in one.shards}
+        led = self._led()
+        for shard in elsewhere - led.keys():
+            self._outdated[shard] = self.activity.commits.get(shard)
+        known = members.value is not None or members.error is not None
+        leaderless = [s for s in self._shards if s not in elsewhere] if known else []
+        return dict.fromkeys(leaderless) | {shard: last.cursor for shard, last in led.items()}
+
+    def _last_cursor(self, shard: int) -> Cursor | None:
+        """Return the last cursor committed here, unless another relay has led the shard since."""
+        last = self.activity.commits.get(shard)
+        return None if last is None or last is self._outdated.get(shard) else last.cursor
+
+    def _read_members(self) -> Sequence[GroupMember] | None:
+        """During a rebalance the previous members stand: readiness must not flap with each one."""
+        self._group = self._group or relay_group(self._process.config, self._journal)
+        members = self._group.members()
+        return self._members.result.value if members is None else members
+
+    def _drop_group(self) -> None:
+        self._group = None
+
+
+def _shard_json(shard: int, last: LastCommit | None, lag: MeasuredLag | None) -> dict[str, Any]:
+    return {
+        "shard": shard,
+        "leader": last is not None,
+        "position": last and str(last.cursor.position),
+        "rows": last and last.cursor.rows,
+        "committed_at_ms": last and last.cursor.committed_at_ms,
+        "watermark_ms": last and _watermark_ms(last.cursor),
+        "lag": lag
+        and {
+            "rows": lag.lag.rows,
+            "at_least": lag.lag.at_least,
+            "oldest_age_s": lag.seconds,
+            "measured_at_ms": int(lag.at_s * 1000),
+        },
+        "late_records": last and last.late_records,
+        "parked_entities": last and last.parked_entities,
+        "parked": [
+            {"persistence_id": one.persistence_id, "sequence_nr": one.first, "reason": one.reason}
+            for one in (last.parked if last else ())
+        ],
+    }
+
+
+def _watermark_ms(cursor: Cursor) -> int | None:
+    position = cursor.position
+    known = isinstance(position, WatermarkPosition) and position.after
+    return int(known[0]) if known else None

@@ -1,0 +1,72 @@
+"""Background checks, and liveness."""
+
+import queue
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from bridge.config import Config
+from bridge.errors import UnavailableError
+from bridge.projections import MemoryStore, Projection
+from bridge.service.checks import Check, running
+from bridge.service.projection_monitor import STUCK_S, ProjectionMonitor
+from bridge.service.relay_monitor import RelayMonitor
+from tests.waiting import wait_until
+
+_CONFIG = {
+    "app": "shop",
+    "kafka": {"bootstrap_servers": "localhost:9092"},
+    "journals": {"orders": {"url": "sqlite:///journal.db", "layout": "bridge"}},
+}
+
+
+def test_a_check_survives_failures_and_does_not_vouch_for_a_silent_server():
+    replies, clock, closed = queue.SimpleQueue(), [0.0], []
+
+    def measure():
+        if isinstance(reply := replies.get(), Exception):
+            raise reply
+        return reply
+
+    check = Check("the journal", measure, 0, 20, lambda: closed.append(1), lambda: clock[0])
+
+    def code():
+        return check.result.error and check.result.error.code
+
+    def overdue():
+        clock[0] += 21
+        return code() == "check-overdue"
+
+    with running(check):
+        for error, expected in (
+            (UnavailableError("down"), "unavailable"),
+            (KeyError(), "internal"),
+        ):
+            replies.put(error)
+            wait_until(lambda expected=expected: code() == expected)
+        replies.put("fine")
+        wait_until(lambda: check.result.value == "fine")
+        assert len(closed) == 2
+        wait_until(overdue)
+        assert check.result.value is None
+        for _ in range(1000):
+            replies.put("last")
+
+
+@pytest.mark.parametrize(("silent_ms", "stuck"), [(120_000, False), (241_000, True)])
+def test_a_relay_is_stuck_only_after_its_longest_wait(silent_ms, stuck):
+    config = Config.model_validate(_CONFIG)
+    monitor = RelayMonitor(SimpleNamespace(config=config, journal="orders", silent_ms=silent_ms))
+    assert (monitor.stuck() is not None) is stuck
+
+
+def test_a_projection_is_stuck_when_its_event_loop_does_not_turn(monkeypatch):
+    projection = Projection("seen", ["orders"], lambda _event, _tx: None, MemoryStore())
+    monitor = ProjectionMonitor(projection, Config.model_validate(_CONFIG))
+    assert monitor.stuck() is None
+    later = time.monotonic() + STUCK_S + 1
+    monkeypatch.setattr(
+        "bridge.service.projection_monitor.time", SimpleNamespace(monotonic=lambda: later)
+    )
+    assert "event loop is blocked" in monitor.stuck()
