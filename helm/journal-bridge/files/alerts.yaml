@@ -1,0 +1,126 @@
+# Prometheus rules. The chart replaces the selector of the job by that of its release.
+groups:
+  - name: journal-bridge
+    rules:
+      - alert: BridgeNoLeader
+        # The second half keeps a shard in view for a day after its last relay has gone.
+        expr: |
+          max by (job, journal, shard) (bridge_leader{job="journal-bridge"}) == 0
+          or
+          (
+            max by (job, journal) (max_over_time(bridge_leader{job="journal-bridge"}[1d]))
+            unless max by (job, journal) (bridge_leader{job="journal-bridge"})
+          )
+          or
+          absent(max_over_time(bridge_leader{job="journal-bridge"}[1d]))
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: No relay leads journal {{ $labels.journal }}.
+          description: Events stay in the journal and are not published. None is lost.
+          runbook: docs/operations/runbooks.md#bridgenoleader
+
+      - alert: BridgeLagGrowing
+        # The lag in rows stops at a limit, so its age tells whether it grows.
+        expr: |
+          min by (job, journal, shard) (bridge_lag_seconds{job="journal-bridge"}) > 60
+          and
+          min by (job, journal, shard) (bridge_lag_seconds{job="journal-bridge"})
+            > min by (job, journal, shard) (bridge_lag_seconds{job="journal-bridge"} offset 10m)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Shard {{ $labels.shard }} of journal {{ $labels.journal }} falls behind.
+          description: The oldest unpublished event is {{ $value | humanizeDuration }} old.
+          runbook: docs/operations/runbooks.md#bridgelaggrowing
+
+      - alert: BridgeNeedsOperator
+        expr: |
+          max by (job, journal, code) (
+            bridge_relay_error{job="journal-bridge"}
+            and on (job, instance)
+            bridge_relay_state{job="journal-bridge", state="needs_operator"} == 1
+          )
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A relay of journal {{ $labels.journal }} needs an operator ({{ $labels.code }}).
+          description: Its /readyz and its log name the cause and what to do.
+          runbook: docs/operations/runbooks.md#bridgeneedsoperator
+
+      - alert: BridgeParkedEntity
+        expr: sum by (job, journal) (bridge_parked_entities{job="journal-bridge"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Journal {{ $labels.journal }} has {{ $value }} parked entities.
+          description: Their events wait in the dead-letter topic. All other entities flow.
+          runbook: docs/operations/runbooks.md#bridgeparkedentity
+
+      - alert: BridgeLateRecord
+        # The second half finds a record from before the first scrape of a process.
+        expr: |
+          sum by (job, journal) (increase(bridge_late_records_total{job="journal-bridge"}[30m])) > 0
+          or
+          sum by (job, journal) (
+            bridge_late_records_total{job="journal-bridge"}
+            unless bridge_late_records_total{job="journal-bridge"} offset 30m
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Journal {{ $labels.journal }} has published records out of their entity's order.
+          description: They carry the header bridge_late.
+          runbook: docs/operations/runbooks.md#bridgelaterecord
+
+      - alert: BridgeRetainedWal
+        expr: |
+          max by (job, journal) (
+            bridge_source_retained_bytes{job="journal-bridge"}
+            / bridge_source_retained_limit_bytes{job="journal-bridge"}
+          ) > 0.8
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: PostgreSQL retains too much WAL for journal {{ $labels.journal }}.
+          description: It has reached {{ $value | humanizePercentage }} of its limit.
+          runbook: docs/operations/runbooks.md#bridgeretainedwal
+
+      - alert: BridgeBypassedRows
+        expr: max by (job, journal) (bridge_bypassed_rows{job="journal-bridge"}) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Rows of journal {{ $labels.journal }} have bypassed the trigger.
+          description: At least {{ $value }} rows will not be published.
+          runbook: docs/operations/runbooks.md#bridgebypassedrows
+
+      - alert: BridgeProjectionStalled
+        # It has lag and stores no offset; or it is in trouble; or it has gone, as a worker does
+        # that keeps exiting at the same event.
+        expr: |
+          (
+            max by (job, projection) (bridge_projection_lag_records{job="journal-bridge"}) > 0
+            unless
+            sum by (job, projection) (
+              increase(bridge_projection_transactions_total{job="journal-bridge", outcome="committed"}[5m])
+            ) > 0
+          )
+          or
+          (
+            max by (job, projection) (max_over_time(bridge_projection_state{job="journal-bridge"}[1d]))
+            unless
+            max by (job, projection) (bridge_projection_state{job="journal-bridge", state="running"}) == 1
+          )
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Projection {{ $labels.projection }} does not advance.
+          description: Its read model falls behind. No event is skipped.
+          runbook: docs/operations/runbooks.md#bridgeprojectionstalled
