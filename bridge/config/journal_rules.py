@@ -161,6 +161,9 @@ def _database_problems(journal: "Journal", database: Database) -> Iterator[Breac
         possible = " or ".join(("auto", *strategies))
         yield ("ordering",), f"{journal.ordering} is not possible on {name}: use {possible}"
     yield from _side_table_problems(journal, database)
+    renamed = journal.layout == "bridge" and journal.table != "bridge_events"
+    if renamed and database not in _THROUGH_BOTO3:  # those have a rule of their own
+        yield ("table",), f"must be bridge_events on {name}: applications write there"
     if database in _UNORDERED:
         yield from _unordered_problems(journal, database)
         return
@@ -236,11 +239,9 @@ def _unordered_problems(journal: "Journal", database: Database) -> Iterator[Brea
             ("durability",),
             f"standbys are not counted on {name}, a majority is asked: use flushed",
         )
-    if database in _THROUGH_BOTO3:
-        if journal.table != (journal.shape.table if journal.shape else "bridge_events"):
-            yield ("table",), f"must be absent: the url names the {holder}"
-    elif journal.layout == "bridge" and journal.table != "bridge_events":
-        yield ("table",), f"must be bridge_events on {name}: applications write there"
+    usual_table = journal.shape.table if journal.shape else "bridge_events"
+    if database in _THROUGH_BOTO3 and journal.table != usual_table:
+        yield ("table",), f"must be absent: the url names the {holder}"
     layouts = _LAYOUTS[database]
     if journal.layout not in layouts:
         yield ("layout",), f"{journal.layout} is not read on {name}: use {' or '.join(layouts)}"
@@ -343,6 +344,9 @@ def _server_fault(url: str) -> str | None:
         return f"has no number as port: {_ENCODE}"
     if others and database_of(url) not in _MULTI_HOST:
         return f"names several hosts, but {_NAMES[database_of(url)]} can only be given one"
+    # libpq would refuse it too, but with the password in its message.
+    if database_of(url) == "postgresql" and re.search("%(00|(?![0-9A-Fa-f]{2}))", url):
+        return f'holds a "%" that starts no valid escape (write %25): {_ENCODE}'
     if database_of(url) == "cassandra" and any(ports[:-1]):
         return "has a port before the last host: all hosts share one, as in host,host:port"
     if database_of(url) in _THROUGH_BOTO3 and "@" in url:

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Final, Literal
+from urllib.parse import quote
 
 from pydantic import (
     BaseModel,
@@ -433,9 +434,13 @@ class Config(Section):
     def _default_sources(cls, data: object) -> object:
         if not isinstance(data, dict) or not isinstance(data.get("journals"), dict):
             return data
-        app = data.get("app") if isinstance(data.get("app"), str) else ""
+
+        def default(name: object) -> dict[str, object]:
+            # Quoting changes no valid name; an invalid one is reported once, under its own key.
+            return {"source": quote(f"/{data.get('app')}/{name}", errors="replace")[:1024]}
+
         journals = {
-            name: {"source": f"/{app}/{name}"} | journal if isinstance(journal, dict) else journal
+            name: default(name) | journal if isinstance(journal, dict) else journal
             for name, journal in data["journals"].items()
         }
         return data | {"journals": journals}

@@ -104,6 +104,10 @@ def _compose(source: Source, text: str) -> Node | None:
             origin = f"{source.name} line {mark.line + 1}"
             if text[: mark.index + 1].endswith("${"):
                 what += "; inside [ ] and { }, put a value with ${NAME} in quotes"
+            elif text[mark.index : mark.index + 1] == "\t":
+                what = "not YAML: found a tab; indent with spaces"
+            elif ":\N{NO-BREAK SPACE}" in text[: mark.index]:
+                what += "; a colon before this is followed by a no-break space, not by a space"
         source.problems.append(Problem(what, origin=origin))
         return None
     except YAMLError:

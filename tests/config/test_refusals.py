@@ -132,6 +132,12 @@ CASES = [
     (JOURNAL, "url_file: postgresql://h/db", ["orders.url_file", "use url"]),
     (JOURNAL, "url: postgresql://a:1,b:x/db", ["orders.url", "port"]),
     (JOURNAL, "url: cassandra://a:1,b:2/k", ["orders.url", "host,host:port"]),
+    (JOURNAL, "url: postgresql://u:100%@h/db", ["orders.url", "write %25"]),
+    (JOURNAL, "url: postgresql://u:a%00@h/db", ["orders.url", "no valid escape"]),
+    (LAYOUT, "layout: bridge\n    table: t", ["orders.table", "must be bridge_events"]),
+    ("    layout", "\tlayout", ["line 7", "found a tab"]),
+    ("app: shop", "app:\u00a0shop", ["no-break space"]),
+    ("app: shop", "app: '{shöp}'", ["configuration: app (bridge.yaml line 1)"]),
     (JOURNAL, "url: mysql://a,b/db", ["orders.url", "several hosts"]),
     (SERVERS, "bootstrap_servers: []", ["kafka.bootstrap_servers", "host:port"]),
     (
