@@ -25,6 +25,8 @@ _EXPECTED: Final = {
     "mapping_type": "a mapping of keys",
     "dict_type": "a mapping of keys",
 }
+# A longer number under the wrong key may be a password.
+_QUOTED_DIGITS_MAX: Final = 4
 _WORD: Final = re.compile(r"[\w.-]+")
 _KEYWORD: Final = re.compile(r"[a-z][a-z_.-]{0,39}")
 _PROPERTY: Final = re.compile(r"[a-z]+([._][a-z]+[0-9]*)+|debug", re.IGNORECASE)
@@ -118,14 +120,14 @@ def _meant(path: KeyPath) -> str:
 
 
 def _type_name(value: object) -> str:
-    """Name the type of a value, and numbers and booleans themselves."""
+    """Name the type of a value, and short numbers and booleans themselves."""
     match value:
         case None:
             return "nothing (null)"
         case bool():
             return "true" if value else "false"
         case int() | float():
-            return f"the number {value}"
+            return f"the number {value}" if len(str(value)) <= _QUOTED_DIGITS_MAX else "a number"
         case str():
             return "text"
         case dict():

@@ -9,7 +9,8 @@ from pydantic import BaseModel, SecretStr
 
 from bridge.config.models import Config, Kafka
 from bridge.config.problems import KeyPath
-from bridge.redact import redact
+from bridge.config.variables import has_secret_variable
+from bridge.redact import MASK, redact
 
 __all__ = ["ShownValue", "as_text", "shown_values"]
 
@@ -35,10 +36,12 @@ class ShownValue:
 
 def shown_values(config: Config) -> list[ShownValue]:
     """List every value of `config` in the order of its keys."""
-    return [
-        ShownValue(path, value, config.origins.get(path, _DEFAULT))
-        for path, value in _leaves(config, ())
-    ]
+    shown = []
+    for path, value in _leaves(config, ()):
+        origin = config.origins.get(path, _DEFAULT)
+        is_misplaced_secret = has_secret_variable(origin) and MASK not in str(value)
+        shown.append(ShownValue(path, MASK if is_misplaced_secret else value, origin))
+    return shown
 
 
 def as_text(values: Sequence[ShownValue]) -> str:

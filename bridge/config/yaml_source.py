@@ -17,7 +17,7 @@ from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from bridge.config.paths import is_integer, type_at
 from bridge.config.problems import KeyPath, Problem
-from bridge.config.variables import expand, referenced
+from bridge.config.variables import expand, origin_with, referenced
 from bridge.redact import redact
 
 __all__ = ["EXTENSION_PREFIX", "Source", "parse_value", "read_yaml"]
@@ -196,7 +196,7 @@ class _Reader:
             source.unexpanded.append(Problem(str(error), path, origin))
             return template
         if names:
-            source.origins[path] = f"{origin}, variable {', '.join(names)}"
+            source.origins[path] = origin_with(origin, names)
         # The key decides the type, never the content: a password of digits stays a string.
         return int(text) if is_integer(type_at(path)) and _INTEGER.fullmatch(text) else text
 

@@ -161,3 +161,21 @@ def test_a_misplaced_secret_is_not_printed(tmp_path, capsys, text, command):
 def test_a_url_in_place_of_the_file_is_not_printed(capsys):
     assert run(["-c", "postgresql://u:S3cr3t@h/db", "check"]) == 2
     assert "S3cr3t" not in "".join(capsys.readouterr())
+
+
+def test_a_password_of_digits_is_not_quoted(tmp_path):
+    with pytest.raises(ConfigError, match="got a number"):
+        load_text(tmp_path, with_kafka("property_files: {sasl.password: 314159}"))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        with_kafka("properties: {client.id: '${DB_PASSWORD}'}"),
+        SOUND.replace(URL, "url: postgresql://${DB_PASSWORD}@h/db"),
+    ],
+)
+def test_a_variable_named_like_a_secret_is_masked_under_any_key(tmp_path, text):
+    output = as_text(shown_values(load_text(tmp_path, text, {"DB_PASSWORD": "S3cr3t"})))
+    assert "variable DB_PASSWORD" in output
+    assert "S3cr3t" not in output
