@@ -15,6 +15,21 @@ from tests.waiting import wait_until
 
 LIMIT_S = 90
 
+_PROJECTION = """
+import asyncio
+from pathlib import Path
+
+from bridge.projections import Projection, SqlStore
+
+
+async def apply(event, tx):
+    while not Path({gate!r}).exists():
+        await asyncio.sleep(0.02)
+
+
+seen = Projection("seen", tags=["orders"], handler=apply, store=SqlStore({url!r}))
+"""
+
 
 class Reply(NamedTuple):
     status: int
@@ -111,3 +126,12 @@ def served(bridge, name, *command, **service):
             yield Served(process, reserved.number)
     finally:
         reserved.release()
+
+
+def gated_projection(folder, url, monkeypatch):
+    """Return MODULE:NAME of a projection, and the file that its handler waits for."""
+    gate = folder / "gate"
+    (folder / "gated.py").write_text(_PROJECTION.format(gate=str(gate), url=url))
+    monkeypatch.setenv("PYTHONPATH", str(folder))
+    monkeypatch.delenv("BRIDGE_TEST_FORK", raising=False)  # a fork would not read PYTHONPATH
+    return "gated:seen", gate

@@ -8,22 +8,7 @@ import psycopg
 import pytest
 
 from tests.integration.stage import rows
-from tests.service.port import served
-
-MODULE = """
-import asyncio
-from pathlib import Path
-
-from bridge.projections import Projection, SqlStore
-
-
-async def apply(event, tx):
-    while not Path({gate!r}).exists():
-        await asyncio.sleep(0.02)
-
-
-seen = Projection("seen", tags=["orders"], handler=apply, store=SqlStore({url!r}))
-"""
+from tests.service.port import gated_projection, served
 
 
 @pytest.fixture
@@ -34,13 +19,11 @@ def read_model_url(postgres):
 
 
 def test_lag_counts_and_readiness(make_stage, read_model_url, postgres, tmp_path, monkeypatch):
-    stage, gate = make_stage(), tmp_path / "gate"
-    (tmp_path / "gated.py").write_text(MODULE.format(gate=str(gate), url=read_model_url))
-    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    monkeypatch.delenv("BRIDGE_TEST_FORK", raising=False)  # a fork would not read PYTHONPATH
+    stage = make_stage()
+    target, gate = gated_projection(tmp_path, read_model_url, monkeypatch)
     stage.append(rows("a", 10))
     stage.bridge.run("relay", "--until-caught-up")
-    with served(stage.bridge, "worker", "project", "gated:seen") as worker:
+    with served(stage.bridge, "worker", "project", target) as worker:
         assert worker.wait_for_state("running").status == 200
         labels = {"projection": "seen", "topic": stage.topic(), "partition": "0"}
         assert worker.metric("bridge_projection_lag_records", **labels) >= 10

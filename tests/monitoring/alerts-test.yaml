@@ -1,0 +1,106 @@
+# Unit tests for `promtool test rules`. ALERTS is queried, so that wording can change freely.
+rule_files:
+  - ../../helm/journal-bridge/files/alerts.yaml
+evaluation_interval: 1m
+tests:
+  - name: a healthy release with a hand-over and a short backlog fires nothing
+    interval: 1m
+    input_series:
+      - {series: 'bridge_leader{job="journal-bridge", instance="a", journal="orders", shard="0"}', values: 1x10 0x50}
+      - {series: 'bridge_leader{job="journal-bridge", instance="b", journal="orders", shard="0"}', values: 0x11 1x49}
+      - {series: 'bridge_lag_seconds{job="journal-bridge", instance="b", journal="orders", shard="0"}', values: 0x15 60+60x4 0x40}
+      - {series: 'bridge_parked_entities{job="journal-bridge", instance="b", journal="orders", shard="0"}', values: 0x60}
+      - {series: 'bridge_late_records_total{job="journal-bridge", instance="b", journal="orders", shard="0"}', values: 0x60}
+      - {series: 'bridge_bypassed_rows{job="journal-bridge", instance="b", journal="orders"}', values: 0x60}
+      - {series: 'bridge_source_retained_bytes{job="journal-bridge", instance="b", journal="orders"}', values: 70x60}
+      - {series: 'bridge_source_retained_limit_bytes{job="journal-bridge", instance="b", journal="orders"}', values: 100x60}
+      - {series: 'bridge_relay_error{job="journal-bridge", instance="a", journal="orders", code="kafka-unavailable"}', values: 1x60}
+      - {series: 'bridge_relay_state{job="journal-bridge", instance="a", journal="orders", state="needs_operator"}', values: 0x60}
+      - {series: 'bridge_projection_state{job="journal-bridge", projection="busy", state="running"}', values: 1x60}
+      - {series: 'bridge_projection_lag_records{job="journal-bridge", projection="busy"}', values: 500x60}
+      - {series: 'bridge_projection_transactions_total{job="journal-bridge", projection="busy", outcome="committed"}', values: 0+10x60}
+      - {series: 'bridge_projection_state{job="journal-bridge", projection="idle", state="running"}', values: 1x60}
+      - {series: 'bridge_projection_lag_records{job="journal-bridge", projection="idle"}', values: 0x60}
+      - {series: 'bridge_projection_transactions_total{job="journal-bridge", projection="idle", outcome="committed"}', values: 7x60}
+    promql_expr_test:
+      - expr: max_over_time(ALERTS{alertstate="firing"}[1h])
+        eval_time: 1h
+        exp_samples: []
+
+  - name: no leader, because all relays stand by, because they have gone, or because none ever ran
+    interval: 1m
+    input_series:
+      - {series: 'bridge_leader{job="journal-bridge", journal="orders", shard="0"}', values: _x5 1x14}
+      - {series: 'bridge_leader{job="journal-bridge", journal="orders", shard="1"}', values: _x5 1x4 0x9}
+      - {series: 'bridge_leader{job="journal-bridge", journal="billing", shard="0"}', values: _x5 1x4 stale}
+    promql_expr_test:
+      - expr: count by (alertname, journal) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="BridgeNoLeader"}', value: 1}
+      - expr: count by (alertname, journal, shard) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="BridgeNoLeader", journal="orders", shard="1"}', value: 1}
+          - {labels: '{alertname="BridgeNoLeader", journal="billing"}', value: 1}
+
+  - name: lag fires while it grows, and not while a backlog drains
+    interval: 1m
+    input_series:
+      - {series: 'bridge_lag_seconds{job="journal-bridge", journal="stuck", shard="0"}', values: 0+60x30}
+      - {series: 'bridge_lag_seconds{job="journal-bridge", journal="draining", shard="0"}', values: 90000-600x30}
+    promql_expr_test:
+      - expr: count by (journal) (ALERTS{alertstate="firing", alertname="BridgeLagGrowing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{journal="stuck"}', value: 1}
+
+  - name: trouble that a relay reports
+    interval: 1m
+    input_series:
+      - {series: 'bridge_leader{job="journal-bridge", journal="orders", shard="0"}', values: 1x60}
+      - {series: 'bridge_relay_error{job="journal-bridge", instance="a", journal="orders", code="kafka-login"}', values: 1x60}
+      - {series: 'bridge_relay_state{job="journal-bridge", instance="a", journal="orders", state="needs_operator"}', values: 1x60}
+      - {series: 'bridge_parked_entities{job="journal-bridge", journal="orders", shard="0"}', values: 2x60}
+      - {series: 'bridge_bypassed_rows{job="journal-bridge", journal="orders"}', values: 3x60}
+      - {series: 'bridge_source_retained_bytes{job="journal-bridge", journal="orders"}', values: 81x60}
+      - {series: 'bridge_source_retained_limit_bytes{job="journal-bridge", journal="orders"}', values: 100x60}
+    promql_expr_test:
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="BridgeNeedsOperator", code="kafka-login"}', value: 1}
+          - {labels: '{alertname="BridgeParkedEntity"}', value: 1}
+          - {labels: '{alertname="BridgeBypassedRows"}', value: 1}
+          - {labels: '{alertname="BridgeRetainedWal"}', value: 1}
+
+  - name: a late record fires for half an hour, also one from before the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'bridge_late_records_total{job="journal-bridge", journal="old", shard="0"}', values: 0x39 1x50}
+      - {series: 'bridge_late_records_total{job="journal-bridge", journal="new", shard="0"}', values: _x40 1x50}
+    promql_expr_test:
+      - expr: count by (journal) (ALERTS{alertstate="firing", alertname="BridgeLateRecord"})
+        eval_time: 45m
+        exp_samples:
+          - {labels: '{journal="old"}', value: 1}
+          - {labels: '{journal="new"}', value: 1}
+      - expr: ALERTS{alertname="BridgeLateRecord"}
+        eval_time: 80m
+        exp_samples: []
+
+  - name: a projection that hangs, one that keeps exiting, and one that is never ready
+    interval: 1m
+    input_series:
+      - {series: 'bridge_projection_state{job="journal-bridge", projection="hangs", state="running"}', values: 1x30}
+      - {series: 'bridge_projection_lag_records{job="journal-bridge", projection="hangs"}', values: 40x30}
+      - {series: 'bridge_projection_transactions_total{job="journal-bridge", projection="hangs", outcome="committed"}', values: 7x30}
+      - {series: 'bridge_projection_state{job="journal-bridge", projection="exits", state="running"}', values: 1x5 stale}
+      - {series: 'bridge_projection_state{job="journal-bridge", projection="unready", state="running"}', values: 0x30}
+    promql_expr_test:
+      - expr: count by (projection) (ALERTS{alertstate="firing", alertname="BridgeProjectionStalled"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{projection="hangs"}', value: 1}
+          - {labels: '{projection="exits"}', value: 1}
+          - {labels: '{projection="unready"}', value: 1}

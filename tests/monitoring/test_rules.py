@@ -1,0 +1,31 @@
+"""The alert rules, by promtool and against the documentation."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.docs.pages import headings
+from tests.monitoring.files import ALERTS, ROOT, alert_rules, dashboard_queries
+
+_UNIT_TESTS = Path(__file__).with_name("alerts-test.yaml")
+
+
+@pytest.mark.parametrize("arguments", [("check", "rules", ALERTS), ("test", "rules", _UNIT_TESTS)])
+def test_promtool_accepts_the_rules(arguments):
+    done = subprocess.run(["promtool", *arguments], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("rule", alert_rules(), ids=lambda rule: rule["alert"])
+def test_each_alert_has_a_runbook_entry_and_a_unit_test(rule):
+    page, _, anchor = rule["annotations"]["runbook"].partition("#")
+    assert anchor == rule["alert"].lower()
+    assert anchor in headings((ROOT / page).read_text())
+    assert f'"{rule["alert"]}"' in _UNIT_TESTS.read_text()
+
+
+def test_every_selector_is_limited_to_the_release():
+    queries = "\n".join([*dashboard_queries(), *(rule["expr"] for rule in alert_rules())])
+    assert re.findall(r'\b(?:bridge|process)_\w+\b(?!\{job="journal-bridge")', queries) == []
