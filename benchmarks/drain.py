@@ -121,9 +121,9 @@ def _main() -> None:
     print(json.dumps({"seconds": seconds, "peak_mb": peak_mb()}))
 
 
-def peak_mb() -> float:
+def peak_mb(pid: int | str = "self") -> float:
     """Largest resident size so far; `getrusage` would count what this process was forked from."""
-    status = Path("/proc/self/status").read_text()
+    status = Path(f"/proc/{pid}/status").read_text()
     line = next(line for line in status.splitlines() if line.startswith("VmHWM:"))
     return int(line.split()[1]) / 1024
 
