@@ -20,7 +20,7 @@ __all__ = ["check"]
 def check(state: State, connect: bool, journal: str | None, as_json: bool) -> None:
     """Say whether the relay can run; writes nothing.
 
-    Ends with 3 when something is wrong, 4 when a server cannot be reached.
+    Exits with code 3 when something is wrong, 4 when a server cannot be reached.
     """
     from bridge.status.checked import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
     from bridge.status.configuration_checks import check_configuration  # noqa: PLC0415

@@ -1,17 +1,21 @@
 """Entry point: runs a command and turns whatever it raises into a message and an exit code."""
 
+import atexit
 import gc
 import logging
 import os
+import signal
 import sys
 import traceback
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 import click
 
 from bridge.cli.group import bridge
 from bridge.errors import BridgeError
+from bridge.kafka.deadline import restore_waits
 from bridge.redact import redact
 
 __all__ = ["EXIT_BROKEN_PIPE", "EXIT_INTERNAL", "EXIT_INTERRUPTED", "main", "run"]
@@ -21,6 +25,7 @@ EXIT_INTERRUPTED: Final = 130  # 128 + SIGINT, as a shell reports it
 EXIT_BROKEN_PIPE: Final = 141  # 128 + SIGPIPE: the reader of our output has gone
 
 _YOUNG_OBJECTS: Final = 20_000
+_KAFKA_CLIENTS: Final = "bridge.kafka.clients"  # slow to import, and most commands have done so
 
 
 def main() -> None:
@@ -28,9 +33,23 @@ def main() -> None:
     # A short command would spend much of its time looking for garbage among the modules that it
     # loads: while it does so, and again when the interpreter ends.
     gc.set_threshold(_YOUNG_OBJECTS)
+    if os.getpid() == 1:  # in a container, where a signal without a handler is ignored
+        signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
+    code = EXIT_INTERNAL
+    atexit.register(lambda: _exit_before_openssl(code))  # registered first, so it runs last
     code = run(sys.argv[1:])
+    if clients := sys.modules.get(_KAFKA_CLIENTS):
+        clients.free_clients()
     gc.freeze()
     sys.exit(code)
+
+
+def _exit_before_openssl(code: int) -> None:
+    """Skip the exit handlers of C libraries if a Kafka client's threads still use OpenSSL."""
+    if (clients := sys.modules.get(_KAFKA_CLIENTS)) and clients.has_live_clients():
+        with suppress(OSError):
+            sys.stdout.flush()
+        os._exit(code)
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -57,6 +76,8 @@ def run(arguments: Sequence[str]) -> int:
         if not _say_traceback():
             _say("  → run with --log-level debug for the traceback, and report it")
         return EXIT_INTERNAL
+    finally:
+        restore_waits()
     return outcome if isinstance(outcome, int) else 0
 
 

@@ -6,6 +6,7 @@ from typing import Final
 import click
 
 from bridge import __version__
+from bridge.cli.acls import acls
 from bridge.cli.check import check
 from bridge.cli.config import config
 from bridge.cli.cursors import cursors
@@ -27,6 +28,7 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     init,
     uninstall,
     check,
+    acls,
     config,
     relay,
     project,

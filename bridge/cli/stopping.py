@@ -4,6 +4,8 @@ import signal
 from collections.abc import Callable
 from types import FrameType
 
+from bridge.kafka.deadline import shorten_waits
+
 __all__ = ["Interruption", "StopRequest"]
 
 
@@ -25,6 +27,7 @@ class StopRequest:
 
     def __call__(self, _signal: int, _frame: FrameType | None) -> None:
         self.asked = True
+        shorten_waits()
         if self._then is not None:
             self._then()
 

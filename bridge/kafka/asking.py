@@ -1,11 +1,21 @@
-"""Requests of administration clients: how long they may take, and their answers."""
+"""Waiting for the brokers: within a limit, and no longer than it takes to identify a refusal."""
 
+from concurrent import futures
 from concurrent.futures import Future
+from copy import copy
+from functools import partial
 from typing import TypeVar
 
-from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka import KafkaError, KafkaException, Producer
+from confluent_kafka.admin import AdminClient, ClusterMetadata
 
-__all__ = ["CALL_TIMEOUT_S", "NEVER_S", "answer_of"]
+from bridge.errors import BridgeError, UnavailableError
+from bridge.kafka.clients import in_background
+from bridge.kafka.deadline import Deadline
+from bridge.kafka.diagnosis import diagnose
+from bridge.kafka.settings import KafkaSettings
+
+__all__ = ["CALL_TIMEOUT_S", "NEVER_S", "POLL_S", "BrokerWait", "answer_of", "metadata_of"]
 
 T = TypeVar("T")
 
@@ -21,15 +31,88 @@ and on finding it uses freed memory, which aborts the process (librdkafka 2.16, 
 whoever asks stops waiting by itself, and lets go of the client.
 """
 
+POLL_S = 0.1
+"""How long one step of a wait may block."""
 
-def answer_of(request: "Future[T]", limit_s: float = _ANSWER_TIMEOUT_S) -> T:
-    """What the brokers answer; raises KafkaException, also when they do not in time.
+_DIAGNOSE_AFTER_S = 1.0
+_HANDSHAKE_FAILED = (KafkaError._AUTHENTICATION, KafkaError._SSL)
+"""Either a refusal or a dropped connection; see `bridge.kafka.diagnosis`."""
 
-    That the time is over may be known before the answer is: a process that was frozen wakes up to
-    both at once.
+
+class BrokerWait(Deadline):
+    """A wait for the brokers. After a second of silence their connection is diagnosed, once.
+
+    Args:
+        settings: None: nothing is diagnosed.
     """
-    try:
-        return request.result(limit_s)
-    except TimeoutError as e:
-        late = KafkaError(KafkaError._TIMED_OUT, "the answer did not come in time")
-        raise KafkaException(late) from e
+
+    def __init__(self, limit_s: float, settings: KafkaSettings | None) -> None:
+        super().__init__(limit_s)
+        self._settings = settings
+        self._diagnosis: Future[BridgeError | None] | None = None
+
+    def is_over(self) -> bool:
+        """Say whether to give up; call it between two steps of the wait.
+
+        Raises:
+            BridgeError: the brokers refuse the connection.
+        """
+        if self.elapsed_s >= _DIAGNOSE_AFTER_S:
+            self._start_diagnosis()
+        self._outage()
+        return self.expired
+
+    def explained(self, error: KafkaError) -> KafkaException:
+        """Return the client's error that ends the wait, with its cause where that is known.
+
+        Raises:
+            BridgeError: the brokers refuse the connection.
+        """
+        if error.code() in _HANDSHAKE_FAILED and (diagnosis := self._start_diagnosis()):
+            futures.wait([diagnosis])  # it has a limit of its own
+        if error.code() < 0 and (outage := self._outage()):
+            error = KafkaError(error.code(), f"{error.str()}; {outage.what}")
+        return KafkaException(error)
+
+    def _start_diagnosis(self) -> "Future[BridgeError | None] | None":
+        if self._diagnosis is None and self._settings is not None:
+            self._diagnosis = in_background(partial(diagnose, self._settings))
+        return self._diagnosis
+
+    def _outage(self) -> UnavailableError | None:
+        cause = self._diagnosis.result() if self._diagnosis and self._diagnosis.done() else None
+        if cause is None or isinstance(cause, UnavailableError):
+            return cause
+        raise copy(cause)  # in a cycle with the future, it would keep the callers' clients alive
+
+
+def answer_of(
+    request: "Future[T]", limit_s: float | None = None, *, settings: KafkaSettings | None = None
+) -> T:
+    """Wait for the response to a request.
+
+    Args:
+        settings: of the request's client, to identify a refused connection.
+
+    Raises:
+        KafkaException: the request failed, or was not answered in time.
+        BridgeError: the brokers refuse the connection.
+    """
+    wait = BrokerWait(_ANSWER_TIMEOUT_S if limit_s is None else limit_s, settings)
+    while not futures.wait([request], POLL_S).done:
+        # A process that was frozen wakes up to the time-out and the response at once.
+        if wait.is_over() and not request.done():
+            late = KafkaError(KafkaError._TIMED_OUT, "the answer did not come in time")
+            raise wait.explained(late)
+    if isinstance(failure := request.exception(), KafkaException):
+        raise wait.explained(failure.args[0])
+    return request.result()
+
+
+def metadata_of(
+    client: AdminClient | Producer, settings: KafkaSettings, topic: str | None, limit_s: float
+) -> ClusterMetadata:
+    """Fetch the metadata of one topic, or of all; raises as `answer_of` does."""
+    request = in_background(partial(client.list_topics, topic, limit_s))
+    del client  # an error holds this frame, and may be kept for long
+    return answer_of(request, settings=settings)

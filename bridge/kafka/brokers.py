@@ -1,14 +1,20 @@
 """The brokers as everything else reaches them: their settings and their topics."""
 
 from dataclasses import dataclass
+from functools import cache
+
+import structlog
 
 from bridge.config import Config
+from bridge.config.security import SecurityWarning
 from bridge.kafka.from_config import kafka_settings, kafka_topics
 from bridge.kafka.publisher import KafkaPublisher
 from bridge.kafka.settings import KafkaSettings
 from bridge.kafka.topics import KafkaTopics
 
 __all__ = ["Brokers", "brokers_of"]
+
+_log = structlog.get_logger("bridge.kafka")
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,5 +33,13 @@ class Brokers:
 
 
 def brokers_of(config: Config) -> Brokers:
-    """The configured brokers; nothing is connected yet."""
-    return Brokers(kafka_settings(config), kafka_topics(config))
+    """Return the configured brokers, and log weak security settings once per process."""
+    settings = kafka_settings(config)
+    for warning in settings.security.warnings():
+        _warn_once(warning)
+    return Brokers(settings, kafka_topics(config))
+
+
+@cache
+def _warn_once(warning: SecurityWarning) -> None:
+    _log.warning("kafka_insecure", why=warning.what, hint=warning.hint)

@@ -1,22 +1,20 @@
 """The asyncio consumer of projections, with the same settings as all other clients."""
 
 import asyncio
-import ssl
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Protocol
 
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
 from aiokafka.errors import (
-    GroupAuthorizationFailedError,
     IllegalStateError,
-    KafkaError,
     NoOffsetForPartitionError,
-    TopicAuthorizationFailedError,
 )
 
 from bridge.envelope.inbound import InboundRecord
-from bridge.errors import ConfigError, UnavailableError
+from bridge.kafka.aiokafka_errors import connect, translated_errors
+from bridge.kafka.aiokafka_options import client_options
+from bridge.kafka.deadline import STOP_GRACE_S
 from bridge.kafka.settings import KafkaSettings
 
 __all__ = ["REBALANCE_S", "GroupConsumer", "Listener", "client_options"]
@@ -33,24 +31,6 @@ _METADATA_MAX_AGE_MS = 5_000
 _FETCH_WAIT_MS = 100
 _POSITION_S = 1.0
 _FETCH_BYTES = 4 * 1024 * 1024
-
-_PLAIN: Mapping[str, tuple[str, Callable[[str], Any]]] = {
-    "security.protocol": ("security_protocol", str.upper),
-    "sasl.mechanism": ("sasl_mechanism", str),
-    "sasl.mechanisms": ("sasl_mechanism", str),
-    "sasl.username": ("sasl_plain_username", str),
-    "sasl.password": ("sasl_plain_password", str),
-    "sasl.kerberos.service.name": ("sasl_kerberos_service_name", str),
-    "client.id": ("client_id", str),
-    "client.rack": ("client_rack", str),
-}
-_TLS = {
-    "ssl.ca.location",
-    "ssl.certificate.location",
-    "ssl.key.location",
-    "ssl.key.password",
-    "ssl.endpoint.identification.algorithm",
-}
 
 
 class Listener(Protocol):
@@ -74,10 +54,10 @@ class GroupConsumer:
     """
 
     def __init__(self, settings: KafkaSettings, group: str, *, check_crcs: bool = True) -> None:
-        self._servers = settings.bootstrap_servers
+        self._settings = settings
         self._group = group
         self._check_crcs = check_crcs
-        self._properties = client_options(settings.properties)
+        self._properties = client_options(settings.properties, settings.bootstrap_servers)
         self._consumer: Any = None
         self._listener: _Rebalances | None = None
 
@@ -86,7 +66,7 @@ class GroupConsumer:
         self._listener = _Rebalances(listener)
         # Made here: the client belongs to the event loop in which it is made.
         self._consumer = AIOKafkaConsumer(
-            bootstrap_servers=self._servers.split(","),
+            bootstrap_servers=self._settings.addresses,
             group_id=self._group,
             isolation_level="read_committed",
             enable_auto_commit=False,
@@ -99,13 +79,15 @@ class GroupConsumer:
             max_partition_fetch_bytes=_FETCH_BYTES,
             **self._properties,
         )
-        with _translated_errors(f"connecting to {self._servers}"):
-            await self._consumer.start()
+        await connect(self._consumer.start(), self._settings)
 
     async def stop(self) -> None:
         """Leave the group."""
         if self._consumer is not None:
-            await self._consumer.stop()
+            # If no broker responds, the session times out instead.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(STOP_GRACE_S):
+                    await self._consumer.stop()
 
     def subscribe(self, topics: Collection[str]) -> None:
         """Read these topics from now on, and no others."""
@@ -135,7 +117,7 @@ class GroupConsumer:
                 records may have been passed over.
         """
         wanted = [TopicPartition(*place) for place in places]
-        with _translated_errors("fetching"):
+        with translated_errors("fetching"):
             try:
                 found = await self._consumer.getmany(
                     *wanted, timeout_ms=_FETCH_WAIT_MS, max_records=max_records
@@ -174,56 +156,3 @@ class _Rebalances(ConsumerRebalanceListener):  # type: ignore[misc]
 
     async def on_partitions_assigned(self, assigned: object) -> None:  # noqa: ARG002 - asked for when needed
         self._listener.assigned()
-
-
-@contextmanager
-def _translated_errors(doing: str) -> Iterator[None]:
-    try:
-        yield
-    except (TopicAuthorizationFailedError, GroupAuthorizationFailedError) as e:
-        what = f"Kafka: {doing}: {type(e).__name__}: {e}"
-        raise UnavailableError(
-            what, "give the principal the right to read; it goes on by itself"
-        ) from e
-    except KafkaError as e:
-        what = f"Kafka: {doing}: {type(e).__name__}: {e}"
-        raise UnavailableError(what, "check that the brokers are up; it goes on by itself") from e
-
-
-def client_options(properties: Mapping[str, str]) -> dict[str, Any]:
-    """librdkafka's properties about who we are, as this client wants them; others do not matter.
-
-    Raises:
-        ConfigError: one of them has no counterpart, or names a file that is not there.
-    """
-    refused = [
-        name
-        for name in properties
-        if name.startswith(("ssl.", "sasl.")) and name not in _PLAIN and name not in _TLS
-    ]
-    if refused:
-        raise ConfigError(
-            f"kafka.properties: {', '.join(sorted(refused))}: projections cannot follow this",
-            f"they know {', '.join(sorted({*_PLAIN, *_TLS}))}",
-        )
-    made = {_PLAIN[k][0]: _PLAIN[k][1](v) for k, v in properties.items() if k in _PLAIN}
-    if "SSL" in made.get("security_protocol", ""):
-        try:
-            made["ssl_context"] = _tls(properties)
-        except OSError as e:
-            raise ConfigError(
-                f"kafka.properties: a file of ssl.* cannot be used: {e}", "correct its path"
-            ) from e
-    return {"client_id": "bridge", **made}
-
-
-def _tls(properties: Mapping[str, str]) -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=properties.get("ssl.ca.location"))
-    if properties.get("ssl.endpoint.identification.algorithm", "https").lower() == "none":
-        context.check_hostname = False
-    certificate = properties.get("ssl.certificate.location")
-    if certificate is not None:
-        context.load_cert_chain(
-            certificate, properties.get("ssl.key.location"), properties.get("ssl.key.password")
-        )
-    return context

@@ -1,17 +1,14 @@
 """Kafka exceptions → outcomes, by the triage table."""
 
-from collections.abc import Callable
-from typing import Any, TypeVar
-
 from confluent_kafka import KafkaError, KafkaException
 
 from bridge.core.effects import Failed, Verdict
-from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
+from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
+from bridge.kafka.acl_errors import AclError
+from bridge.kafka.clients import create_client as made
 from bridge.kafka.triage import triage
 
-__all__ = ["error_of", "failure_of", "made"]
-
-T = TypeVar("T")
+__all__ = ["error_of", "failure_of", "made", "outage"]
 
 
 def failure_of(exception: KafkaException, doing: str) -> Failed:
@@ -21,20 +18,16 @@ def failure_of(exception: KafkaException, doing: str) -> Failed:
     return Failed(verdict, _bridge_error(error, verdict, doing))
 
 
-def made(client: Callable[[dict[str, Any]], T], properties: dict[str, Any]) -> T:
-    """Make a client; a property that it refuses is an error of the configuration."""
-    try:
-        return client(properties)
-    except KafkaException as e:
-        raise ConfigError(
-            f"Kafka: the client refuses its properties: {_kafka_error(e).str()}",
-            "correct kafka.properties",
-        ) from e
-
-
 def error_of(exception: KafkaException, doing: str) -> BridgeError:
     """The same as an exception to raise."""
     return failure_of(exception, doing).error
+
+
+def outage(
+    what: str, hint: str = "check that the brokers are up and reachable"
+) -> UnavailableError:
+    """Return the error for brokers that cannot serve a request now."""
+    return UnavailableError(f"Kafka: {what}", hint, code="kafka-unavailable")
 
 
 def _kafka_error(exception: KafkaException) -> KafkaError:
@@ -43,15 +36,18 @@ def _kafka_error(exception: KafkaException) -> KafkaError:
 
 
 def _bridge_error(error: KafkaError, verdict: Verdict, doing: str) -> BridgeError:
-    what = f"Kafka: {doing}: {error.str()} ({error.name()})"
+    detail = f"{doing}: {error.str()} ({error.name()})"
+    what = f"Kafka: {detail}"
+    if error.code() == KafkaError.POLICY_VIOLATION:
+        return SetupError(what, "ask the cluster's operator to allow it", code="kafka-policy")
+    if error.code() == KafkaError.SASL_AUTHENTICATION_FAILED:
+        return SetupError(what, "check the sasl.* properties", code="kafka-login")
     if verdict is Verdict.STOP:
-        return SetupError(what, "correct the setting or the right named in the message")
+        return SetupError(what, "correct the setting named in the message")
     if verdict is Verdict.FENCED:
         return OperatorError(what, "see whether another relay runs for this journal")
     if "AUTHORIZATION" in error.name():
-        return UnavailableError(what, "give the relay's principal the right; it goes on by itself")
+        return AclError(what)
     if error.code() == KafkaError.INVALID_REPLICATION_FACTOR:  # also while brokers are away
-        return UnavailableError(
-            what, "start the missing brokers, or lower topics.replication_factor"
-        )
-    return UnavailableError(what, "check that the brokers are up; it goes on by itself")
+        return outage(detail, "start the missing brokers, or lower topics.replication_factor")
+    return outage(detail)

@@ -159,11 +159,11 @@ class KafkaHeads:
             try:
                 start = known[partition].next_offset if partition in known else 0
                 end = log.end_behind(start, stable=stable)
-                with log.reader() as committed:
-                    records = committed(start, end) if start < end else iter(())
-                    for some in _chunks(records):
-                        behind = ReadUpTo(topic.topic_id, some[-1].offset + 1, epochs[place])
-                        cache.store(partition, behind, _heads(some, log.shown))
+                if start < end:
+                    with log.reader() as committed:
+                        for some in _chunks(committed(start, end)):
+                            behind = ReadUpTo(topic.topic_id, some[-1].offset + 1, epochs[place])
+                            cache.store(partition, behind, _heads(some, log.shown))
             except KafkaException as e:
                 raise error_of(e, f"reading the published heads in {log.shown}") from e
             cache.store(partition, ReadUpTo(topic.topic_id, max(start, end), epochs[place]), ())
@@ -181,7 +181,7 @@ def _usable() -> Iterator[None]:
     except sqlite3.Error as e:
         raise UnavailableError(
             f"the local cache of published heads cannot be used: {e}",
-            "see that there is room on the disk; it is built anew by itself",
+            "check the free space in relay.cache_dir; the cache can be deleted",
         ) from e
 
 

@@ -14,6 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from bridge.core.backoff import Backoff
 from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
+from bridge.kafka.deadline import Deadline
 from bridge.kafka.faults import error_of
 
 __all__ = ["existing_by_the_controller", "patiently"]
@@ -84,13 +85,13 @@ def patiently(ask: Callable[[], T]) -> T:
     Raises:
         KafkaException: there is no answer, or still none after 10 s.
     """
-    deadline = time.monotonic() + _LIMIT_S
+    deadline = Deadline(_LIMIT_S)
     tries = 0
     while True:
         tries += 1
         try:
             return ask()
         except KafkaException as e:
-            if e.args[0].code() not in _NOT_HEARD_YET or time.monotonic() > deadline:
+            if e.args[0].code() not in _NOT_HEARD_YET or deadline.expired:
                 raise
         time.sleep(_PAUSE.delay_ms(tries) / 1000)

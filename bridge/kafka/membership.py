@@ -6,6 +6,7 @@ fence of its transactional id.
 
 import time
 from collections.abc import Callable, Collection, Sequence
+from concurrent import futures
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
@@ -21,9 +22,12 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient
 
 from bridge.core.backoff import Backoff
-from bridge.errors import BridgeError, UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, NEVER_S, answer_of
-from bridge.kafka.faults import error_of, made
+from bridge.errors import BridgeError
+from bridge.kafka.acl_errors import AclError
+from bridge.kafka.asking import CALL_TIMEOUT_S, NEVER_S, BrokerWait, answer_of
+from bridge.kafka.clients import in_background
+from bridge.kafka.deadline import Deadline
+from bridge.kafka.faults import error_of, made, outage
 from bridge.kafka.seldom import Seldom
 from bridge.kafka.settings import KafkaSettings
 
@@ -37,6 +41,7 @@ _SETTLE_S = 10.0
 
 _SETTLE_PAUSE = Backoff(first_ms=10, max_ms=200)
 _JOIN_LIMIT_S = 30.0
+_LEAVE_LIMIT_S = 5.0
 _QUIET_S = 30.0
 
 Revoked = Callable[[Collection[int]], None]
@@ -78,7 +83,10 @@ class RelayGroup:
         try:
             admin.poll(0)
             request = admin.describe_consumer_groups([self.name], request_timeout=NEVER_S)
-            found: Any = answer_of(request[self.name], CALL_TIMEOUT_S)
+            found: Any = answer_of(request[self.name], CALL_TIMEOUT_S, settings=self._settings)
+        except BridgeError:
+            self._admin = None
+            raise
         except KafkaException as e:
             self._admin = None  # it would go on asking a former coordinator, or one long gone
             if e.args[0].code() in _SETTLING:
@@ -96,14 +104,14 @@ class RelayGroup:
         Raises:
             UnavailableError: it does not settle, or the brokers cannot be asked.
         """
-        deadline = time.monotonic() + _SETTLE_S
+        deadline = Deadline(_SETTLE_S)
         tries = 0
         while (members := self.members()) is None:
             tries += 1
-            if time.monotonic() > deadline:
-                raise UnavailableError(
-                    f"Kafka: group {self.name} is being rebalanced for more than {_SETTLE_S:.0f} s",
-                    "see whether its members come and go; it goes on by itself",
+            if deadline.expired:
+                raise outage(
+                    f"group {self.name} has been rebalancing for {deadline.elapsed_s:.0f} s",
+                    "check whether its members keep restarting",
                 )
             time.sleep(_SETTLE_PAUSE.delay_ms(tries) / 1000)
         return any(one.owner == owner and shard in one.shards for one in members)
@@ -122,6 +130,7 @@ class GroupMembership:
         self, settings: KafkaSettings, group: str, topic: str, owner: str, session_timeout_ms: int
     ) -> None:
         self._properties = settings.group_member(group, owner, session_timeout_ms)
+        self._settings = settings
         self._owner = owner
         self._group = RelayGroup(settings, group)
         self._topic = topic
@@ -129,6 +138,7 @@ class GroupMembership:
         self._revoked: Revoked = _nobody
         self._joined = False
         self._join_until = 0.0
+        self._rejoining: BrokerWait | None = None
         self._error: BridgeError | None = None
         self._seldom = Seldom(_QUIET_S)
         self.assigned: frozenset[int] = frozenset()
@@ -147,7 +157,7 @@ class GroupMembership:
             [self._topic],
             on_assign=self._on_assign,
             on_revoke=self._on_revoke,
-            on_lost=self._on_revoke,
+            on_lost=self._on_lost,
         )
 
     def poll(self, wait_ms: float) -> None:
@@ -155,17 +165,22 @@ class GroupMembership:
 
         Raises:
             UnavailableError: the group did not take it in within 30 s.
+            AclError: it may not join the group.
+            SetupError: it has lost its session, and the brokers refuse a new connection.
         """
         message = self._live().poll(wait_ms / 1000)
         if message is not None and message.error() is not None:
-            self._error = error_of(KafkaException(message.error()), "joining the relays' group")
-            if self._seldom.due(self._error.what):
-                _log.warning("group_trouble", error=self._error.what, hint=self._error.hint)
-        if not self._joined and time.monotonic() > self._join_until:
-            raise self._error or UnavailableError(
-                f"Kafka: group {self._group.name} did not take this relay in",
-                "check that the brokers are up and that the principal may read the group",
+            self._error = error_of(
+                KafkaException(message.error()), f"joining group {self._group.name}"
             )
+            if self._seldom.due(self._error.what):
+                error = self._error
+                _log.warning("group_trouble", error=error.what, hint=error.hint, code=error.code)
+        if self._rejoining is not None and self._rejoining.is_over():
+            self._rejoining = BrokerWait(CALL_TIMEOUT_S, self._settings)  # to diagnose it again
+        denied = isinstance(self._error, AclError)
+        if not self._joined and (denied or time.monotonic() > self._join_until):
+            raise self._error or outage(f"group {self._group.name} did not take this relay in")
 
     def holds(self, shard: int) -> bool:
         """Ask the group's coordinator whether this relay is to run the shard; from any thread.
@@ -181,7 +196,7 @@ class GroupMembership:
         """Whether other relays are in the group; False when nobody can tell now."""
         try:
             members = self._group.members() or ()
-        except UnavailableError:
+        except BridgeError:
             return False
         return any(member.owner != self._owner for member in members)
 
@@ -189,10 +204,13 @@ class GroupMembership:
         """Leave the group; its shards go to others at once."""
         consumer, self._consumer = self._consumer, None
         if consumer is not None:
-            consumer.close()
+            # The client's close() has no limit. If it is abandoned, the session times out instead.
+            closing = in_background(consumer.close)
+            if futures.wait([closing], _LEAVE_LIMIT_S).done:
+                closing.result()
 
-    # Nothing may be raised in these two: the client would go on with its other callbacks first, and
-    # what they raise then hides it.
+    # Nothing may be raised in these callbacks: the client would run its other callbacks first, and
+    # their errors would hide it.
 
     def _on_assign(self, consumer: Consumer, added: list[TopicPartition]) -> None:
         try:
@@ -200,10 +218,14 @@ class GroupMembership:
         except KafkaException as e:  # the group has moved on meanwhile, and will say so
             _log.warning("assignment_outdated", error=str(e))
             return
-        self._joined, self._error = True, None
+        self._joined, self._error, self._rejoining = True, None, None
         self.assigned |= _numbers(added)
         with suppress(KafkaException):
             consumer.pause(added)  # only the membership counts; cursors are read elsewhere
+
+    def _on_lost(self, consumer: Consumer, gone: list[TopicPartition]) -> None:
+        self._rejoining = BrokerWait(CALL_TIMEOUT_S, self._settings)
+        self._on_revoke(consumer, gone)
 
     def _on_revoke(self, consumer: Consumer, gone: list[TopicPartition]) -> None:
         """They go to others now, or have gone to them already."""

@@ -7,7 +7,7 @@ from enum import Enum
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, ListOffsetsResultInfo, OffsetSpec
 
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
+from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of, metadata_of
 from bridge.kafka.faults import made
 from bridge.kafka.hearsay import existing_by_the_controller, patiently
 from bridge.kafka.settings import KafkaSettings
@@ -62,7 +62,10 @@ class KafkaOffsets:
 
     def _are_gone(self, topics: Collection[str]) -> bool:
         admin = made(AdminClient, self._settings.administrator())
-        errors = (admin.list_topics(name, CALL_TIMEOUT_S).topics[name].error for name in topics)
+        errors = (
+            metadata_of(admin, self._settings, name, CALL_TIMEOUT_S).topics[name].error
+            for name in topics
+        )
         unknown = all(error is not None and error.code() in _GONE for error in errors)
         return unknown and not existing_by_the_controller(admin, topics)
 
@@ -76,7 +79,8 @@ class KafkaOffsets:
         # partition that it was once told does not exist.
         self._admin = None
         try:
-            found = _answers(_requests(admin, places, edges), gone)
+            _learn_leaders(admin, self._settings, {topic for topic, _ in places})
+            found = _answers(_requests(admin, places, edges), gone, self._settings)
             self._admin = admin
             return found
         finally:
@@ -85,23 +89,27 @@ class KafkaOffsets:
             del admin
 
 
-def _answers(asked: dict[Place, _Requests], gone: Collection[int]) -> _Answers:
+def _answers(
+    asked: dict[Place, _Requests], gone: Collection[int], settings: KafkaSettings
+) -> _Answers:
     found = {}
     for place, requests in asked.items():
         try:
-            found[place] = [_offset_of(request) for request in requests]
+            found[place] = [_offset_of(request, settings) for request in requests]
         except KafkaException as e:
             if e.args[0].code() not in gone:
                 raise _naming(place, e.args[0]) from e
     return found
 
 
-def _offset_of(request: Future[ListOffsetsResultInfo]) -> ListOffsetsResultInfo:
+def _offset_of(
+    request: Future[ListOffsetsResultInfo], settings: KafkaSettings
+) -> ListOffsetsResultInfo:
     """When a leader does not answer, the client tells no error, but offset -1001 (librdkafka 2.16).
 
     Taken for an end, that would make an empty partition of one with cursors, heads or records.
     """
-    answer = answer_of(request)
+    answer = answer_of(request, settings=settings)
     if answer.offset < 0:
         silent = KafkaError(KafkaError.LEADER_NOT_AVAILABLE, "its leader has not answered")
         raise KafkaException(silent)
@@ -112,7 +120,6 @@ def _requests(
     admin: AdminClient, places: Collection[Place], edges: Iterable[Edge]
 ) -> dict[Place, _Requests]:
     admin.poll(0)  # hands over the client's log lines, which would pile up
-    _learn_leaders(admin, {topic for topic, _ in places})
     where = {place: TopicPartition(*place) for place in places}
     asked = [
         admin.list_offsets(
@@ -125,16 +132,13 @@ def _requests(
     return {place: [requests[one] for requests in asked] for place, one in where.items()}
 
 
-def _learn_leaders(admin: AdminClient, topics: Collection[str]) -> None:
+def _learn_leaders(admin: AdminClient, settings: KafkaSettings, topics: Collection[str]) -> None:
     """Let the client know who leads the partitions of topics, before their offsets are asked for.
 
     It would find out by itself, but now and then it misses the answer and asks again only after
     three seconds (one time in 25, librdkafka 2.16).
     """
-    if len(topics) == 1:
-        admin.list_topics(next(iter(topics)), CALL_TIMEOUT_S)
-    else:
-        admin.list_topics(timeout=CALL_TIMEOUT_S)
+    metadata_of(admin, settings, next(iter(topics)) if len(topics) == 1 else None, CALL_TIMEOUT_S)
 
 
 def _naming(place: Place, error: KafkaError) -> KafkaException:

@@ -7,7 +7,8 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from bridge.core.parking import ReleaseRequest
 from bridge.envelope.parked_codec import ParkedLedger, encode_request, request_key
 from bridge.errors import OperatorError
-from bridge.kafka.faults import error_of, made
+from bridge.kafka.asking import POLL_S, BrokerWait
+from bridge.kafka.faults import error_of, made, outage
 from bridge.kafka.partition_log import PartitionLog
 from bridge.kafka.settings import KafkaSettings
 
@@ -88,7 +89,10 @@ def ask_for_release(
         for request in requests:
             key, value = request_key(request.persistence_id), encode_request(request)
             producer.produce(topic, value, key, partition, on_delivery=delivered)
-        producer.flush()
+        wait = BrokerWait(ANSWER_S, settings)
+        while producer.flush(POLL_S) > 0:
+            if wait.is_over():
+                raise outage(f"writing to {topic}: not acknowledged in time")
         if failures:
             raise KafkaException(failures[0])
     except KafkaException as e:

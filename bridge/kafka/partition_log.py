@@ -1,6 +1,5 @@
 """One partition of an internal topic, read up to its true end."""
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
@@ -8,6 +7,7 @@ from typing import NamedTuple
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from bridge.errors import OperatorError, UnavailableError
+from bridge.kafka.asking import POLL_S, BrokerWait
 from bridge.kafka.faults import made
 from bridge.kafka.offsets import Edge, KafkaOffsets
 from bridge.kafka.settings import KafkaSettings
@@ -82,10 +82,10 @@ class PartitionLog:
 
     def _committed(self, consumer: Consumer, start: int, end: int) -> Iterator[LogRecord]:
         consumer.assign([TopicPartition(*self._place, start)])
-        deadline = time.monotonic() + self._wait_s
+        wait = BrokerWait(self._wait_s, self._settings)
         reached = start
         while reached < end:
-            message = consumer.poll(0.1)
+            message = consumer.poll(POLL_S)
             if message is not None:
                 error = message.error()
                 # An end of partition before the true end is only the last stable offset.
@@ -93,8 +93,8 @@ class PartitionLog:
                 if error is None and reached <= end:
                     value, key = message.value(), message.key()
                     yield LogRecord(reached - 1, message.timestamp()[1], key, value)
-                    deadline = time.monotonic() + self._wait_s  # a long log is no hidden one
-            if reached < end and time.monotonic() > deadline:
+                    wait.restart()  # a long log is no hidden one
+            if reached < end and wait.is_over():
                 raise self._hidden(reached, end)
 
     def _hidden(self, reached: int, end: int) -> UnavailableError:

@@ -6,8 +6,8 @@ from typing import NamedTuple
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import ListOffsetsResultInfo
 
-from bridge.errors import UnavailableError
-from bridge.kafka.faults import error_of, made
+from bridge.kafka.asking import POLL_S, BrokerWait
+from bridge.kafka.faults import error_of, made, outage
 from bridge.kafka.offsets import Edge, KafkaOffsets, Place
 from bridge.kafka.settings import KafkaSettings
 
@@ -65,12 +65,10 @@ class PartitionLogs:
         consumer = made(Consumer, self._settings.reader())
         try:
             consumer.assign([TopicPartition(*place, offset, leader_epoch=leader_epoch)])
-            message = consumer.poll(_VALIDATION_S)
-            if message is None:
-                raise UnavailableError(
-                    f"Kafka: no answer about offset {offset} of partition {place[1]} of {place[0]}",
-                    "check that the brokers are up; it goes on by itself",
-                )
+            wait = BrokerWait(_VALIDATION_S, self._settings)
+            while (message := consumer.poll(POLL_S)) is None:
+                if wait.is_over():
+                    raise outage(f"no response about offset {offset} of {place[0]}[{place[1]}]")
             error = message.error()
             if error is None or error.code() == KafkaError._PARTITION_EOF:
                 return False

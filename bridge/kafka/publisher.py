@@ -12,8 +12,10 @@ from confluent_kafka import KafkaException, Producer
 from bridge.core.effects import Failed, Verdict
 from bridge.envelope.headers import Header
 from bridge.envelope.records import OutboundRecord
-from bridge.errors import UnavailableError
-from bridge.kafka.faults import error_of, failure_of, made
+from bridge.errors import BridgeError, UnavailableError
+from bridge.kafka.asking import BrokerWait, metadata_of
+from bridge.kafka.deadline import Deadline
+from bridge.kafka.faults import error_of, failure_of, made, outage
 from bridge.kafka.settings import KafkaSettings
 from bridge.kafka.throttling import ThrottleReport
 from bridge.kafka.undelivered import undelivered
@@ -32,6 +34,8 @@ SETTLED_S = 3600.0
 """How long a partition counts as settled; far below the broker's `producer.id.expiration.ms`."""
 CLOSE_LIMIT_S = 2.0
 _FULL_QUEUE_POLL_S = 0.05
+_STEP_S = 1.0
+"""How long one call may block before the deadline, and so a stop request, is checked."""
 _HIDDEN = (AttributeError, SystemError)
 """What comes of a fatal error that the client raises while it still has lines to log: it looks for
 the logger's method, does not find it with an error pending, and drops that one (2.16)."""
@@ -79,7 +83,7 @@ class KafkaPublisher:
         """
         producer = made(Producer, self._properties(batch_bytes))
         try:
-            producer.list_topics(self._cursor_topic, WARM_TIMEOUT_S)
+            metadata_of(producer, self._settings, self._cursor_topic, WARM_TIMEOUT_S)
         except KafkaException as e:
             raise error_of(e, f"connecting the producer {self._id}") from e
         self._warm = (producer, batch_bytes)
@@ -92,13 +96,28 @@ class KafkaPublisher:
         try:
             producer = warm if warm is not None and bytes_ == batch_bytes else None
             if producer is None:
-                producer = Producer(self._properties(batch_bytes))
+                producer = made(Producer, self._properties(batch_bytes))
             self._producer = producer
-            producer.init_transactions(INIT_TIMEOUT_S)
+            self._init_transactions(producer)
         except KafkaException as e:
             self.close()
             return failure_of(e, f"opening the producer {self._id}")
+        except BridgeError as e:
+            self.close()
+            return Failed(
+                Verdict.NEW_PRODUCER if isinstance(e, UnavailableError) else Verdict.STOP, e
+            )
         return None
+
+    def _init_transactions(self, producer: Producer) -> None:
+        wait = BrokerWait(INIT_TIMEOUT_S, self._settings)
+        while True:
+            try:
+                return producer.init_transactions(_STEP_S)
+            except KafkaException as e:
+                # After a time-out the same call resumes the request.
+                if not e.args[0].retriable() or wait.is_over():
+                    raise wait.explained(e.args[0]) from e
 
     def begin(self) -> Failed | None:
         """Begin a transaction."""
@@ -114,7 +133,7 @@ class KafkaPublisher:
     def send(self, records: Iterable[OutboundRecord]) -> Failed | None:
         """Queue records, in order; waits while the client's queue is full."""
         produce, settled = self._live().produce, self._settled
-        deadline = time.monotonic() + FLUSH_TIMEOUT_S
+        deadline = Deadline(FLUSH_TIMEOUT_S)
         for topic, partition, key, value, timestamp_ms, headers in records:
             if (topic, partition) not in settled and (failure := self._settle(topic, partition)):
                 return failure
@@ -130,7 +149,7 @@ class KafkaPublisher:
                     )
                     break
                 except BufferError:
-                    if time.monotonic() > deadline:
+                    if deadline.expired:
                         return self._give_up(_stuck("the client's queue stayed full"))
                     if failure := self._make_room():
                         return failure
@@ -195,10 +214,12 @@ class KafkaPublisher:
         return self._flush()
 
     def _flush(self) -> Failed | None:
+        deadline = Deadline(FLUSH_TIMEOUT_S)
         try:
-            if (left := self._live().flush(FLUSH_TIMEOUT_S)) > 0:
-                error = undelivered(self._live(), left, self._settled | self._begun)
-                return self._give_up(Failed(Verdict.NEW_PRODUCER, error))
+            while (left := self._live().flush(_STEP_S)) > 0:
+                if deadline.expired:
+                    error = undelivered(self._live(), left, self._settled | self._begun)
+                    return self._give_up(Failed(Verdict.NEW_PRODUCER, error))
         except KafkaException as e:
             return self._give_up(failure_of(e, "delivering records"))
         except _HIDDEN:
@@ -225,14 +246,14 @@ class KafkaPublisher:
         return _stuck("the client failed to deliver records and did not say why")
 
     def _commit(self, producer: Producer) -> Failed | None:
-        deadline = time.monotonic() + COMMIT_DEADLINE_S
+        deadline = Deadline(COMMIT_DEADLINE_S)
         while True:
             try:
                 producer.commit_transaction(COMMIT_TRY_S)
             except KafkaException as e:
                 error = e.args[0]
                 # Unknown outcome: only the same call again may be made, never an abort.
-                if error.retriable() and time.monotonic() < deadline:
+                if error.retriable() and not deadline.expired:
                     continue
                 failure = failure_of(e, "committing a transaction")
                 if error.txn_requires_abort():
@@ -267,5 +288,4 @@ def _close(producer: Producer) -> None:
 
 
 def _stuck(what: str) -> Failed:
-    error = UnavailableError(f"Kafka: {what}", "check the brokers; the relay goes on by itself")
-    return Failed(Verdict.NEW_PRODUCER, error)
+    return Failed(Verdict.NEW_PRODUCER, outage(what))

@@ -8,6 +8,7 @@ from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
 from bridge.kafka.asking import CALL_TIMEOUT_S, NEVER_S, answer_of
+from bridge.kafka.deadline import Deadline
 from bridge.kafka.faults import error_of, made
 from bridge.kafka.settings import KafkaSettings
 
@@ -33,19 +34,29 @@ def remove(settings: KafkaSettings, topics: Iterable[str], groups: Iterable[str]
     """
     admin = made(AdminClient, settings.administrator())
     for topic in topics:
-        _delete(topic, lambda name: admin.delete_topics([name], request_timeout=CALL_TIMEOUT_S))
+        _delete(
+            settings,
+            topic,
+            lambda name: admin.delete_topics([name], request_timeout=CALL_TIMEOUT_S),
+        )
     for group in groups:
-        _delete(group, lambda name: admin.delete_consumer_groups([name], request_timeout=NEVER_S))
+        _delete(
+            settings,
+            group,
+            lambda name: admin.delete_consumer_groups([name], request_timeout=NEVER_S),
+        )
 
 
-def _delete(name: str, ask: Callable[[str], Mapping[str, "Future[None]"]]) -> None:
-    deadline = time.monotonic() + _PATIENCE_S
+def _delete(
+    settings: KafkaSettings, name: str, ask: Callable[[str], Mapping[str, "Future[None]"]]
+) -> None:
+    deadline = Deadline(_PATIENCE_S)
     while True:
         try:
-            answer_of(ask(name)[name])
+            answer_of(ask(name)[name], settings=settings)
         except KafkaException as e:
             code = e.args[0].code()
-            if code in _PASSING and time.monotonic() < deadline:
+            if code in _PASSING and not deadline.expired:
                 time.sleep(_PAUSE_S)
                 continue
             if code not in _GONE:

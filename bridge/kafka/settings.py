@@ -1,11 +1,15 @@
 """librdkafka properties that safety rests on; the user's own pass through beside them."""
 
 import logging
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-__all__ = ["KafkaSettings"]
+from bridge.config.security import MSK_IAM, KafkaSecurity
+from bridge.kafka.tokens import msk_tokens
+
+__all__ = ["READER_GROUP", "KafkaSettings"]
 
 TRANSACTION_TIMEOUT_MS = 15_000
 """The broker ends the transaction of a dead owner after this time; it looks every 10 s."""
@@ -20,6 +24,9 @@ HEARTBEAT_MS = 100
 
 POLL_INTERVAL_MS = 60_000
 """A relay that does not look after its membership for this long has to give up its shards."""
+
+READER_GROUP = "bridge-unused"
+"""The client requires a group of readers; they never join it, and commit no offsets."""
 
 _QUEUE_KBYTES = 2_000_000
 _HUGE = 1_000_000_000
@@ -37,12 +44,23 @@ class KafkaSettings:
     bootstrap_servers: str
     properties: Mapping[str, str]
 
+    @property
+    def security(self) -> KafkaSecurity:
+        """The protocol and the login that the properties select."""
+        return KafkaSecurity(self.properties)
+
+    @property
+    def addresses(self) -> list[str]:
+        """The bootstrap servers as ``host:port``, without librdkafka's ``PROTOCOL://``."""
+        servers = (one.strip().rpartition("://")[2] for one in self.bootstrap_servers.split(","))
+        return [one if re.search(r":\d+$", one) else f"{one}:9092" for one in servers]
+
     def client(self) -> dict[str, Any]:
         """Properties of every client."""
         return {
             "client.id": "bridge",
             "log_level": 4,
-            **self.properties,
+            **self._login(),
             "bootstrap.servers": self.bootstrap_servers,
             "logger": logging.getLogger("bridge.kafka"),
             # Else to ask for a deleted topic brings it back, with the brokers' own settings.
@@ -50,6 +68,14 @@ class KafkaSettings:
             "reconnect.backoff.ms": 50,
             "reconnect.backoff.max.ms": 1_000,
         }
+
+    def _login(self) -> Mapping[str, Any]:
+        """Return the user's properties, with Amazon MSK IAM as librdkafka understands it."""
+        security = self.security
+        if security.mechanism != MSK_IAM:
+            return self.properties
+        tokens = msk_tokens(self.bootstrap_servers)
+        return {**security.properties, "sasl.mechanism": "OAUTHBEARER", "oauth_cb": tokens}
 
     def administrator(self) -> dict[str, Any]:
         """Properties of an administration client."""
@@ -111,7 +137,7 @@ class KafkaSettings:
         """Properties of a consumer without a group that sees committed records only."""
         return {
             **self.client(),
-            "group.id": "bridge-unused",  # required by the client; offsets are never committed
+            "group.id": READER_GROUP,
             "isolation.level": "read_committed",
             "enable.auto.commit": False,
             "enable.auto.offset.store": False,

@@ -13,7 +13,8 @@ from confluent_kafka import (
     TopicPartition,
 )
 
-from bridge.kafka.faults import error_of, made
+from bridge.kafka.asking import BrokerWait
+from bridge.kafka.faults import error_of, made, outage
 from bridge.kafka.settings import KafkaSettings
 
 __all__ = ["TailedRecord", "read_partition", "tail"]
@@ -22,6 +23,7 @@ _PATIENT = {"fetch.wait.max.ms": 50}
 """Whoever follows topics is at their ends most of the time."""
 
 _POLL_S = 0.5
+_SILENCE_LIMIT_S = 30.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,12 +81,17 @@ def read_partition(
     consumer = made(Consumer, settings.reader() | _PATIENT)
     try:
         consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
+        wait = BrokerWait(_SILENCE_LIMIT_S, settings)
         while True:
             message = consumer.poll(_POLL_S)
-            if message is not None and not _is_record(message):
-                return
-            if message is not None:
+            if message is None:
+                if wait.is_over():
+                    raise outage(f"{topic}[{partition}] could not be read to its end")
+            elif _is_record(message):
                 yield _record(topic, message)
+                wait.restart()
+            else:
+                return
     except KafkaException as e:
         raise error_of(e, f"reading topic {topic}") from e
     finally:

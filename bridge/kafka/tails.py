@@ -1,14 +1,13 @@
 """What stands at the ends of partitions, also what no reader of committed records gets."""
 
-import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from bridge.envelope.records import OutboundRecord
-from bridge.errors import UnavailableError
-from bridge.kafka.faults import error_of, made
+from bridge.kafka.asking import POLL_S, BrokerWait
+from bridge.kafka.faults import error_of, made, outage
 from bridge.kafka.offsets import Edge, KafkaOffsets, Place
 from bridge.kafka.settings import KafkaSettings
 
@@ -69,7 +68,7 @@ class KafkaTails:
         consumer = made(Consumer, {**self._settings.reader(), "isolation.level": level})
         try:
             consumer.assign([TopicPartition(*place, spans[place][0]) for place in left])
-            for message in _messages(consumer, left):
+            for message in _messages(consumer, left, BrokerWait(_READ_LIMIT_S, self._settings)):
                 place, offset = _place(message), message.offset() or 0
                 if message.error() is None and offset < spans[place][1]:
                     found[place].append(Written(offset, _record(message)))
@@ -80,11 +79,10 @@ class KafkaTails:
         return found
 
 
-def _messages(consumer: Consumer, left: dict[Place, int]) -> Iterator[Message]:
+def _messages(consumer: Consumer, left: dict[Place, int], wait: BrokerWait) -> Iterator[Message]:
     """Messages until each partition has reached its end; `left` is emptied."""
-    deadline = time.monotonic() + _READ_LIMIT_S
     while left:
-        message = consumer.poll(0.1)
+        message = consumer.poll(POLL_S)
         if message is not None:
             error = message.error()
             if error is not None and error.code() != KafkaError._PARTITION_EOF:
@@ -93,12 +91,9 @@ def _messages(consumer: Consumer, left: dict[Place, int]) -> Iterator[Message]:
             place, offset = _place(message), message.offset() or 0
             if offset + (error is None) >= left.get(place, 0):
                 left.pop(place, None)
-        elif time.monotonic() > deadline:
+        elif wait.is_over():
             (topic, partition), end = next(iter(left.items()))
-            raise UnavailableError(
-                f"Kafka: {topic}[{partition}] could not be read up to offset {end}",
-                "check that the brokers are up; the relay goes on by itself",
-            )
+            raise outage(f"{topic}[{partition}] could not be read up to offset {end}")
 
 
 def _place(message: Message) -> Place:

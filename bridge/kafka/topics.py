@@ -5,7 +5,9 @@ from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import Future
 from dataclasses import dataclass
 from functools import partial
+from typing import TypeVar
 
+import structlog
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import (
     AdminClient,
@@ -21,12 +23,15 @@ from confluent_kafka.admin import (
 from bridge.core.cursor import TopicIdentity
 from bridge.envelope.naming import broker_form
 from bridge.envelope.records import TopicFacts
-from bridge.errors import OperatorError, UnavailableError
-from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of
-from bridge.kafka.faults import error_of, made
+from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.kafka.acl_errors import AclError
+from bridge.kafka.asking import CALL_TIMEOUT_S, answer_of, metadata_of
+from bridge.kafka.deadline import Deadline
+from bridge.kafka.faults import error_of, made, outage
 from bridge.kafka.hearsay import existing_by_the_controller, patiently
 from bridge.kafka.offsets import Edge, KafkaOffsets, Place
 from bridge.kafka.settings import KafkaSettings
+from bridge.kafka.topic_policy import accepted_settings, is_refusal, optional_settings
 
 __all__ = [
     "KafkaTopics",
@@ -36,6 +41,10 @@ __all__ = [
     "heads_topic_name",
     "parked_topic_name",
 ]
+
+T = TypeVar("T")
+
+_log = structlog.get_logger("bridge.kafka")
 
 _METADATA_PAUSE_S = 0.02
 
@@ -97,7 +106,7 @@ class KafkaTopics:
         self._client = settings.administrator()
         self._admin = made(AdminClient, self._client)
         self._offsets = KafkaOffsets(settings)
-        self._servers = settings.bootstrap_servers
+        self._connection = settings
         self._defaults = defaults
 
     def ensure(self, names: Iterable[str]) -> dict[str, TopicFacts]:
@@ -109,25 +118,85 @@ class KafkaTopics:
         return self.facts(wanted)
 
     def create(self, names: Iterable[str], partitions: int, config: Mapping[str, str]) -> None:
-        """Create topics and wait until they have leaders; existing ones are left as they are."""
+        """Create topics and wait until they have leaders; existing ones are left as they are.
+
+        Tuning that the cluster's policy refuses is dropped with a warning.
+        """
         names = list(names)
         self._refuse_collisions(names)
-        new = [
-            NewTopic(
-                name,
-                num_partitions=partitions,
-                replication_factor=self._defaults.replication_factor,
-                config={**config, **self._in_sync()},
-            )
-            for name in names
-        ]
-        futures = self._admin.create_topics(
-            new, operation_timeout=CALL_TIMEOUT_S, request_timeout=CALL_TIMEOUT_S
-        )
-        created = [name for name, future in futures.items() if _was_created(name, future)]
+        config = {**config, **self._in_sync()}
+        created = [name for name in names if self._create(name, partitions, config)]
         described = self._await(names)
         # A broker is named as the leader some time before it has the log and answers as one.
         self._edges(_partitions(described[name] for name in created), Edge.END)
+
+    def refused_tuning(self, name: str, partitions: int, config: Mapping[str, str]) -> list[str]:
+        """Return the settings that `create` would drop; nothing is created.
+
+        Raises:
+            BridgeError: `create` would fail.
+        """
+        config = {**config, **self._in_sync()}
+        if self._refusal_of(name, partitions, config) is None:
+            return []
+        return list(self._negotiate(name, partitions, config)[1])
+
+    def _create(self, name: str, partitions: int, config: Mapping[str, str]) -> bool:
+        """Create a topic; False if it exists."""
+        error = self._request_creation(name, partitions, config, validate_only=False)
+        if error is not None and is_refusal(error):
+            accepted, dropped = self._negotiate(name, partitions, config)
+            for setting, reason in dropped.items():
+                _log.warning(
+                    "topic_setting_dropped",
+                    topic=name,
+                    setting=f"{setting}={config[setting]}",
+                    reason=reason,
+                )
+            error = self._request_creation(name, partitions, accepted, validate_only=False)
+        if error is not None and error.code() != KafkaError.TOPIC_ALREADY_EXISTS:
+            raise error_of(KafkaException(error), f"creating topic {name}")
+        return error is None
+
+    def _negotiate(
+        self, name: str, partitions: int, config: Mapping[str, str]
+    ) -> tuple[dict[str, str], dict[str, str]]:
+        try:
+            brokers = list(self.broker_settings().values())
+        except (AclError, SetupError):
+            brokers = []
+        optional = optional_settings(config, brokers)
+        return accepted_settings(
+            name, config, optional, partial(self._refusal_of, name, partitions)
+        )
+
+    def _refusal_of(self, name: str, partitions: int, config: Mapping[str, str]) -> str | None:
+        error = self._request_creation(name, partitions, config, validate_only=True)
+        if error is None or error.code() == KafkaError.TOPIC_ALREADY_EXISTS:
+            return None
+        if not is_refusal(error):
+            raise error_of(KafkaException(error), f"validating the settings of topic {name}")
+        return error.str()
+
+    def _request_creation(
+        self, name: str, partitions: int, config: Mapping[str, str], *, validate_only: bool
+    ) -> KafkaError | None:
+        topic = NewTopic(name, partitions, self._defaults.replication_factor, config=dict(config))
+        requests = self._admin.create_topics(
+            [topic],
+            validate_only=validate_only,
+            operation_timeout=CALL_TIMEOUT_S,
+            request_timeout=CALL_TIMEOUT_S,
+        )
+        try:
+            self._answer(requests[name])
+        except KafkaException as e:
+            error: KafkaError = e.args[0]
+            return error
+        return None
+
+    def _answer(self, request: "Future[T]") -> T:
+        return answer_of(request, settings=self._connection)
 
     def grow(self, name: str, partitions: int) -> None:
         """Give an internal topic more partitions, and wait until they are there."""
@@ -137,14 +206,14 @@ class KafkaTopics:
             request_timeout=CALL_TIMEOUT_S,
         )[name]
         try:
-            answer_of(future)
+            self._answer(future)
         except KafkaException as e:
             raise error_of(e, f"giving topic {name} {partitions} partitions") from e
-        deadline = time.monotonic() + CALL_TIMEOUT_S
+        deadline = Deadline(CALL_TIMEOUT_S)
         while len(self._describe([name])[name].partitions) < partitions:
-            if time.monotonic() > deadline:
-                raise UnavailableError(
-                    f"Kafka: the new partitions of topic {name} do not appear",
+            if deadline.expired:
+                raise outage(
+                    f"the new partitions of topic {name} do not appear",
                     "check the brokers' controller and metadata, then try again",
                 )
             time.sleep(_METADATA_PAUSE_S)
@@ -158,7 +227,9 @@ class KafkaTopics:
     ) -> dict[str, tuple[TopicFacts, dict[str, str]]]:
         """Facts of the topics that exist, and all their settings."""
         described = self._describe(names)
-        settings = self._settings(ResourceType.TOPIC, described, "topic settings")
+        settings = self._settings(
+            ResourceType.TOPIC, described, f"the settings of {', '.join(described)}"
+        )
         return {name: (_facts(described[name], found), found) for name, found in settings.items()}
 
     def identities(self, names: Iterable[str]) -> dict[str, TopicIdentity]:
@@ -185,10 +256,10 @@ class KafkaTopics:
         Raises:
             UnavailableError: an open transaction hides an end for longer than `limit_s`.
         """
-        deadline = time.monotonic() + limit_s
+        deadline = Deadline(limit_s)
         where = _partitions(self._describe(names).values())
         while (hidden := self._hidden(where)) is not None:
-            if time.monotonic() > deadline:
+            if deadline.expired:
                 raise UnavailableError(
                     f"Kafka: the end of {hidden} is hidden by an open transaction",
                     "everything is published; readers see it once that transaction ends",
@@ -235,11 +306,11 @@ class KafkaTopics:
         self, resources: list[ConfigResource]
     ) -> dict[ConfigResource, dict[str, ConfigEntry]]:
         requests = self._admin.describe_configs(resources, request_timeout=CALL_TIMEOUT_S)
-        return {resource: answer_of(request) for resource, request in requests.items()}
+        return {resource: self._answer(request) for resource, request in requests.items()}
 
     def _metadata(self, doing: str) -> ClusterMetadata:
         try:
-            return self._admin.list_topics(timeout=CALL_TIMEOUT_S)
+            return metadata_of(self._admin, self._connection, None, CALL_TIMEOUT_S)
         except KafkaException as e:
             raise error_of(e, doing) from e
 
@@ -262,22 +333,23 @@ class KafkaTopics:
         found = {}
         for name, future in futures.items():
             try:
-                found[name] = answer_of(future)
+                found[name] = self._answer(future)
             except KafkaException as e:
                 if e.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
                     # It may go on waiting for a controller that is gone; another one asks anew.
                     self._admin = made(AdminClient, self._client)
-                    raise error_of(e, f"asking {self._servers} for topic {name}") from e
+                    servers = self._connection.bootstrap_servers
+                    raise error_of(e, f"asking {servers} for topic {name}") from e
         return found
 
     def _await(self, names: Collection[str]) -> dict[str, TopicDescription]:
         """Topics that exist, once the brokers that are asked know of them."""
-        deadline = time.monotonic() + CALL_TIMEOUT_S
+        deadline = Deadline(CALL_TIMEOUT_S)
         while len(found := self._heard_of(names)) < len(names):
-            if time.monotonic() > deadline:
-                raise UnavailableError(
-                    f"Kafka: topics {', '.join(names)} exist but do not appear",
-                    "check the brokers' controller and metadata; it goes on by itself",
+            if deadline.expired:
+                raise outage(
+                    f"topics {', '.join(names)} exist but do not appear",
+                    "check the brokers' controller and metadata",
                 )
             time.sleep(_METADATA_PAUSE_S)
         return found
@@ -307,16 +379,6 @@ def _brokers(cluster: ClusterMetadata) -> set[int]:
     return {*cluster.brokers, *(broker for one in partitions for broker in one.replicas)}
 
 
-def _was_created(name: str, request: "Future[None]") -> bool:
-    try:
-        answer_of(request)
-    except KafkaException as e:
-        if e.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
-            raise error_of(e, f"creating topic {name}") from e
-        return False
-    return True
-
-
 def _partitions(topics: Iterable[TopicDescription]) -> list[Place]:
     return [(topic.name, one.id) for topic in topics for one in topic.partitions]
 
@@ -334,5 +396,5 @@ def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicF
         retention_ms=number("retention.ms", -1),
         timestamp_before_max_ms=number("message.timestamp.before.max.ms", forever),
         timestamp_after_max_ms=number("message.timestamp.after.max.ms", forever),
-        append_time=settings["message.timestamp.type"] == "LogAppendTime",
+        append_time=settings.get("message.timestamp.type") == "LogAppendTime",
     )

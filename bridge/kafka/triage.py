@@ -23,7 +23,7 @@ _FENCED = frozenset(
 
 _STOP = frozenset(
     {
-        # Going on by itself cannot help: configuration or broker version.
+        # Retrying cannot help: configuration or broker version.
         "_INVALID_ARG",
         "_UNSUPPORTED_FEATURE",
         "_NOT_CONFIGURED",
@@ -35,8 +35,6 @@ _STOP = frozenset(
         "TOPIC_EXCEPTION",  # name refused by the broker: illegal, or collides with another
         "POLICY_VIOLATION",
         "SASL_AUTHENTICATION_FAILED",
-        "_AUTHENTICATION",
-        "_SSL",
     }
 )
 
@@ -45,8 +43,11 @@ def triage(name: str) -> Verdict:
     """Verdict on an error of any Kafka call, by its code name (``_TIMED_OUT``, ``NOT_LEADER…``).
 
     Unlisted errors (time-outs, transport, leader elections, too few replicas or brokers, unknown or
-    aborted transactions, deleted topics, withdrawn rights) end the life of the producer: a new one
+    aborted transactions, deleted topics, withdrawn ACLs) end the life of the producer: a new one
     reads the cursor and so learns what was committed. Nothing is ever skipped.
+
+    ``_AUTHENTICATION`` and ``_SSL`` are among them, because a connection that drops during the
+    handshake gives these, too. `bridge.kafka.diagnosis` identifies a real refusal.
     """
     if name in _FENCED:
         return Verdict.FENCED

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from confluent_kafka import KafkaException, Producer
 
 from bridge.errors import UnavailableError
+from bridge.kafka.faults import outage
 
 __all__ = ["undelivered"]
 
@@ -23,17 +24,17 @@ def undelivered(
     Args:
         partitions: where they may have been going.
     """
-    what = f"Kafka: {records} records were not delivered in time"
-    hint = "check the brokers; the relay goes on by itself"
+    what = f"{records} records were not delivered in time"
+    hint = "check that the brokers are up and reachable"
     if troubles := _troubles(producer, partitions):
         more = len(troubles) - _NAMED
         named = "; ".join(troubles[:_NAMED]) + (f"; and {more} more" if more > 0 else "")
         what = f"{what}: {named}"
         hint = (
             "bring the missing brokers back: fewer replicas in sync than min.insync.replicas take "
-            "no records; the relay goes on by itself"
+            "no records"
         )
-    return UnavailableError(what, hint)
+    return outage(what, hint)
 
 
 def _troubles(producer: Producer, partitions: Iterable[tuple[str, int]]) -> list[str]:

@@ -25,6 +25,8 @@ MESSAGES: Final[Mapping[str, str]] = {
     "group_trouble": "The relay group reports an error.",
     "assignment_outdated": "The group has changed again before its assignment was applied.",
     "throttled": "A broker throttles this client.",
+    "kafka_insecure": "The connection to Kafka is not fully protected.",
+    "topic_setting_dropped": "The cluster refuses a topic setting; its own default applies.",
     # Shards
     "attached": "Connected to the journal; reading continues after this position.",
     "failed": "A step of the shard has failed.",

@@ -3,6 +3,7 @@
 from bridge.config import Config
 from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError
+from bridge.kafka.acls import projection_group_name
 from bridge.kafka.brokers import Brokers, brokers_of
 from bridge.kafka.consuming import GroupConsumer
 from bridge.kafka.from_config import topic_names
@@ -28,7 +29,7 @@ def assemble_worker(
     """
     brokers = brokers or brokers_of(config)
     topics, logs = brokers.topics, PartitionLogs(brokers.settings)
-    group = f"{config.app}--projection--{projection.name}"
+    group = projection_group_name(config.app, projection.name)
     return Worker(
         projection,
         subscription_of(projection, config),

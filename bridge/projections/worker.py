@@ -11,6 +11,7 @@ from bridge.core.projected import Claim
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, UnavailableError
+from bridge.kafka.acl_errors import is_acl_missing_at_start
 from bridge.projections.applying import Applier
 from bridge.projections.claiming import Claims
 from bridge.projections.observer import WorkerObserver
@@ -67,7 +68,7 @@ class Worker:
         self._give_up = asyncio.Event()
         self._ready = asyncio.Event()
         self._assignment = 0
-        self._stopping = False
+        self._stopping = self._has_read = False
         self._subscribed: frozenset[str] = frozenset()
         self._next_look_s = self._next_warning_s = 0.0
 
@@ -98,12 +99,14 @@ class Worker:
             await self._store.open()
             await self._consumer.start(self)
             self._ready.set()
-            failures = 0
+            failures, began_s = 0, _now_s()
             while not self._stopping:
                 try:
                     await self._round()
                     failures, self.error = 0, None
                 except UnavailableError as e:
+                    if is_acl_missing_at_start(e, _now_s() - began_s, has_worked=self._has_read):
+                        raise
                     failures, self.error = failures + 1, e.detached()
                     _log.warning(
                         "unavailable", projection=self._projection.name, code=e.code, error=e.what
@@ -189,6 +192,7 @@ class Worker:
         # Between the fetch and this line nothing else ran: these claims are those of the records.
         owned = {place: self._claims[place] for place in fetched if place in self._claims}
         if owned:
+            self._has_read = True
             await self._take(owned, fetched)
         else:
             await self._pass_markers()

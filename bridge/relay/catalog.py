@@ -11,6 +11,8 @@ from bridge.kafka.topic_identity import require_same, require_untouched
 
 __all__ = ["TopicAdmin", "TopicCatalog"]
 
+_CONNECTION_REFUSED = ("kafka-login", "kafka-tls", "kafka-host", "kafka-protocol")
+
 
 class TopicAdmin(Protocol):
     """The port to the brokers' topics; raises errors of :mod:`bridge.errors`."""
@@ -68,6 +70,8 @@ class TopicCatalog:
             try:
                 self._facts[name] = self._admin.ensure([name])[name]
             except (SetupError, OperatorError) as e:
+                if e.code in _CONNECTION_REFUSED:
+                    raise  # no fault of this topic, so its entities must not be parked
                 refused[name] = f"topic {name} cannot be made: {e.what}"
             else:
                 if problem := self._uneven(self._facts[name]):

@@ -28,6 +28,7 @@ from bridge.core.positions import BinlogPosition, HistoryPosition
 from bridge.core.relay_machine import Phase, RelayMachine
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
+from bridge.kafka.acl_errors import is_acl_missing_at_start
 from bridge.relay.journal_lane import JournalLane
 from bridge.relay.observer import Commit, ShardObserver, ShardReport
 from bridge.relay.publisher_lane import PublisherLane
@@ -85,7 +86,7 @@ class RelayDriver:
         self._inbox: Inbox[Message] = runtime.inbox()
         self._stopping = False
         self.released = False
-        self._turn_ms = self._clock_ms()
+        self._began_ms = self._turn_ms = self._clock_ms()
         self._worker: Worker | None = None
         self.detached_at_ms: float | None = None
         self._reported = self._reported_parkings = (0, 0)
@@ -183,6 +184,10 @@ class RelayDriver:
         self, effect: Effect[OutboundRecord], outcome: Outcome[OutboundRecord], took_ms: float = 0.0
     ) -> None:
         was_running = self._machine.phase is Phase.RUNNING
+        if isinstance(outcome, Failed):
+            running_s = (self._clock_ms() - self._began_ms) / 1000
+            if is_acl_missing_at_start(outcome.error, running_s, has_worked=self.rows > 0):
+                outcome = Failed(Verdict.STOP, outcome.error)
         self._machine.receive(effect, outcome, self._clock_ms())
         if isinstance(effect, AttachJournal):
             self._note_attachment(isinstance(outcome, Attached))

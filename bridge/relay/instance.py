@@ -8,6 +8,7 @@ import structlog
 
 from bridge.core.backoff import Backoff
 from bridge.errors import BridgeError, FencedError, UnavailableError
+from bridge.kafka.acl_errors import AclError
 from bridge.relay.driver import RelayDriver
 from bridge.relay.observer import InstanceReport, ShardReport
 from bridge.relay.ports import Purger
@@ -190,7 +191,7 @@ class RelayInstance:
                 self.report = InstanceReport(error=e.detached())
                 tries += 1
                 pause_ms = _START_RETRY.delay_ms(tries)
-                if self._runtime.clock_ms() + pause_ms > limit_ms:
+                if isinstance(e, AclError) or self._runtime.clock_ms() + pause_ms > limit_ms:
                     raise
                 _log.warning("unavailable", code=e.code, error=e.what, retry_in_s=pause_ms / 1000)
                 self._runtime.pause(pause_ms)

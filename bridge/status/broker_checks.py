@@ -1,8 +1,10 @@
 """Are the brokers able to keep the promise?"""
 
+import re
 from collections.abc import Iterator, Mapping
 
-from bridge.errors import UnavailableError
+from bridge.errors import SetupError
+from bridge.kafka.acl_errors import AclError
 from bridge.kafka.settings import TRANSACTION_TIMEOUT_MS
 from bridge.kafka.topics import KafkaTopics
 from bridge.status.checked import Checked
@@ -12,6 +14,8 @@ __all__ = ["ABOUT", "broker_problems", "check_brokers"]
 ABOUT = "kafka"
 
 _VERIFICATION = "transaction.partition.verification.enable"
+_PROTOCOL_VERSION = "inter.broker.protocol.version"
+_UNKNOWN_HINT = "make sure that the cluster is Kafka 3.6 or later, or gives the same guarantees"
 _MAX_TIMEOUT = "transaction.max.timeout.ms"
 
 
@@ -19,16 +23,19 @@ def check_brokers(topics: KafkaTopics) -> Iterator[Checked]:
     """Version and limits of every broker.
 
     Raises:
-        UnavailableError: no broker can be reached.
+        BridgeError: no broker can be reached, or they refuse the connection.
     """
-    topics.existing()  # first, so that a missing right is told from a missing broker
+    topics.existing()  # first, so that a missing ACL is not confused with a missing broker
     try:
         brokers = topics.broker_settings()
-    except UnavailableError as e:
-        if "AUTHORIZATION" not in e.what:
-            raise
-        what = f"the brokers' settings may not be read, their version is not known: {e.what}"
-        yield Checked("warning", ABOUT, what, "grant DescribeConfigs on the cluster to be sure")
+    except AclError as e:
+        what = "ACL DescribeConfigs on the cluster is missing: the brokers' version is not known"
+        yield Checked(
+            "warning", ABOUT, what, "grant it; `bridge acls` prints all ACLs", code=e.code
+        )
+        return
+    except SetupError as e:  # a managed cluster may refuse the request
+        yield Checked("warning", ABOUT, f"the brokers hide their settings: {e.what}", _UNKNOWN_HINT)
         return
     problems = [p for broker, found in brokers.items() for p in broker_problems(broker, found)]
     yield from problems
@@ -40,12 +47,17 @@ def broker_problems(broker: str, settings: Mapping[str, str]) -> Iterator[Checke
     """What is wrong with one broker.
 
     The protocol tells no version, but this setting came with 3.6 together with what it switches:
-    brokers that verify a partition's transaction before they accept its records.
+    brokers that verify a partition's transaction before they accept its records. A managed
+    broker may hide it, so its absence alone proves nothing.
     """
     verification = settings.get(_VERIFICATION)
-    if verification is None:
-        what = f"broker {broker} has no setting {_VERIFICATION}: it is older than Kafka 3.6"
+    version = re.match(r"(\d+)\.(\d+)", settings.get(_PROTOCOL_VERSION, ""))
+    if verification is None and version and (int(version[1]), int(version[2])) < (3, 6):
+        what = f"broker {broker} has {_PROTOCOL_VERSION}={version[0]}: it is older than Kafka 3.6"
         yield Checked("error", ABOUT, what, "upgrade it: late records could hang a transaction")
+    elif verification is None:
+        what = f"broker {broker} does not show {_VERIFICATION}: its version is not known"
+        yield Checked("warning", ABOUT, what, _UNKNOWN_HINT)
     elif verification != "true":
         what = f"broker {broker} has {_VERIFICATION}={verification}"
         yield Checked("error", ABOUT, what, "set it to true: late records could hang a transaction")

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from bridge.errors import BridgeError, SetupError, UnavailableError
+from bridge.errors import BridgeError, ErrorCode, SetupError, UnavailableError
 from bridge.journals.findings import Finding
 from bridge.status.text import printable
 
@@ -30,6 +30,7 @@ class Checked:
         about: ``configuration``, ``kafka`` or ``journal NAME``.
         hint: what to do about a warning or an error.
         unreachable: an error because a server cannot be asked, not because something is wrong.
+        code: the stable code of its error, if it has one.
     """
 
     level: Level
@@ -37,6 +38,7 @@ class Checked:
     what: str
     hint: str | None = None
     unreachable: bool = False
+    code: ErrorCode | None = None
 
 
 def checked_finding(about: str, finding: Finding) -> Checked:
@@ -46,8 +48,8 @@ def checked_finding(about: str, finding: Finding) -> Checked:
 
 def trouble(about: str, error: BridgeError) -> Checked:
     """An error that ended a check."""
-    unreachable = isinstance(error, UnavailableError)
-    return Checked("error", about, error.what, error.hint, unreachable)
+    unreachable = error.exit_code == UnavailableError.exit_code
+    return Checked("error", about, error.what, error.hint, unreachable, error.code)
 
 
 def guarded(about: str, checks: Iterable[Checked]) -> Iterator[Checked]:
@@ -68,7 +70,10 @@ def exit_code(checks: Iterable[Checked]) -> int:
 
 def checks_json(checks: Iterable[Checked]) -> list[dict[str, Any]]:
     """All checks with stable keys."""
-    return [{"level": c.level, "about": c.about, "what": c.what, "hint": c.hint} for c in checks]
+    return [
+        {"level": c.level, "about": c.about, "what": c.what, "hint": c.hint, "code": c.code}
+        for c in checks
+    ]
 
 
 def checks_text(check: Checked) -> str:

@@ -1,6 +1,6 @@
 """The checks that ask the servers. They write nothing and create nothing."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 
 from bridge.config import Config
@@ -12,6 +12,8 @@ from bridge.journals.witness import REANCHOR
 from bridge.kafka.cursors import CommittedCursor
 from bridge.kafka.from_config import kafka_topics, topic_names
 from bridge.kafka.topics import (
+    COMPACTED_TOPIC_CONFIG,
+    TAG_TOPIC_CONFIG,
     KafkaTopics,
     cursor_topic_name,
     dead_letter_topic_name,
@@ -19,6 +21,7 @@ from bridge.kafka.topics import (
     parked_topic_name,
 )
 from bridge.status import broker_checks
+from bridge.status.acl_checks import check_acls
 from bridge.status.checked import Checked, checked_finding, guarded, trouble
 from bridge.status.configuration_checks import colliding
 from bridge.status.cursors import foreign_database, kept_cursors
@@ -37,11 +40,6 @@ __all__ = ["check_servers"]
 TAG_ROWS = 100_000
 """Rows whose tags are looked at: all of a large journal's would take too long."""
 
-_UNTESTED = (
-    "the rights to create topics and to write to them cannot be tested without doing it: "
-    "the relay says at once when one is missing"
-)
-
 
 def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[Checked]:
     """Brokers, then each journal's database, then its topics.
@@ -52,9 +50,7 @@ def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[
     topics = kafka_topics(config)
     brokers = list(guarded(broker_checks.ABOUT, broker_checks.check_brokers(topics)))
     yield from brokers
-    reachable = not any(check.unreachable for check in brokers)
-    if reachable:
-        yield Checked("note", broker_checks.ABOUT, _UNTESTED)
+    reachable = not any(check.level == "error" and check.code for check in brokers)
     for name in journals:
         about = f"journal {name}"
         database = list(guarded(about, _check_database(config, name)))
@@ -90,6 +86,12 @@ class _JournalTopics:
 
     def check(self) -> Iterator[Checked]:
         with closing(health_of(self._config, self._name, self._topics)) as health:
+            tags = health.tags(TAG_ROWS, 10 * self._config.topics.max_topics)
+            tag_topics = set(self._names.of_tags(tuple(tags)))
+            acls = list(check_acls(self._config, self._name, tag_topics, self._topics.existing()))
+            yield from acls
+            if any(check.level == "error" for check in acls):
+                return  # the checks below would only fail for the same reason
             yield from self._check_kept_log(health)
             yield from self._check_internal_topics()
             try:
@@ -99,7 +101,7 @@ class _JournalTopics:
                 return
             yield from self._check_cursors(found, health)
             cursor = furthest_behind(one.cursor for one in found)
-            yield from self._check_tag_topics(cursor, health)
+            yield from self._check_tag_topics(cursor, health, tag_topics)
 
     def _check_kept_log(self, health: JournalHealth) -> Iterator[Checked]:
         kept, limit = health.kept_log(), self._config.journals[self._name].kept_log_max_bytes
@@ -120,8 +122,23 @@ class _JournalTopics:
         for topic, kind in compacted.items():
             if topic in found:
                 yield from check_compacted_topic(self._about, kind, *found[topic], shards)
+            else:
+                yield from self._check_policy(topic, shards, COMPACTED_TOPIC_CONFIG)
         if dead_letters in found:
             yield from check_dead_letter_topic(self._about, *found[dead_letters])
+        else:  # it is created as tag topics are
+            partitions = self._config.topics.partitions
+            yield from self._check_policy(dead_letters, partitions, TAG_TOPIC_CONFIG)
+
+    def _check_policy(
+        self, topic: str, partitions: int, settings: Mapping[str, str]
+    ) -> Iterator[Checked]:
+        if refused := self._topics.refused_tuning(topic, partitions, settings):
+            what = f"the cluster refuses {', '.join(refused)} for topic {topic}"
+            hint = (
+                "the relay will create it with the cluster's defaults for these; no event is lost"
+            )
+            yield Checked("warning", self._about, what, hint)
 
     def _check_cursors(
         self, found: list[CommittedCursor], health: JournalHealth
@@ -144,12 +161,13 @@ class _JournalTopics:
         if refusal := numbering_problem(self._config, self._name, health, found[0].cursor):
             yield trouble(self._about, refusal)
 
-    def _check_tag_topics(self, cursor: Cursor | None, health: JournalHealth) -> Iterator[Checked]:
+    def _check_tag_topics(
+        self, cursor: Cursor | None, health: JournalHealth, tag_topics: set[str]
+    ) -> Iterator[Checked]:
         stored = cursor.topics if cursor else ()
         known = {topic.name for topic in stored}
         limit = self._config.topics.max_topics
-        tags = health.tags(TAG_ROWS, 10 * limit)
-        wanted = known | set(self._names.of_tags(tuple(tags)))
+        wanted = known | tag_topics
         internal = {name for name in known if name.startswith(f"{self._config.app}--")}
         yield from self._check_names(wanted - internal, limit)
         found = self._topics.facts_and_settings(sorted(wanted))

@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 
 from bridge.envelope.content import content_of
 from bridge.errors import UnavailableError
-from bridge.kafka.faults import error_of
+from bridge.kafka.faults import error_of, made
 from bridge.kafka.partition_logs import PartitionLogs
 from bridge.kafka.settings import KafkaSettings
 from bridge.verify.meter import Meter, unseen
@@ -88,7 +88,7 @@ def read_records(
     if not unread:
         return
     of, done = sum(end - spans[place][0] for place, end in unread.items()), 0
-    consumer = Consumer({**settings.reader(), **_MEMORY})
+    consumer = made(Consumer, {**settings.reader(), **_MEMORY})
     try:
         consumer.assign([TopicPartition(t, p, spans[t, p][0]) for t, p in unread])
         for block in _blocks(consumer, unread):

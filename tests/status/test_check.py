@@ -22,7 +22,7 @@ def checks(shop: Shop, code: int, *options: str) -> list[dict[str, Any]]:
     assert answer.code == code, str(answer)
     assert set(answer.json) == {"checks"}
     found = answer.json["checks"]
-    assert all(set(one) == {"level", "about", "what", "hint"} for one in found)
+    assert all(set(one) == {"level", "about", "what", "hint", "code"} for one in found)
     return list(found)
 
 
@@ -70,7 +70,7 @@ def test_everything_in_order(shop: Shop) -> None:
     said = "\n".join(of_level("ok", found))
     for part in ("prepared", "the one that the cursor names", "cursor topic", f"{shop.app}.red"):
         assert part in said
-    assert "rights to create topics" in of_level("note", found)[0]
+    assert "Kafka allows all" in said
     assert "ok       kafka:" in shop.bridge("check", "--connect").out
 
 
@@ -125,7 +125,13 @@ def test_an_unreachable_broker(shop: Shop, command: str, monkeypatch: pytest.Mon
     ("changed", "problem"),
     [
         ({}, None),
-        ({"transaction.partition.verification.enable": None}, "older than Kafka 3.6"),
+        (
+            {
+                "transaction.partition.verification.enable": None,
+                "inter.broker.protocol.version": "3.5-IV2",
+            },
+            "older than Kafka 3.6",
+        ),
         ({"transaction.partition.verification.enable": "false"}, "enable=false"),
         ({"transaction.max.timeout.ms": "14999"}, "15000 is needed"),
         ({"transaction.max.timeout.ms": "15000"}, None),
@@ -138,6 +144,12 @@ def test_brokers_that_cannot_keep_the_promise(
     found = list(broker_problems("1", settings))
     assert [one.level for one in found] == ([] if problem is None else ["error"])
     assert problem is None or problem in found[0].what
+
+
+def test_a_broker_that_hides_its_settings_is_not_called_too_old() -> None:
+    [found] = broker_problems("1", {"num.partitions": "6"})
+    assert found.level == "warning"
+    assert "version is not known" in found.what
 
 
 def test_topics_made_by_somebody_else(shop: Shop) -> None:

@@ -1,0 +1,84 @@
+"""The life of librdkafka clients: creating them, calling them in the background, freeing them."""
+
+import gc
+import logging
+import threading
+import weakref
+from collections.abc import Callable
+from concurrent.futures import Future, wait
+from typing import Any, TypeVar
+
+from confluent_kafka import KafkaException
+
+from bridge.errors import ConfigError
+
+__all__ = ["create_client", "free_clients", "has_live_clients", "in_background"]
+
+T = TypeVar("T")
+
+_FREE_LIMIT_S = 2.0
+
+# A client cannot be referenced weakly. Its logger can, and is released after its threads end.
+_loggers_of_live_clients: "weakref.WeakSet[logging.LoggerAdapter[Any]]" = weakref.WeakSet()
+_collecting = threading.Lock()
+
+
+def create_client(client: Callable[[dict[str, Any]], T], properties: dict[str, Any]) -> T:
+    """Create a producer, consumer or admin client.
+
+    Raises:
+        ConfigError: it refuses a property.
+        BridgeError: no token for its login can be obtained.
+    """
+    if "oauth_cb" in properties:
+        # Called by the client, a failure would cost 10 s and lose its cause.
+        properties["oauth_cb"](None)
+    logger = logging.LoggerAdapter(properties["logger"])
+    try:
+        created = client({**properties, "logger": logger})
+    except KafkaException as e:
+        raise ConfigError(
+            f"Kafka: the client refuses its properties: {e.args[0].str()}",
+            "correct kafka.properties",
+        ) from e
+    _loggers_of_live_clients.add(logger)
+    return created
+
+
+def in_background(call: Callable[[], T]) -> "Future[T]":
+    """Run a blocking call on a daemon thread, so that the caller can stop waiting for it."""
+    future: Future[T] = Future()
+    pending = [call]
+
+    def run() -> None:
+        # Neither the thread nor a traceback may keep the call's client alive.
+        try:
+            result = pending.pop()()
+        except Exception as e:  # noqa: BLE001 - raised again by the future
+            future.set_exception(e.with_traceback(None))
+        else:
+            future.set_result(result)
+
+    threading.Thread(target=run, name="bridge-kafka", daemon=True).start()
+    return future
+
+
+def has_live_clients() -> bool:
+    """Say whether a client's threads may be running.
+
+    A process must not exit normally then: OpenSSL's exit handler frees its state under these
+    threads, and one that is in a handshake crashes with SIGSEGV.
+    """
+    return _collecting.locked() or bool(_loggers_of_live_clients)
+
+
+def free_clients() -> None:
+    """Destroy the clients that only garbage refers to, before the process exits."""
+    if has_live_clients():
+        gc.unfreeze()
+        wait([in_background(_collect)], _FREE_LIMIT_S)  # a client may be stuck in a DNS lookup
+
+
+def _collect() -> None:
+    with _collecting:  # the collector clears weak references before it destroys a client
+        gc.collect()

@@ -1,0 +1,77 @@
+"""Which topic settings may be dropped when a managed cluster's policy refuses them."""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+
+from confluent_kafka import KafkaError
+
+from bridge.errors import SetupError
+
+__all__ = ["accepted_settings", "is_refusal", "optional_settings"]
+
+_TUNING = frozenset(
+    {
+        "segment.bytes",
+        "segment.ms",
+        "min.cleanable.dirty.ratio",
+        # The relay reads these back from the topic, and sends no event that they would reject.
+        "message.timestamp.type",
+        "message.timestamp.after.max.ms",
+        "message.timestamp.before.max.ms",
+    }
+)
+"""Settings without which no event is lost, duplicated or reordered."""
+
+_KAFKA_DEFAULTS = {"min.insync.replicas": "1", "unclean.leader.election.enable": "false"}
+"""Settings that a topic inherits under the same name; assumed where brokers hide their own."""
+
+
+def is_refusal(error: KafkaError) -> bool:
+    """Say whether a cluster has refused a topic for its settings."""
+    if error.code() == KafkaError.INVALID_CONFIG:
+        # Apache Kafka before 3.6 does not know the timestamp limits, and must not be used.
+        return "Unknown topic config" not in error.str()
+    return bool(error.code() == KafkaError.POLICY_VIOLATION)
+
+
+def optional_settings(wanted: Mapping[str, str], brokers: Sequence[Mapping[str, str]]) -> set[str]:
+    """Return the names of the tuning, and of the settings that every broker has as its default."""
+    same = {
+        name
+        for name, default in _KAFKA_DEFAULTS.items()
+        if all(found.get(name, default) == wanted.get(name) for found in brokers or [{}])
+    }
+    return (same | _TUNING) & wanted.keys()
+
+
+def accepted_settings(
+    topic: str,
+    wanted: Mapping[str, str],
+    optional: Collection[str],
+    refusal_of: Callable[[Mapping[str, str]], str | None],
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the wanted settings that the cluster accepts, and its reason for each other one.
+
+    Args:
+        optional: names of the settings that may be dropped.
+        refusal_of: validates a topic with these settings; returns why it would be refused.
+
+    Raises:
+        SetupError: the topic is refused even without the optional settings.
+    """
+    accepted = {name: value for name, value in wanted.items() if name not in optional}
+    if (reason := refusal_of(accepted)) is not None:
+        needed = ", ".join(f"{name}={value}" for name, value in accepted.items())
+        raise SetupError(
+            f"Kafka: the cluster's policy refuses topic {topic} with {needed}: {reason}",
+            "these settings keep events from being lost: have them allowed, or create the topic "
+            "yourself; if the policy is about sizes, change topics.partitions or "
+            "topics.replication_factor",
+            code="kafka-policy",
+        )
+    dropped = {}
+    for name in (name for name in wanted if name in optional):
+        if (reason := refusal_of({**accepted, name: wanted[name]})) is None:
+            accepted[name] = wanted[name]
+        else:
+            dropped[name] = reason
+    return accepted, dropped

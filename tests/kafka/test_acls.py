@@ -1,0 +1,50 @@
+"""What `bridge acls` prints. That it is enough is tested on a real broker, in `integration`."""
+
+import json
+
+import pytest
+from ruamel.yaml import YAML
+
+from tests.hostile.relays import Bridge
+
+
+@pytest.fixture
+def bridge(tmp_path):
+    config = {
+        "app": "shop",
+        "kafka": {"bootstrap_servers": "PLAINTEXT://kafka"},
+        "journals": {"orders": {"url": "postgresql://localhost/shop", "layout": "bridge"}},
+    }
+    (tmp_path / "bridge.yaml").write_text(json.dumps(config))
+    return Bridge(tmp_path / "bridge.yaml", tmp_path / "log")
+
+
+@pytest.mark.parametrize(
+    ("topics", "expected"),
+    [
+        ({}, {"shop.": "prefix"}),
+        ({"name": "{journal}.{tag}.v1"}, {"orders.": "prefix"}),
+        ({"name": "{tag}.events"}, {"*": "literal"}),
+        (
+            {"map": {"a": "shop.b", "c": "other"}, "all": "all"},
+            {"shop.": "prefix", "other": "literal", "all": "literal"},
+        ),
+        ({"include": ["red", "blue"], "exclude": ["blue"]}, {"shop.red": "literal"}),
+    ],
+)
+def test_tag_topics_are_covered_as_narrowly_as_possible(bridge, topics, expected):
+    configured = bridge.but_for("topics", topics, "topics")
+    printed = configured.call("acls", "--format", "strimzi", "--role", "projections")
+    resources = [acl["resource"] for acl in YAML(typ="safe").load(printed)]
+    assert {r["name"]: r["patternType"] for r in resources if r["type"] == "topic"} == expected
+
+
+def test_a_store_without_an_order_needs_its_heads_topic(bridge):
+    journal = {"url": "cassandra://localhost/shop", "layout": "bridge"}
+    assert "--heads" not in bridge.call("acls")
+    assert "shop--orders--heads" in bridge.but_for("journals.orders", journal, "c").call("acls")
+
+
+def test_the_script_names_the_principal_and_the_brokers(bridge):
+    assert "kafka:9092 --add --allow-principal User:shop " in bridge.call("acls")
+    assert "'User:CN=shop, O=me'" in bridge.call("acls", "--principal", "CN=shop, O=me")

@@ -1,0 +1,55 @@
+"""Clients that are dropped are freed, and a process exits cleanly with those that are not."""
+
+import gc
+import subprocess
+import sys
+
+import pytest
+
+from bridge.errors import UnavailableError
+from bridge.kafka import clients, diagnosis, topics
+from bridge.kafka.settings import KafkaSettings
+from tests.services.ports import reserve_port
+from tests.waiting import wait_until
+
+
+def test_an_outage_leaves_no_client_behind(monkeypatch):
+    monkeypatch.setattr(diagnosis, "_LIMIT_S", 0.5)
+    monkeypatch.setattr(topics, "CALL_TIMEOUT_S", 3.0)
+    port = reserve_port()
+    settings = KafkaSettings(f"127.0.0.1:{port.number}", {})
+    before = set(clients._loggers_of_live_clients)
+    gc.disable()
+    try:
+        with pytest.raises(UnavailableError) as outage:
+            topics.KafkaTopics(settings, topics.TopicDefaults(1, 1)).existing()
+        assert outage.value.code == "kafka-unavailable"
+        del outage
+        wait_until(lambda: set(clients._loggers_of_live_clients) <= before, what="no client lives")
+    finally:
+        gc.enable()
+        port.release()
+
+
+_KEEPS_A_CLIENT = """
+import atexit, sys
+from bridge.cli import exits
+
+def run(_arguments):
+    from confluent_kafka import Producer
+    from bridge.kafka.clients import create_client
+    import logging
+    sys.kept = create_client(Producer, {"logger": logging.getLogger("bridge.kafka")})
+    atexit.register(print, "the application's exit handler")
+    return 3
+
+exits.run = run
+exits.main()
+"""
+
+
+def test_a_live_client_changes_neither_exit_code_nor_exit_handlers():
+    ended = subprocess.run(
+        [sys.executable, "-c", _KEEPS_A_CLIENT], capture_output=True, text=True, check=False
+    )
+    assert (ended.returncode, ended.stdout) == (3, "the application's exit handler\n")
