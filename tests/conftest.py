@@ -28,6 +28,7 @@ from tests.services import (
     resolve_postgres,
 )
 from tests.services.mysql import READABLE_LOG
+from tests.services.shared_kafka import offer_to_workers, shared_broker
 
 if TYPE_CHECKING:
     from tests.services.cassandra import CassandraServer
@@ -69,10 +70,19 @@ _SHARED_POSTGRES = {
     "fsync": "off",
 }
 
-# It is never killed, so it need not be missed soon; and is not when the machine stands still.
-_SHARED_KAFKA = {"broker.session.timeout.ms": "120000"}
-
 _DEAR_SERVERS = ("cassandra", "fragile_kafka")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Share one Kafka broker between xdist workers.
+
+    Each worker keeps its own PostgreSQL and MariaDB. They start in a second or two, and open
+    transactions, replication slots and the binary log are visible to every database on a server.
+    """
+    if config.getoption("numprocesses", None) and not hasattr(config, "workerinput"):
+        offer = ExitStack()
+        offer.enter_context(offer_to_workers())
+        config.add_cleanup(offer.close)
 
 
 def pytest_report_header() -> list[str]:
@@ -195,7 +205,7 @@ def mongodb_url(mongodb: "MongodbServer") -> Iterator[str]:
 @pytest.fixture(scope="session")
 def kafka() -> Iterator[KafkaBroker]:
     """The Kafka broker that tests share. To break a broker, take `private_kafka`."""
-    with _or_fail(resolve_kafka).start(1, _SHARED_KAFKA) as broker:
+    with _or_fail(shared_broker) as broker:
         yield broker
 
 
@@ -273,9 +283,13 @@ def logged_url(mysql_database: Callable[..., str], mysql_product: str) -> str:
 
 
 @pytest.fixture
-def app() -> str:
+def app(request: pytest.FixtureRequest) -> Iterator[str]:
     """A fresh app name: topics and transactional ids below it belong to one test."""
-    return f"app-{uuid.uuid4().hex[:10]}"
+    name = f"app-{uuid.uuid4().hex[:10]}"
+    broker = request.getfixturevalue("kafka") if "kafka" in request.fixturenames else None
+    yield name
+    if broker is not None:
+        broker.delete_topics(prefix=name)
 
 
 @pytest.fixture

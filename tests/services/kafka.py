@@ -7,6 +7,7 @@ import subprocess
 import uuid
 from base64 import urlsafe_b64encode
 from collections.abc import Mapping, Sequence
+from concurrent.futures import wait
 from contextlib import ExitStack
 from pathlib import Path
 from types import TracebackType
@@ -29,7 +30,7 @@ from tests.waiting import wait_until
 __all__ = ["KafkaBroker", "KafkaFactory", "NodePorts", "kafka_properties", "local_kafka"]
 
 _READY_LIMIT_S = 90.0
-_HEAP = ("-Xms128m", "-Xmx384m", "-XX:+UseSerialGC")
+_HEAP = ("-Xms128m", "-Xmx512m", "-XX:+UseSerialGC")
 _LOG4J = """\
 status=error
 rootLogger.level=warn
@@ -97,6 +98,13 @@ class KafkaBroker:
         """End a `pause`: SIGCONT."""
         for runner in self._chosen(node):
             runner.resume()
+
+    def delete_topics(self, prefix: str) -> None:
+        """Delete a test's topics, so that later tests need not load their metadata."""
+        admin = AdminClient({"bootstrap.servers": self.bootstrap_servers, "log_level": 0})
+        names = [name for name in admin.list_topics(timeout=60).topics if name.startswith(prefix)]
+        if names:
+            wait(admin.delete_topics(names).values(), 60)
 
     def refuse_writes(self, node: int) -> None:
         """Every write of a node to a file fails from now on, as on a full disk, until `start`.

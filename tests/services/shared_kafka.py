@@ -1,0 +1,56 @@
+"""One Kafka broker for all xdist workers of a run: each JVM costs a start and a warm-up.
+
+The controller process owns the broker, so it outlives every worker. It is started when the first
+worker asks for its address.
+"""
+
+import os
+import threading
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from multiprocessing.connection import Client, Listener
+
+from tests.services.kafka import KafkaBroker
+from tests.services.resolver import resolve_kafka
+from tests.services.runners import GivenRunner
+
+__all__ = ["offer_to_workers", "shared_broker"]
+
+_SOCKET_VARIABLE = "BRIDGE_TEST_KAFKA_SOCKET"
+
+# It is never killed, so its session must not expire when the machine stalls.
+_SETTINGS = {"broker.session.timeout.ms": "120000"}
+
+
+@contextmanager
+def offer_to_workers() -> Iterator[None]:
+    """Serve the broker's address to child processes until the block ends."""
+    name = os.environ[_SOCKET_VARIABLE] = f"bridge-test-kafka-{uuid.uuid4().hex}"
+    with ExitStack() as started:
+        listener = Listener(f"\0{name}")  # an abstract socket, which ends with the process
+        threading.Thread(target=_serve, args=(listener, started), daemon=True).start()
+        yield
+
+
+def _serve(listener: Listener, started: ExitStack) -> None:
+    broker: KafkaBroker | None = None
+    while True:
+        with listener.accept() as worker:
+            try:
+                broker = broker or started.enter_context(resolve_kafka().start(1, _SETTINGS))
+                worker.send(broker.bootstrap_servers)
+            except Exception as error:  # noqa: BLE001 - raised in the worker, by its test
+                worker.send(error)
+
+
+def shared_broker() -> KafkaBroker:
+    """Return the controller's broker in a worker; start one in a run without workers."""
+    name = os.environ.get(_SOCKET_VARIABLE)
+    if name is None:
+        return resolve_kafka().start(1, _SETTINGS)
+    with Client(f"\0{name}") as controller:
+        reply = controller.recv()
+    if isinstance(reply, Exception):
+        raise reply
+    return KafkaBroker(reply, [GivenRunner()])
