@@ -57,8 +57,9 @@ j.bridge_txid IS NULL
 
 -- name: has_foreign_ids
 -- The same by looks into the index, which end there whatever the planner believes of the table.
-SELECT coalesce((SELECT max({txid}) FROM {read_table}) >= pg_snapshot_xmax(pg_current_snapshot()),
-                false)
+-- PostgreSQL has max(xid8) only from version 15.
+SELECT coalesce((SELECT {txid} FROM {read_table} WHERE {txid} IS NOT NULL
+                 ORDER BY {txid} DESC LIMIT 1) >= pg_snapshot_xmax(pg_current_snapshot()), false)
   OR EXISTS (SELECT FROM pg_snapshot_xip(pg_current_snapshot()) AS unended (id),
              LATERAL (SELECT {txid} AS id FROM {read_table} WHERE {txid} >= unended.id
                       ORDER BY {txid} LIMIT 1) AS nearest
