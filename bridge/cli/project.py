@@ -1,6 +1,7 @@
 """``bridge project``."""
 
 import asyncio
+from collections.abc import Coroutine
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING
 
@@ -63,11 +64,26 @@ async def _run(
             running = await stack.enter_async_context(run_beside(worker))
             await stack.enter_async_context(monitor.checking(worker))
 
+        stopped = asyncio.Event()
+
         def end() -> None:
-            loop.call_soon_threadsafe(running.stop)  # wakes the loop, also from a signal handler
+            loop.call_soon_threadsafe(stopped.set)  # wakes the loop, also from a signal handler
 
         stop.pass_to(end)
-        if until_caught_up:
-            await running.until_caught_up()
-        else:
-            await running.ended()
+        # Leaving the block stops the worker, and cancels a batch that hangs on its database.
+        await _first_of(
+            stopped.wait(), running.until_caught_up() if until_caught_up else running.ended()
+        )
+
+
+async def _first_of(*waits: Coroutine[None, None, object]) -> None:
+    """Wait until one of them ends or fails, and cancel the others."""
+    tasks = [asyncio.create_task(wait) for wait in waits]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        for task in done:
+            task.result()
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)

@@ -61,6 +61,9 @@ class ShardMaker(Protocol):
     def prepare(self) -> None:
         """Make what all relays need; called first; raises errors of :mod:`bridge.errors`."""
 
+    def interrupt(self) -> None:
+        """Make `prepare` stop waiting for the database; safe in a signal handler."""
+
     def warm(self, shard: int) -> None:
         """Keep ready, until its `driver` is made, what fences nobody; returns at once."""
 
@@ -138,6 +141,7 @@ class RelayInstance:
     def stop(self) -> None:
         """Ask for a clean end; safe in a signal handler and from any thread."""
         self._stopping = True
+        self._maker.interrupt()
         if self._purger is not None:
             self._purger.stop()
         for run in list(self._runs.values()):

@@ -1,5 +1,6 @@
 """The relays of a journal's shards, wired from the configuration."""
 
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
 from bridge.config import Config
@@ -32,13 +33,15 @@ from bridge.relay.left_open import LeftOpen
 from bridge.relay.observer import ShardObserver
 from bridge.relay.ports import Sieve
 from bridge.relay.publisher_lane import PublisherLane
-from bridge.relay.runtime import Runtime
+from bridge.relay.runtime import Inbox, Runtime
 from bridge.relay.standby import ShardClients, Standby
 
 __all__ = ["BATCH_BYTES", "RelayShards", "ReshardingStep", "publisher_of"]
 
 BATCH_BYTES = 1_048_588
 """Kafka's default ``max.message.bytes``; smaller limits of topics are learned as they are used."""
+
+_PROBE_WAIT_MS = 1_000.0
 
 _LOG_COMMIT_MS = 10_000.0
 """How often a relay commits how far it is in a log that has nothing for it: the log is purged."""
@@ -101,6 +104,7 @@ class RelayShards:
         self._standbys: dict[int, Standby] = {}
         self._step = step
         self._shards = shards
+        self._probed: Inbox[tuple[Exception] | tuple[()]] = runtime.inbox()
 
     def prepare(self) -> None:
         """See the protocol; internal topics that are missing are created."""
@@ -121,15 +125,33 @@ class RelayShards:
                 )
             )
 
+    def interrupt(self) -> None:
+        """See the protocol."""
+        self._probed.put(())
+
     def _require_journal(self) -> None:
-        """Who cannot reach the database must not take shards from others that can."""
-        health = open_health(self._config, self._journal)
+        """A relay that cannot reach the database must not take shards from others that can.
+
+        The probe has its own thread: a silent database must not delay `interrupt`.
+        """
+        self._runtime.spawn("bridge-probe", self._probe_journal)
+        while (errors := self._probed.get(_PROBE_WAIT_MS)) is None:
+            pass
+        if errors:
+            raise errors[0]
+
+    def _probe_journal(self) -> None:
         try:
-            health.blockers()
-        except (OperatorError, SetupError):
-            pass  # the shards say what is wrong with it
-        finally:
-            health.close()
+            # The shards report a journal that is reachable but not usable.
+            with (
+                closing(open_health(self._config, self._journal)) as health,
+                suppress(OperatorError, SetupError),
+            ):
+                health.blockers()
+        except Exception as error:  # noqa: BLE001 - raised by `_require_journal`
+            self._probed.put((error,))
+        else:
+            self._probed.put(())
 
     def warm(self, shard: int) -> None:
         """See the protocol."""

@@ -69,6 +69,9 @@ class _Maker:
         self.before_prepared: Callable[[], None] = lambda: None
         self._runtime, self._finishes = runtime, finishes
 
+    def interrupt(self) -> None:
+        pass
+
     def prepare(self) -> None:
         self.before_prepared()
 

@@ -80,6 +80,9 @@ class SimShards:
     tokens: Iterator[int]
     ordering: str
 
+    def interrupt(self) -> None:
+        pass
+
     def prepare(self) -> None:
         """See the protocol."""
         MemoryTopics(self.link, self.partitions).facts(self.facts)
