@@ -18,7 +18,7 @@ __all__ = [
 LAYERS: tuple[frozenset[str], ...] = (
     frozenset({"errors", "redact"}),
     frozenset({"core"}),
-    frozenset({"envelope", "layouts", "logs"}),
+    frozenset({"drivers", "envelope", "layouts", "logs"}),
     frozenset({"config", "writer"}),
     frozenset({"journals", "kafka", "readmodels"}),
     frozenset({"relay", "projections", "verify", "status"}),

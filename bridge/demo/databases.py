@@ -6,12 +6,12 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
-from importlib.util import find_spec
 from typing import Any, Protocol
 
 from bridge.core.rows import RowKey
 from bridge.demo.story import TAG, Deposit
-from bridge.errors import ConfigError, SetupError
+from bridge.drivers.extras import require_driver
+from bridge.errors import ConfigError
 from bridge.journals.named_sql import named_statements
 from bridge.journals.sqlite.session import database_errors, path_of
 
@@ -255,11 +255,7 @@ def open_database(url: str, run: str) -> Database:
     if scheme == "sqlite":
         return SqliteDatabase(url)
     if scheme in {"postgresql", "postgres"}:
-        if find_spec("psycopg") is None:
-            raise SetupError(
-                "--journal: there is no driver for PostgreSQL",
-                "install it: pip install 'psycopg[binary]'",
-            )
+        require_driver("postgresql")
         return PostgresDatabase(f"postgresql://{url.partition('://')[2]}", run.replace("-", "_"))
     raise ConfigError(
         f"--journal: no journal in {scheme or 'this'}",

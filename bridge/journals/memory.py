@@ -8,7 +8,8 @@ from bridge.core.paging import cut_page
 from bridge.core.positions import Position, WindowPosition
 from bridge.core.rows import JournalRow, Page, RowKey
 from bridge.core.snapshot import GENESIS, in_window
-from bridge.errors import OperatorError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import OperatorError
 from bridge.journals.base import RECENT_EVENTS, PageLimits
 from bridge.journals.memory_database import MemoryDatabase
 from bridge.journals.memory_identity import MemoryIdentity
@@ -144,6 +145,4 @@ class MemoryJournal:
 
     def _require_attached(self) -> None:
         if self._life != self._database.lives:
-            raise UnavailableError(
-                f"journal {self._name} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self._name)

@@ -6,7 +6,7 @@ from bridge.core.cursor import Cursor, JournalIdentity
 from bridge.core.id_ranges import IdRange, IdRanges
 from bridge.core.paging import cut_page
 from bridge.core.rows import JournalRow, RowKey
-from bridge.errors import UnavailableError
+from bridge.drivers.failures import not_connected
 from bridge.journals.base import PageLimits
 from bridge.journals.gaps.database import Fence
 from bridge.journals.memory_database import MemoryDatabase
@@ -137,6 +137,4 @@ class MemoryGaps:
 
     def _require_connected(self) -> None:
         if self._life != self._database.lives:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)

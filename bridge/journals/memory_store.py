@@ -14,7 +14,7 @@ from bridge.core.store_questions import (
     IndexKey,
     IndexRead,
 )
-from bridge.errors import UnavailableError
+from bridge.drivers.failures import not_connected
 from bridge.journals.memory_database import MemoryDatabase
 from bridge.journals.memory_identity import MemoryIdentity
 from bridge.journals.witness import new_token
@@ -148,8 +148,6 @@ class MemoryStore:
 
     def _rows(self) -> list[JournalRow]:
         if self._life != self._database.lives:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)
         with self._database.lock:
             return [stored.row for stored in self._database.rows()]

@@ -8,7 +8,8 @@ from bridge.core.gtids import Gtid, GtidState
 from bridge.core.paging import cut_page
 from bridge.core.positions import BinlogPosition, Place, Position, WalPosition
 from bridge.core.rows import JournalRow, Page, RowKey
-from bridge.errors import OperatorError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import OperatorError
 from bridge.journals.base import RECENT_EVENTS, PageLimits
 from bridge.journals.memory_database import MemoryDatabase
 from bridge.journals.memory_identity import MemoryIdentity
@@ -113,9 +114,7 @@ class MemoryWalJournal:
 
     def _require_attached(self) -> None:
         if self._life != self._database.lives:
-            raise UnavailableError(
-                f"journal {self._name} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self._name)
 
 
 class MemoryBinlogJournal(MemoryWalJournal):

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING
 
 from bridge.config import Config, Journal
+from bridge.drivers.extras import require_driver
 from bridge.journals.base import Installer, PageLimits
 from bridge.journals.base import Journal as JournalPort
 from bridge.journals.gaps.journal import GapsJournal
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 __all__ = [
     "generic_tables",
     "is_generic",
+    "journal_with_driver",
     "mysql_table",
     "open_health",
     "open_installer",
@@ -76,6 +78,13 @@ def generic_tables(journal: Journal) -> "BridgeTables":
     return BridgeTables(journal.schema_name, counted=journal.strategy == "counter")
 
 
+def journal_with_driver(config: Config, name: str) -> Journal:
+    """Return a journal's configuration; raise `SetupError` if its extra is not installed."""
+    journal = config.journals[name]
+    require_driver(journal.database, journal.strategy)
+    return journal
+
+
 def is_generic(journal: Journal) -> bool:
     """Whether a journal is read by SQLAlchemy alone."""
     return journal.database == "generic" or journal.strategy == "counter"
@@ -99,7 +108,7 @@ def open_journal(
         heads: what is published of the shard's entities, which a store without an order needs to be
             read; None: for whoever reads nothing.
     """
-    journal = config.journals[name]
+    journal = journal_with_driver(config, name)
     if journal.database == "sqlite":
         return SqliteJournal(
             app=config.app,
@@ -187,7 +196,7 @@ def open_journal(
 
 def open_installer(config: Config, name: str) -> Installer:
     """The installer of a configured journal."""
-    journal = config.journals[name]
+    journal = journal_with_driver(config, name)
     if journal.database == "sqlite":
         return SqliteInstaller(config.app, name, journal.read_url(), sqlite_table(journal))
     if journal.strategy == "watermark":
@@ -216,7 +225,7 @@ def open_health(config: Config, name: str, heads: HeadsView | None = None) -> Jo
         heads: what is published of all entities, without which a store without an order cannot say
             how much waits.
     """
-    journal = config.journals[name]
+    journal = journal_with_driver(config, name)
     if journal.database == "sqlite":
         return SqliteHealth(config.app, name, journal.read_url(), sqlite_table(journal))
     if journal.strategy == "watermark":
@@ -246,7 +255,7 @@ def open_outbox(config: Config, name: str) -> Outbox | None:
 
     None if nothing is to be purged.
     """
-    journal = config.journals[name]
+    journal = journal_with_driver(config, name)
     if journal.strategy == "wal":
         from bridge.journals.postgres.wal.retention import WalRetention  # noqa: PLC0415 - an extra
 

@@ -6,7 +6,10 @@ from contextlib import contextmanager
 from sqlalchemy.exc import DBAPIError, InterfaceError, OperationalError, ProgrammingError
 from sqlalchemy.exc import TimeoutError as PoolTimeoutError
 
-from bridge.errors import BridgeError, SetupError, UnavailableError
+from bridge.drivers.engines import connection_error
+from bridge.drivers.failures import network_error
+from bridge.errors import BridgeError, SetupError
+from bridge.redact import redact
 
 __all__ = ["is_gone", "translated"]
 
@@ -27,24 +30,32 @@ def is_gone(error: BaseException) -> bool:
 
 
 @contextmanager
-def translated(doing: str) -> Iterator[None]:
+def translated(doing: str, *, reached: bool = True) -> Iterator[None]:
     """Raise errors of :mod:`bridge.errors` for those of the database that say how to go on.
 
     Anything else, a constraint checked at the commit for one, is the effect's own fault.
+
+    Args:
+        reached: see :func:`bridge.drivers.failures.network_error`.
     """
     try:
         yield
     except (DBAPIError, OSError, PoolTimeoutError) as e:
-        error = _error(e, doing)
+        error = _error(e, doing, reached=reached)
         if error is None:
             raise
         raise error from e
 
 
-def _error(error: DBAPIError | OSError | PoolTimeoutError, doing: str) -> BridgeError | None:
+def _error(
+    error: DBAPIError | OSError | PoolTimeoutError, doing: str, *, reached: bool
+) -> BridgeError | None:
     what = f"read model: {doing}: {_reason(error)}"
+    origin = error.orig if isinstance(error, DBAPIError) else error
+    if found := connection_error(origin, what, reached=reached):
+        return found
     if _is_unavailable(error):
-        return UnavailableError(what, "check that the database is up; it goes on by itself")
+        return network_error(what, reached=reached)
     if isinstance(error, DBAPIError) and _is_refusal(error):
         return SetupError(what, "give the projection's role the right named in the message")
     return None
@@ -69,4 +80,6 @@ def _is_refusal(error: DBAPIError) -> bool:
 def _reason(error: BaseException) -> str:
     """The driver's own words, without the statement and its parameters."""
     origin = error.orig if isinstance(error, DBAPIError) else error
-    return str(origin).strip().splitlines()[0] if str(origin).strip() else type(origin).__name__
+    lines = str(origin).strip().splitlines() or [type(origin).__name__]
+    # A server's further lines may quote rows; those of a failed connection name the other hosts.
+    return lines[0] if getattr(origin, "sqlstate", None) else redact(" ".join(lines))

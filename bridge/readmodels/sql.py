@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 
-from sqlalchemy import URL, Connection, Table, delete, make_url, select, text, update
+from sqlalchemy import URL, Connection, Table, delete, select, text, update
 from sqlalchemy.dialects.postgresql import Insert as PostgresInsert
 from sqlalchemy.dialects.sqlite import Insert as SqliteInsert
 from sqlalchemy.exc import ArgumentError, InvalidRequestError
@@ -19,6 +19,9 @@ from bridge.core.projected import (
     StoredOffset,
     forgotten_below,
 )
+from bridge.drivers.engines import limit_waits, require_extra
+from bridge.drivers.failures import mark_reached, was_reached
+from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 from bridge.readmodels.base import ClaimLostError
 from bridge.readmodels.faults import is_gone, translated
@@ -38,8 +41,8 @@ class SqlStore:
     """Keeps offsets beside the read model, in the transaction that changes it.
 
     Args:
-        database: an address for SQLAlchemy (``postgresql+psycopg://…``, ``sqlite+aiosqlite:///…``),
-            or an engine, which the caller disposes of.
+        database: a URL as SQLAlchemy or libpq reads it (``postgres://a,b/shop``, ``sqlite:///…``),
+            or an engine, whose time limits the caller sets and which the caller disposes of.
         schema: where the tables of the projections are; None: the connection's default.
         max_idle_s: PostgreSQL ends a transaction of a handler that waits for something else so
             long: a worker that is frozen or hangs does not keep others from taking over.
@@ -61,8 +64,10 @@ class SqlStore:
         """Connect; missing tables are made."""
         given = self._given
         self._opened = given if isinstance(given, AsyncEngine) else _engine(given)
-        with translated("opening the read model"):
+        server = self._engine.url.render_as_string()
+        with translated("opening the read model", reached=was_reached(server)):
             async with self._engine.begin() as connection:
+                mark_reached(server)
                 await self._require_transactions(connection)
                 # Two workers that find a table missing at once would collide.
                 lock = f"SELECT pg_advisory_xact_lock({_TABLES_LOCK})"
@@ -242,23 +247,20 @@ class SqlStore:
 
 
 def _address(given: str | URL) -> URL:
-    try:
-        url = make_url(given)
-    except ArgumentError as e:
-        raise ConfigError(
-            "the address of the read model cannot be understood",
-            "give one like postgresql+psycopg://user@host/database",
-        ) from e
+    url = sqlalchemy_url(given, "the address of the read model")
     return url.set(drivername=_DRIVERS.get(url.drivername, url.drivername))
 
 
 def _engine(url: URL) -> AsyncEngine:
     on_sqlite = url.get_backend_name() == "sqlite"
     arguments = {"timeout": _SQLITE_BUSY_S} if on_sqlite else {}
+    require_extra(url)
     try:
-        return create_async_engine(url, connect_args=arguments)
+        engine = create_async_engine(url, connect_args=arguments)
     except (InvalidRequestError, ArgumentError, ImportError) as e:
         raise SetupError(
             f"no driver for {url.drivername}: {e}",
             "install it (psycopg[binary] for PostgreSQL, aiosqlite for SQLite)",
         ) from e
+    limit_waits(engine.sync_engine)
+    return engine

@@ -92,7 +92,7 @@ def _facts(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
     for problem in status.problems:
         yield "PROBLEM", problem
     if status.failure is not None:
-        yield "FAILED", status.failure.what
+        yield "FAILED", " → ".join(filter(None, (status.failure.what, status.failure.hint)))
 
 
 def _open_facts(blockers: Sequence[Blocker] | None) -> Iterator[tuple[str, str]]:

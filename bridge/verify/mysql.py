@@ -46,9 +46,13 @@ class MysqlSource:
             if not isinstance(position, self._positions):
                 raise other_ordering(table.table, position)
         self._session = connect(url, f"verifying journal {table.table}")
-        self._sql = Statements(table, exact_collation(self._session))
-        self._native_id = self._id_as_in_journal()
-        self._begin()
+        try:
+            self._sql = Statements(table, exact_collation(self._session))
+            self._native_id = self._id_as_in_journal()
+            self._begin()
+        except BaseException:
+            self._session.close()
+            raise
 
     def _begin(self) -> None:
         """Take the snapshot."""

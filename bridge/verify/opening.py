@@ -7,6 +7,7 @@ from bridge.core.cursor import Cursor
 from bridge.journals.opening import (
     generic_tables,
     is_generic,
+    journal_with_driver,
     mysql_table,
     postgres_table,
     sqlite_table,
@@ -30,7 +31,7 @@ _UNORDERED = {
 
 def open_source(config: Config, name: str, cursor: Cursor | None) -> VerifySource:
     """The journal's snapshot of this moment, judged by `cursor`."""
-    journal = config.journals[name]
+    journal = journal_with_driver(config, name)
     url = journal.read_url()
     if journal.strategy == "watermark":
         heads = None if cursor is None else published_heads(config, name, kafka_topics(config))

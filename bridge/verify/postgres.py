@@ -1,6 +1,7 @@
 """A PostgreSQL journal as one repeatable-read snapshot shows it."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from itertools import count
 from typing import Any
 
@@ -52,7 +53,8 @@ class PostgresSource:
         for position in (cursor.position, cursor.origin) if cursor else ():
             _require_fitting(position, table)
         self._conn: Connection[TupleRow] = connect(url, "bridge verify")
-        with self._errors():
+        with ExitStack() as on_failure, self._errors():
+            on_failure.callback(self._conn.close)
             row = self._conn.execute(compose(_FILE, "is_standby").encode()).fetchone()
             if row is None or row[0]:
                 raise SetupError(
@@ -60,6 +62,7 @@ class PostgresSource:
                     "give the address of the primary",
                 )
             self._begin()
+            on_failure.pop_all()
 
     def rows(self) -> Iterator[SourceRow]:
         """See the port."""

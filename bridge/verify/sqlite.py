@@ -15,8 +15,9 @@ from bridge.core.positions import (
     SequencePosition,
     WindowPosition,
 )
-from bridge.errors import SetupError, UnavailableError
+from bridge.errors import SetupError
 from bridge.journals.orderings import other_ordering
+from bridge.journals.sqlite.session import sqlite_error
 from bridge.journals.sqlite.table import SqliteTable, quoted
 from bridge.verify.source import Numbers, RowState, SourceRow, text_of
 from bridge.verify.tags import tag_reader
@@ -178,7 +179,7 @@ class SqliteSource:
                 raise SetupError(
                     f"{doing}: {e}", "run `bridge init`, or correct table and layout"
                 ) from e
-            raise UnavailableError(f"{doing}: {e}", "check file, rights and writers") from e
+            raise sqlite_error(e, f"verifying journal {self._shown}") from e
         except sqlite3.DatabaseError as e:
             raise SetupError(f"{doing}: {e}", "check that the url names the journal's file") from e
 

@@ -1,6 +1,6 @@
 """What boto3's errors mean, for those who write to DynamoDB or object storage and who read."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -13,12 +13,15 @@ from botocore.exceptions import (
     ParamValidationError,
     PartialCredentialsError,
     ProfileNotFound,
+    SSLError,
 )
 
-from bridge.errors import BridgeError, ConfigError, SetupError, UnavailableError
+from bridge.drivers.failures import Refusal, network_error, outage, refused, was_reached
+from bridge.errors import BridgeError, ConfigError, SetupError
 
 __all__ = [
     "APPEND_AGAIN",
+    "AWS",
     "THROTTLED",
     "ServiceErrors",
     "dynamodb_errors",
@@ -40,6 +43,29 @@ THROTTLED = frozenset(
     ]
 )
 """Codes of errors that ask for fewer requests."""
+
+AWS = "aws"
+"""Stands for all endpoints in `mark_reached`: a request may also involve those for credentials."""
+
+_REFUSALS: Mapping[str, Refusal] = {
+    "IncompleteSignature": "database-login",
+    "IncompleteSignatureException": "database-login",
+    "InvalidAccessKeyId": "database-login",
+    "InvalidSignatureException": "database-login",
+    "MissingAuthenticationToken": "database-login",
+    "MissingAuthenticationTokenException": "database-login",
+    "SignatureDoesNotMatch": "database-login",
+    "UnrecognizedClientException": "database-login",
+    "AccessDenied": "database-privilege",
+    "AccessDeniedException": "database-privilege",
+    "AllAccessDisabled": "database-privilege",
+    "NoSuchBucket": "database-unknown",
+    "ResourceNotFoundException": "database-unknown",
+}
+_HINTS: Mapping[Refusal, str] = {
+    "database-login": "the credentials were rejected: check the access key and its secret",
+    "database-privilege": "allow this action in the IAM policy",
+}
 
 
 def error_code(error: ClientError) -> str:
@@ -66,7 +92,7 @@ class ServiceErrors:
 
     Attributes:
         service: as errors name it.
-        not_set_up: codes of errors that no further try will cure.
+        not_set_up: codes of other errors that no further try will cure.
         set_up: what to do about those.
         relief: what to do about throttling.
     """
@@ -77,68 +103,68 @@ class ServiceErrors:
     relief: str
 
     @contextmanager
-    def __call__(self, doing: str, hint: str = "it goes on by itself") -> Iterator[None]:
+    def __call__(self, doing: str, hint: str | None = None) -> Iterator[None]:
         """Translate what a block raises.
 
         Args:
             doing: says what failed.
-            hint: what to do where trying again may help.
+            hint: what an application does after an append with an unknown outcome. With it, every
+                network failure is an outage: an earlier attempt may have been stored.
         """
         try:
             yield
         except (BotoCoreError, ClientError) as e:
             raise self._meaning(f"{self.service}: {doing}", hint, e) from e
 
-    def _meaning(self, where: str, hint: str, error: Exception) -> BridgeError:
+    def _meaning(self, where: str, hint: str | None, error: Exception) -> BridgeError:
         what = f"{where}: {error}"
         if isinstance(error, NoCredentialsError | PartialCredentialsError | ProfileNotFound):
             ways = "one of the ways that boto3 knows: environment, file or role"
-            return SetupError(what, f"give credentials in {ways}")
+            return refused("database-login", what, f"give credentials in {ways}")
         if isinstance(error, NoRegionError | ParamValidationError):
             return ConfigError(what, "correct the journal's address")
         if not isinstance(error, ClientError):
-            return UnavailableError(what, f"check region and endpoint; {hint}")
-        if error_code(error) in THROTTLED:
+            if hint is not None:
+                return outage(what, f"check region and endpoint; {hint}")
+            return _network_error(error, what)
+        code = error_code(error)
+        if code in THROTTLED:
             what = f"{where}: throttled again and again: {error}"
-            return UnavailableError(what, f"{self.relief}; {hint}")
-        if error_code(error) in self.not_set_up:
+            return outage(what, f"{self.relief}; {hint}" if hint else self.relief)
+        if code in _REFUSALS:
+            return refused(_REFUSALS[code], what, _HINTS.get(_REFUSALS[code], self.set_up))
+        if code in self.not_set_up:
             return SetupError(what, self.set_up)
-        return UnavailableError(what, hint)
+        return outage(what, hint or "check the status of the service")
+
+
+def _network_error(error: Exception, what: str) -> BridgeError:
+    cause = getattr(error, "kwargs", {}).get("error")
+    if isinstance(error, SSLError) and "No such file" in what:
+        return refused("database-tls", what, "correct AWS_CA_BUNDLE")
+    if cause is not None and str(cause) not in what:
+        what = f"{what}: {cause}"
+    return network_error(what, reached=was_reached(AWS), hint="check region and endpoint")
 
 
 dynamodb_errors = ServiceErrors(
     "DynamoDB",
-    (
-        "AccessDeniedException",
-        "IncompleteSignature",
-        "IncompleteSignatureException",
-        "InvalidSignatureException",
-        "MissingAuthenticationToken",
-        "MissingAuthenticationTokenException",
-        "ResourceNotFoundException",
-        "UnrecognizedClientException",
-        "ValidationException",
-    ),
+    ("ValidationException",),
     set_up="run `bridge init`, or correct region, table, credentials and rights",
     relief="raise the table's capacity",
 )
 s3_errors = ServiceErrors(
     "object storage",
     (
-        "AccessDenied",
-        "AllAccessDisabled",
         "AuthorizationHeaderMalformed",
-        "InvalidAccessKeyId",
         "InvalidArgument",
         "InvalidBucketName",
         "InvalidObjectState",
         "InvalidRequest",
         "MalformedXML",
         "MethodNotAllowed",
-        "NoSuchBucket",
         "NotImplemented",
         "PermanentRedirect",
-        "SignatureDoesNotMatch",
     ),
     set_up="make the bucket, or correct its name, region, endpoint, credentials and rights",
     relief="append more events at once",

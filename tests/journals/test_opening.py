@@ -21,6 +21,6 @@ def test_an_index_that_is_paid_for_is_asked_less_often_unless_told_otherwise() -
 
 
 def test_a_missing_driver_names_its_extra(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "bridge.journals.s3.opening", None)
+    monkeypatch.setitem(sys.modules, "boto3", None)
     with pytest.raises(SetupError, match="extra `s3`"):
         store_kind(_journal("s3://shop/orders"))

@@ -88,13 +88,14 @@ _LOGBACK = """\
 
 
 def cassandra_node(
-    number: int, nodes: int, client: int, storage: int, *, durable: bool
+    number: int, nodes: int, client: int, storage: int, *, durable: bool, more: str = ""
 ) -> ProcessRunner:
     """Node `number` (from 1) of a cluster, at 127.0.0.`number`; not started.
 
     Args:
         client, storage: ports, the same for all nodes.
         durable: what it has acknowledged survives a kill. Else tables are made much faster.
+        more: further lines of cassandra.yaml.
     """
     jars, folder = ServerJars("cassandra").folder(), scratch_folder("cassandra")
     settings = _SETTINGS.format(
@@ -106,7 +107,7 @@ def cassandra_node(
         sync="batch" if durable else "periodic\ncommitlog_sync_period: 10s",
         tombstones=MAX_TOMBSTONES,
     )
-    (folder / "cassandra.yaml").write_text(settings)
+    (folder / "cassandra.yaml").write_text(settings + more)
     (folder / "logback.xml").write_text(_LOGBACK)
     return ProcessRunner(_command(jars, folder, durable=durable), folder, signal.SIGTERM)
 

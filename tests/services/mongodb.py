@@ -20,7 +20,7 @@ from tests.services.processes import (
     wait_until_started,
 )
 
-__all__ = ["MongodbServer", "local_mongodb", "serving"]
+__all__ = ["MongodbServer", "local_mongodb", "mongod_command", "serving"]
 
 _PACKAGE = CondaPackage("mongodb", "8.0")
 _READY_LIMIT_S = 120.0
@@ -75,11 +75,16 @@ def serving(name: str, command: Sequence[str]) -> Iterator[str]:
         yield address
 
 
+def mongod_command() -> list[str]:
+    """Return the command of a stand-alone server, for `serving`."""
+    command = [str(_PACKAGE.program("mongod")), "--port={port}", "--dbpath=.", "--nounixsocket"]
+    return [*command, "--wiredTigerCacheSizeGB=0.25", "--setParameter=enableTestCommands=1"]
+
+
 @contextmanager
 def local_mongodb(replicas: int = 1, options: Sequence[str] = ()) -> Iterator[MongodbServer]:
     """A replica set of so many members, or a stand-alone server for 0, with data of its own."""
-    command = [str(_PACKAGE.program("mongod")), "--port={port}", "--dbpath=.", "--nounixsocket"]
-    command += ["--wiredTigerCacheSizeGB=0.25", "--setParameter=enableTestCommands=1", *options]
+    command = [*mongod_command(), *options]
     command += ["--replSet=tests"] if replicas else []
     with ExitStack() as stack:
         hosts = [stack.enter_context(serving("mongodb", command)) for _ in range(replicas or 1)]

@@ -11,7 +11,9 @@ from urllib.parse import parse_qsl, urlsplit
 import boto3
 from botocore.config import Config as BotoConfig
 
+from bridge.drivers.failures import mark_reached
 from bridge.errors import ConfigError, SetupError
+from bridge.writer.aws_errors import AWS
 
 __all__ = ["AT_ONCE", "StoreClock", "make_client", "url_options"]
 
@@ -96,6 +98,7 @@ def make_client(service: str, region: str | None, endpoint: str | None, clock: S
         raise ConfigError(f"{service} url: {e}", hint) from e
 
     def heard(http_response: Any, **_: object) -> None:
+        mark_reached(AWS)
         if date := http_response.headers.get("Date"):
             clock.heard(date)
 

@@ -1,15 +1,18 @@
 """Sessions on a Cassandra cluster, and what the driver's errors mean."""
 
 import logging
+import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from cassandra import (
+    AuthenticationFailed,
     ConsistencyLevel,
     InvalidRequest,
     Unauthorized,
+    UnresolvableContactPoints,
 )
 from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import (
@@ -28,7 +31,9 @@ from cassandra.policies import (
 )
 from cassandra.query import tuple_factory
 
-from bridge.errors import ConfigError, SetupError, UnavailableError
+from bridge.drivers.failures import mark_reached, network_error, outage, refused, was_reached
+from bridge.errors import BridgeError, ConfigError, SetupError
+from bridge.journals.cassandra.tls import TLS_OPTIONS, Tls
 from bridge.writer.cassandra_driver import DRIVER_ERRORS
 
 __all__ = ["Address", "CassandraSession", "cassandra_errors"]
@@ -46,6 +51,9 @@ _SPECULATE_S = 0.5
 _PROTOCOL = 5
 """Cassandra speaks it since 4.0."""
 
+_KEYSPACE = "SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name IN (%s, %s)"
+_NO_REPLICAS = "Unable to perform authentication"
+
 _LEVELS = {
     "LOCAL_QUORUM": (ConsistencyLevel.LOCAL_QUORUM, ConsistencyLevel.LOCAL_SERIAL),
     "QUORUM": (ConsistencyLevel.QUORUM, ConsistencyLevel.SERIAL),
@@ -58,6 +66,7 @@ class Address:
 
     Attributes:
         consistency: ``LOCAL_QUORUM`` or ``QUORUM``: the one that writers use, or a weaker one.
+        tls: None: connections are not encrypted.
     """
 
     hosts: tuple[str, ...]
@@ -66,6 +75,7 @@ class Address:
     password: str | None
     datacenter: str | None
     consistency: str
+    tls: Tls | None = None
 
     @classmethod
     def of(cls, url: str) -> "Address":
@@ -75,13 +85,16 @@ class Address:
             ConfigError: it has an unknown option.
         """
         parts = urlsplit(url)
-        options = {key: values[-1] for key, values in parse_qs(parts.query).items()}
+        options = {
+            key: values[-1] for key, values in parse_qs(parts.query, keep_blank_values=True).items()
+        }
         consistency = options.pop("consistency", "LOCAL_QUORUM").upper()
-        datacenter = options.pop("datacenter", None)
+        datacenter = options.pop("datacenter", None) or None
+        tls = Tls.take_from(options)
         if options or consistency not in _LEVELS:
             raise ConfigError(
                 f"cassandra url: {', '.join(options) or 'consistency'} cannot be used",
-                "options are datacenter, and consistency with LOCAL_QUORUM or QUORUM",
+                f"options are datacenter, consistency (LOCAL_QUORUM or QUORUM), {TLS_OPTIONS}",
             )
         user, password = parts.username, parts.password
         hosts = parts.netloc.rpartition("@")[2].rpartition(":")[0] or parts.netloc
@@ -92,6 +105,7 @@ class Address:
             password=None if password is None else unquote(password),
             datacenter=datacenter,
             consistency=consistency,
+            tls=tls,
         )
 
 
@@ -103,6 +117,7 @@ class CassandraSession:
     """
 
     def __init__(self, url: str) -> None:
+        self._url = url
         self.address = Address.of(url)
         self._level, self.serial = _LEVELS[self.address.consistency]
         self._known = set(self.address.hosts)
@@ -117,9 +132,15 @@ class CassandraSession:
         """
         if self._session is None:
             self.close()
-            self._cluster = self._new_cluster()
             with cassandra_errors("connecting"):
-                self._session = self._cluster.connect()
+                try:
+                    self._cluster = self._new_cluster()
+                except UnresolvableContactPoints:
+                    raise self._unresolved() from None
+                session = self._cluster.connect()
+                mark_reached(self._url)
+                self._require_keyspace(session)
+            self._session = session
             # By the relay's clock, one that is behind would write witnesses that nobody can read.
             self._session.use_client_timestamp = False
         return self._session
@@ -137,6 +158,22 @@ class CassandraSession:
             }
             self._known = {*self.address.hosts, *(nearby or self._known)}
             cluster.shutdown()
+
+    def _require_keyspace(self, session: Session) -> None:
+        keyspace = urlsplit(self._url).path.strip("/")
+        # CQL folds a name without quotes to lower case.
+        if keyspace and not session.execute(_KEYSPACE, (keyspace, keyspace.lower())).one():
+            what = f"Cassandra: there is no keyspace {keyspace}"
+            raise refused("database-unknown", what, "correct the keyspace in the URL, or create it")
+
+    def _unresolved(self) -> BridgeError:
+        """Resolve a host again: the driver drops the resolver's reason."""
+        what = f"Cassandra: connecting: cannot resolve {', '.join(self.address.hosts)}"
+        try:
+            socket.getaddrinfo(self.address.hosts[0], self.address.port)
+        except OSError as e:
+            what = f"{what}: {e}"
+        return network_error(what, reached=was_reached(self._url))
 
     def _new_cluster(self) -> Cluster:
         """With policies of its own: they remember the nodes of the cluster that they served."""
@@ -157,6 +194,8 @@ class CassandraSession:
             sorted(self._known),
             address.port,
             auth_provider=auth,
+            ssl_context=address.tls.context() if address.tls else None,
+            ssl_options=address.tls.driver_options() if address.tls else None,
             connect_timeout=_CONNECT_S,
             control_connection_timeout=_REQUEST_S,
             protocol_version=_PROTOCOL,
@@ -173,17 +212,29 @@ def cassandra_errors(doing: str) -> Iterator[None]:
     """Turn the driver's errors into those of :mod:`bridge.errors`; `doing` says what failed."""
     try:
         yield
-    except (InvalidRequest, Unauthorized) as e:
-        raise SetupError(
-            f"Cassandra: {doing}: {e}", "run `bridge init`, or correct keyspace, table and rights"
-        ) from e
-    except NoHostAvailable as e:
-        reasons = sorted({str(reason) for reason in e.errors.values()}) if e.errors else [str(e)]
-        raise UnavailableError(
-            f"Cassandra: {doing}: no node can be used: {'; '.join(map(str, reasons))}",
-            "check that the nodes are up, and user and password",
-        ) from e
     except DRIVER_ERRORS as e:
-        raise UnavailableError(
-            f"Cassandra: {doing}: {e}", "check that enough replicas are up; it goes on by itself"
-        ) from e
+        raise _error(e, f"Cassandra: {doing}") from e
+
+
+def _error(error: Exception, where: str) -> BridgeError:
+    what = f"{where}: {error}"
+    if isinstance(error, NoHostAvailable):
+        return _no_host(error, where)
+    if isinstance(error, Unauthorized):
+        return refused("database-privilege", what, "grant the permission to the user")
+    if isinstance(error, InvalidRequest):
+        return SetupError(what, "run `bridge init`, or correct keyspace, table and rights")
+    return outage(what, "check that enough replicas are up")
+
+
+def _no_host(error: NoHostAvailable, where: str) -> BridgeError:
+    failures = list(error.errors.values()) if error.errors else [error]
+    what = f"{where}: no node can be used: {'; '.join(sorted(set(map(str, failures))))}"
+    # A node also fails a login while it cannot read the replicas of system_auth.
+    if any(isinstance(one, AuthenticationFailed) for one in failures) and _NO_REPLICAS not in what:
+        return refused("database-login", what)
+    if "IP address mismatch" in what:
+        hint = "nodes are verified by IP address: set ssl_server_name to a name in the certificate"
+        return refused("database-tls", what, hint)
+    hint = "check that the nodes are up, and whether they require TLS or a client certificate"
+    return network_error(what, reached=True, hint=hint)  # the names were resolved before

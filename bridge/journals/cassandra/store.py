@@ -13,7 +13,7 @@ from bridge.core.store_questions import (
     IndexKey,
     IndexRead,
 )
-from bridge.errors import UnavailableError
+from bridge.drivers.failures import not_connected
 from bridge.journals.cassandra.index import TagIndex, TimeIndex
 from bridge.journals.cassandra.inspect import has_table
 from bridge.journals.cassandra.reading import EventReader
@@ -106,7 +106,5 @@ class CassandraStore:
 
     def _connected(self) -> Session:
         if self._session is None:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)
         return self._session

@@ -120,7 +120,7 @@ class StreamShards:
         if status == "DISABLED" and not unread:
             raise UnavailableError(
                 f"the stream of table {self._table.name} was switched off",
-                "the relay goes on by itself: with the next stream, or by sweeps alone",
+                "check that the table has a stream; without one only sweeps find events",
             )
         names = [name for name, one in unread.items() if one.get("ParentShardId") not in unread]
         self._followed = {name: self._followed.get(name, _Shard(name)) for name in names}

@@ -13,7 +13,7 @@ from bridge.core.store_questions import (
     IndexKey,
     IndexRead,
 )
-from bridge.errors import UnavailableError
+from bridge.drivers.failures import not_connected
 from bridge.journals.aws.session import AT_ONCE
 from bridge.journals.dynamodb.description import TableDescription, describe
 from bridge.journals.dynamodb.feed import StreamFeed
@@ -126,7 +126,5 @@ class DynamodbStore:
 
     def _connected(self) -> TableDescription:
         if self._found is None:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)
         return self._found

@@ -21,7 +21,8 @@ from bridge.core.gaps import (
 from bridge.core.id_ranges import NO_IDS, IdRanges
 from bridge.core.positions import GapsPosition, Position
 from bridge.core.rows import JournalRow, Page, RowKey
-from bridge.errors import OperatorError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import OperatorError
 from bridge.journals.base import RECENT_EVENTS, PageLimits
 from bridge.journals.gaps.database import Fence, GapsDatabase
 from bridge.journals.numbering import Numbering
@@ -195,7 +196,5 @@ class GapsJournal:
 
     def _require_attached(self) -> Numbering:
         if self._numbering is None:
-            raise UnavailableError(
-                f"journal {self._database.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self._database.shown)
         return self._numbering

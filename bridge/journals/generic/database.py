@@ -13,7 +13,8 @@ from sqlalchemy.sql.elements import ColumnElement
 from bridge.core.cursor import Cursor, JournalIdentity
 from bridge.core.id_ranges import IdRange, IdRanges
 from bridge.core.rows import JournalRow, RowKey
-from bridge.errors import SetupError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.gaps.database import Fence
 from bridge.journals.generic.inspect import inspect_journal
@@ -180,7 +181,5 @@ class GenericDatabase:
 
     def _live(self) -> Session:
         if self._session is None:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)
         return self._session

@@ -5,8 +5,8 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from sqlalchemy import Connection, create_engine, event
-from sqlalchemy.engine import make_url
 from sqlalchemy.exc import (
+    ArgumentError,
     DBAPIError,
     IntegrityError,
     InterfaceError,
@@ -17,7 +17,10 @@ from sqlalchemy.exc import (
 from sqlalchemy.pool import NullPool
 
 from bridge.config.journal_rules import GENERIC_PREFIX
-from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
+from bridge.drivers.engines import connection_error, limit_waits, require_extra
+from bridge.drivers.failures import mark_reached, network_error, was_reached
+from bridge.drivers.urls import sqlalchemy_url
+from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError
 from bridge.journals.generic.servers import server_of
 from bridge.redact import redact
 
@@ -36,24 +39,33 @@ class Session:
     """
 
     def __init__(self, url: str, doing: str) -> None:
+        self._url = url
         self._doing = doing
-        address = make_url(url.removeprefix(GENERIC_PREFIX))
+        address = sqlalchemy_url(url.removeprefix(GENERIC_PREFIX), "the journal's URL")
         self.server = server = server_of(address.get_backend_name())
         if server.driver and "+" not in address.drivername:
             address = address.set(drivername=f"{address.drivername}+{server.driver}")
         options = {"isolation_level": server.isolation} if server.isolation else {}
+        require_extra(address)
         try:
             self._engine = create_engine(address, poolclass=NullPool, **options)
         except (ImportError, NoSuchModuleError) as e:
             raise ConfigError(
                 f"the driver of {address.drivername} is not installed: {e}",
                 "install it beside bridge, or name another one in the journal's url",
+                code="extra-missing",
             ) from None
+        except (ArgumentError, ValueError) as e:
+            raise ConfigError(
+                f"the journal's URL: {redact(str(e))}", "correct what follows the question mark"
+            ) from None
+        limit_waits(self._engine)
         if self._engine.dialect.name == "sqlite":
             event.listen(self._engine, "begin", _begin)
         event.listen(self._engine, "connect", self._set_up)
         with self._errors():
             self._connection = self._engine.connect()
+        mark_reached(url)
 
     def _set_up(self, driver: Any, _: object) -> None:
         if self.server.on_connect is not None:
@@ -95,7 +107,8 @@ class Session:
         except IntegrityError:
             raise  # whoever writes knows what it means
         except DBAPIError as e:
-            raise _error(e, f"{self._engine.dialect.name}: {self._doing}") from None
+            doing = f"{self._engine.dialect.name}: {self._doing}"
+            raise _error(e, doing, reached=was_reached(self._url)) from None
 
 
 def _begin(connection: Connection) -> None:
@@ -103,12 +116,13 @@ def _begin(connection: Connection) -> None:
     connection.exec_driver_sql("BEGIN")
 
 
-def _error(error: DBAPIError, doing: str) -> BridgeError:
+def _error(error: DBAPIError, doing: str, *, reached: bool) -> BridgeError:
     what = f"{doing}: {redact(str(error.orig))}"
+    if found := connection_error(error.orig, what, reached=reached):
+        return found
     if error.connection_invalidated or isinstance(error, OperationalError | InterfaceError):
-        return UnavailableError(
-            what, "check that the database is up and the url is right; it goes on by itself"
-        )
+        hint = "check that the database is up, and the URL"
+        return network_error(what, reached=reached, hint=hint)
     if isinstance(error, ProgrammingError):
         return SetupError(
             what, "run `bridge init`, or give the user the right named in the message"

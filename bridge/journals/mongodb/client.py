@@ -5,16 +5,19 @@ from contextlib import contextmanager
 from typing import Any
 from urllib.parse import urlsplit
 
+from dns.exception import DNSException
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.database import Database
-from pymongo.errors import ConfigurationError, InvalidURI, OperationFailure, PyMongoError
+from pymongo.errors import ConfigurationError, OperationFailure, PyMongoError
+from pymongo.monitoring import ServerHeartbeatListener
 from pymongo.read_concern import ReadConcern
 from pymongo.read_preferences import ReadPreference
 from pymongo.uri_parser import split_options
 from pymongo.write_concern import WriteConcern
 
-from bridge.errors import ConfigError, SetupError, UnavailableError
+from bridge.drivers.failures import mark_reached, network_error, outage, refused, was_reached
+from bridge.errors import BridgeError, ConfigError
 from bridge.redact import redact
 
 __all__ = ["Document", "Documents", "MongodbClient", "mongodb_errors"]
@@ -29,7 +32,23 @@ _OPTIONS = {
     "serverSelectionTimeoutMS": 10_000,
     "socketTimeoutMS": _REQUEST_MS,
 }
-_NO_RIGHT = 13
+_UNAUTHORIZED = 13
+_LOGIN_FAILED = frozenset({18, 334})  # AuthenticationFailed, MechanismUnavailable
+_KIND = "mongodb"
+"""Stands for all servers in `mark_reached`: errors name replica set members, not the URL."""
+
+
+class _Heartbeats(ServerHeartbeatListener):
+    """Notices the first contact: the driver connects in the background."""
+
+    def started(self, event: object) -> None:
+        pass
+
+    def succeeded(self, event: object) -> None:  # noqa: ARG002
+        mark_reached(_KIND)
+
+    def failed(self, event: object) -> None:
+        pass
 
 
 class MongodbClient:
@@ -53,8 +72,8 @@ class MongodbClient:
         """
         if self._client is None:
             options = _further_options(self._url)
-            with mongodb_errors("connecting"):
-                self._client = MongoClient(self._url, **options)
+            with mongodb_errors("connecting"), _url_errors():
+                self._client = MongoClient(self._url, event_listeners=[_Heartbeats()], **options)
         return self._client.get_default_database(
             read_concern=ReadConcern("majority"),
             read_preference=ReadPreference.PRIMARY,
@@ -78,14 +97,35 @@ def mongodb_errors(doing: str) -> Iterator[None]:
     """Turn the driver's errors into those of :mod:`bridge.errors`; `doing` says what failed."""
     try:
         yield
-    except OperationFailure as e:
-        if e.code != _NO_RIGHT:
-            raise _unavailable(doing, e) from e
-        raise SetupError(
-            f"MongoDB: {doing}: {e}", "grant the user readWrite on the journal's database"
-        ) from e
     except PyMongoError as e:
-        raise _unavailable(doing, e) from e
+        raise _error(e, f"MongoDB: {doing}: {redact(str(e))}") from e
+
+
+def _error(error: PyMongoError, what: str) -> BridgeError:
+    hint = "check that a primary is up, and that tls in the URL matches the server"
+    if not isinstance(error, OperationFailure):
+        return network_error(what, reached=was_reached(_KIND), hint=hint)
+    if error.code in _LOGIN_FAILED or "requires authentication" in what:
+        hint = "the login was rejected: check user, password and authSource in the URL"
+        return refused("database-login", what, hint)
+    if error.code == _UNAUTHORIZED:
+        return refused("database-privilege", what, "grant the user readWrite on the database")
+    return outage(what, "check that a primary is up")
+
+
+@contextmanager
+def _url_errors() -> Iterator[None]:
+    """Translate the errors of parsing a URL. Not chained: the driver may quote the URL."""
+    try:
+        yield
+    except OSError as e:
+        raise refused("database-tls", f"MongoDB: reading the TLS files in the URL: {e}") from None
+    except (ConfigurationError, ValueError) as e:
+        if isinstance(e.__context__, DNSException):  # of mongodb+srv://
+            raise
+        raise ConfigError(
+            f"MongoDB: the journal's url: {redact(str(e))}", "correct what follows the ? in it"
+        ) from None
 
 
 def _further_options(url: str) -> Mapping[str, Any]:
@@ -95,18 +135,6 @@ def _further_options(url: str) -> Mapping[str, Any]:
         ConfigError: it gives one that the driver would only warn of, and leave out.
     """
     query = urlsplit(url).query
-    try:
+    with _url_errors():
         given = split_options(query, validate=True, warn=False) if query else {}
-    except (ConfigurationError, InvalidURI, ValueError) as e:
-        # Not chained: the driver's own text may quote the url.
-        raise ConfigError(
-            f"MongoDB: the journal's url: {redact(str(e))}", "correct what follows the ? in it"
-        ) from None
     return {name: value for name, value in _OPTIONS.items() if name not in given}
-
-
-def _unavailable(doing: str, error: PyMongoError) -> UnavailableError:
-    return UnavailableError(
-        f"MongoDB: {doing}: {redact(str(error))}",
-        "check that a primary is up, and user and password; it goes on by itself",
-    )

@@ -17,7 +17,8 @@ from bridge.core.store_questions import (
     IndexKey,
     IndexRead,
 )
-from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import OperatorError, SetupError
 from bridge.journals.mongodb.change_stream import ChangeStream
 from bridge.journals.mongodb.client import Document, Documents, MongodbClient, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
@@ -187,7 +188,5 @@ class MongodbStore:
 
     def _connected(self) -> Database[dict[str, Any]]:
         if self._database is None:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)
         return self._database

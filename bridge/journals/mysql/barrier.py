@@ -54,7 +54,7 @@ def make_durable(session: Session, relay: tuple[str, str]) -> None:
         if waited_s > FLUSH_LIMIT_S:
             raise UnavailableError(
                 f"MySQL: the redo log was not flushed within {FLUSH_LIMIT_S:.0f} s",
-                "check the server's disk and innodb_flush_log_at_timeout; it goes on by itself",
+                "check the server's disk and innodb_flush_log_at_timeout",
             )
         if waited_s > PATIENCE_S and not forced:
             _commit_something(session, relay)

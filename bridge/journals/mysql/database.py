@@ -10,7 +10,8 @@ from bridge.core.cursor import Cursor, JournalIdentity
 from bridge.core.id_ranges import IdRange, IdRanges
 from bridge.core.positions import HistoryPosition
 from bridge.core.rows import JournalRow, RowKey
-from bridge.errors import BridgeError, SetupError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import BridgeError, SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.mysql.barrier import make_durable
 from bridge.journals.mysql.claims import ClaimKeeper
@@ -223,7 +224,5 @@ class MysqlDatabase:
 
     def _live(self) -> _Open:
         if self._open is None:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)
         return self._open

@@ -3,21 +3,21 @@
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
-from importlib.util import find_spec
 from typing import Any
 
-from sqlalchemy.engine import URL, make_url
+from sqlalchemy.engine import URL
 
+from bridge.drivers import mysql
+from bridge.drivers.engines import require_extra
+from bridge.drivers.extras import mysql_driver
+from bridge.drivers.failures import mark_reached, outage, was_reached
+from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.redact import redact
 
-__all__ = ["BusyError", "Session", "connect"]
+__all__ = ["BusyError", "Session", "connect", "connect_options"]
 
 Rows = Sequence[tuple[Any, ...]]
-
-CONNECT_TIMEOUT_S = 10
-ANSWER_TIMEOUT_S = 900
-"""After it the server is taken for lost. Sorting the history of a large journal takes minutes."""
 
 _SETTINGS = (
     # The only level at which a server whose binary log has statements lets everybody write.
@@ -27,13 +27,9 @@ _SETTINGS = (
     "SET SESSION innodb_lock_wait_timeout = 5",
 )
 
-_WRONG_LOGIN = frozenset({1044, 1045, 1698, 1862, 2059, 2061})
-# 1401 is MySQL's answer to XA RECOVER without the right; no other XA statement is used here.
-_NO_RIGHT = frozenset({1142, 1143, 1227, 1370, 1401, 1419})
 _NOTHING_THERE = frozenset({1054, 1146})
 _READ_ONLY = frozenset({1290, 1792, 1836})
 _BUSY = frozenset({1205, 1213, 1317, 1969, 3024})
-_NO_DATABASE = 1049
 _WRONG_PLACE = 1220  # in a file of the binary log
 
 
@@ -52,17 +48,13 @@ class Session:
     def __init__(self, url: URL, doing: str) -> None:
         self._url = url
         self._doing = doing
-        self._dialect = url.get_dialect()()
-        try:
-            self._driver: Any = url.get_dialect().import_dbapi()
-        except ImportError:
-            raise ConfigError(
-                f"the driver of {url.drivername} is not installed",
-                "pip install 'journal-bridge[mysql]'",
-            ) from None
-        _, options = self._dialect.create_connect_args(url)
+        self._key = url.render_as_string()
+        require_extra(url)
+        self._driver: Any = url.get_dialect().import_dbapi()
+        options = {**connect_options(url), "charset": "utf8mb4", "autocommit": True}
         with self._errors():
-            self._connection = self._connect(options)
+            self._connection = mysql.connect(self._driver, options)
+        mark_reached(self._key)
         self.id: int = self._connection.thread_id()
 
     @cached_property
@@ -74,17 +66,6 @@ class Session:
     def is_mariadb(self) -> bool:
         """Else the server is MySQL."""
         return "MariaDB" in self.version
-
-    def _connect(self, options: Mapping[str, Any]) -> Any:
-        defaults = {"connect_timeout": CONNECT_TIMEOUT_S, "read_timeout": ANSWER_TIMEOUT_S}
-        fixed = {"charset": "utf8mb4", "autocommit": True}
-        try:
-            return self._driver.connect(**{**defaults, **options, **fixed})
-        except TypeError as e:
-            raise ConfigError(
-                f"an option in the journal's url is not for {self._url.drivername}: {e}",
-                "correct what is behind the question mark; mysql+pymysql:// chooses PyMySQL",
-            ) from None
 
     def rows(self, statement: str, params: Mapping[str, object] | None = None) -> Rows:
         """Execute a statement with ``%(name)s`` parameters; its rows, none of a command."""
@@ -145,7 +126,7 @@ class Session:
         try:
             yield
         except self._driver.Error as e:
-            raise _error(e, self._doing, self._driver) from None
+            raise _error(e, self._doing, self._driver, reached=was_reached(self._key)) from None
 
 
 def connect(url: str, doing: str) -> Session:
@@ -156,29 +137,43 @@ def connect(url: str, doing: str) -> Session:
             ``mysql+pymysql://`` always takes that.
         doing: what it is for, as errors say it.
     """
-    session = Session(_with_driver(make_url(url)), doing)
-    for setting in _SETTINGS:
-        session.rows(setting)
+    session = Session(_with_driver(sqlalchemy_url(url, "the journal's URL")), doing)
+    try:
+        for setting in _SETTINGS:
+            session.rows(setting)
+    except BaseException:
+        session.close()
+        raise
     return session
 
 
+def connect_options(url: URL) -> Mapping[str, Any]:
+    """Return the arguments for the driver that a URL names.
+
+    Raises:
+        ConfigError: an option has a value of the wrong type.
+    """
+    try:
+        return url.get_dialect()().create_connect_args(url)[1]
+    except (TypeError, ValueError) as e:
+        raise ConfigError(
+            f"MySQL: an option in the URL has a wrong value: {e}",
+            "correct what follows the question mark",
+        ) from None
+
+
 def _with_driver(url: URL) -> URL:
-    if "+" in url.drivername:
-        return url
-    return url.set(drivername="mysql+mysqldb" if find_spec("MySQLdb") else "mysql+pymysql")
+    return url if "+" in url.drivername else url.set(drivername=f"mysql+{mysql_driver()}")
 
 
-def _error(error: Any, doing: str, driver: Any) -> BridgeError:
+def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError:
     code = error.args[0] if error.args else None
     what = f"MySQL: {doing}: {redact(str(error))}"
-    if code in _WRONG_LOGIN:
-        return SetupError(what, "correct user and password in the journal's url")
-    if code == _NO_DATABASE:
-        return SetupError(what, "correct the database in the journal's url")
+    if found := mysql.connection_error(error, what, reached=reached):
+        return found
     if code in _BUSY:
-        return BusyError(what, "another transaction holds a lock; it goes on by itself")
-    if code in _NO_RIGHT:
-        return SetupError(what, "run `bridge init` as a user that may grant the missing right")
+        hint = "another transaction holds a lock: end it if this persists"
+        return BusyError(what, hint, code="database-unavailable")
     if code in _NOTHING_THERE:
         return SetupError(what, "run `bridge init`, or correct database, table and layout")
     if code in _READ_ONLY:
@@ -186,5 +181,5 @@ def _error(error: Any, doing: str, driver: Any) -> BridgeError:
     if code != _WRONG_PLACE and isinstance(
         error, driver.OperationalError | driver.InterfaceError | driver.InternalError
     ):
-        return UnavailableError(what, "check that the database is up; it goes on by itself")
+        return outage(what)
     return OperatorError(what, "`bridge check --connect` inspects the journal")

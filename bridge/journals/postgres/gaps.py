@@ -9,7 +9,8 @@ from psycopg.rows import TupleRow
 from bridge.core.cursor import Cursor, JournalIdentity
 from bridge.core.id_ranges import IdRange, IdRanges
 from bridge.core.rows import JournalRow, RowKey
-from bridge.errors import SetupError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.numbering import NOTE_KEY, NotedEvent
 from bridge.journals.postgres.barrier import Barrier
@@ -195,7 +196,5 @@ class PostgresGaps:
 
     def _live(self) -> Connection[TupleRow]:
         if self._conn is None or self._conn.closed:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)
         return self._conn

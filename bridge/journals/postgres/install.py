@@ -108,6 +108,7 @@ def _execute(conn: Connection, table: JournalTable, steps: list[Step], patience:
         raise SetupError(
             f"role {conn.info.user} lacks a right on {table.shown}: {error.diag.message_primary}",
             "run this as the owner of the journal",
+            code="database-privilege",
         ) from error
     except errors.UndefinedObject as error:
         raise SetupError(f"{error.diag.message_primary}", "create the role first") from error

@@ -21,6 +21,9 @@ __all__ = ["PostgresInstaller"]
 LOCK_LIMIT_S = 60.0
 """How long locks are tried for; each try holds up writers for at most 0.1 s."""
 
+_INDEX_BUILD_TIMEOUT_S = 24 * 3600
+"""The server is silent while it indexes a large journal."""
+
 
 class PostgresInstaller:
     """See :class:`bridge.journals.base.Installer`."""
@@ -38,7 +41,7 @@ class PostgresInstaller:
 
     def install(self, relay_role: str | None) -> None:
         """See the port."""
-        with self._connection() as conn:
+        with self._connection(_INDEX_BUILD_TIMEOUT_S) as conn:
             install.install(
                 conn, self._table, pause=self._pause, limit_s=LOCK_LIMIT_S, relay_role=relay_role
             )
@@ -71,8 +74,8 @@ class PostgresInstaller:
             return bypassed_rows(conn, self._table, limit)
 
     @contextmanager
-    def _connection(self) -> Iterator[Connection[TupleRow]]:
-        conn = connect(self._url, "bridge install")
+    def _connection(self, timeout_s: float | None = None) -> Iterator[Connection[TupleRow]]:
+        conn = connect(self._url, "bridge install", timeout_s=timeout_s)
         try:
             with database_errors(f"journal {self._table.shown}"):
                 yield conn

@@ -15,6 +15,7 @@ from bridge.core.effects import Attached
 from bridge.core.positions import HistoryPosition, Position, WindowPosition
 from bridge.core.rows import JournalRow, Page, RowKey
 from bridge.core.snapshot import GENESIS, PgSnapshot
+from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.base import RECENT_EVENTS, PageLimits
 from bridge.journals.orderings import other_ordering
@@ -214,7 +215,5 @@ class PostgresJournal:
 
     def _live(self) -> tuple[Connection[TupleRow], PageReader]:
         if self._conn is None or self._pages is None or self._conn.closed:
-            raise UnavailableError(
-                f"journal {self._table.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self._table.shown)
         return self._conn, self._pages

@@ -57,5 +57,5 @@ def _payload(conn: Connection[TupleRow], queries: ReadQueries, raw: RawRow) -> b
             return bytes(row[0])
     raise UnavailableError(
         f"journal event {raw[0]!r}/{raw[1]} was deleted while it was read",
-        "the journal is read again by itself",
+        "a new attempt reads the journal again",
     )

@@ -52,7 +52,7 @@ class StateKeeper:
                 return identity
         raise UnavailableError(
             f"{objects.url(self._key)} was changed by others {_TRIES} times in a row",
-            "it goes on by itself",
+            "check whether another process keeps writing that object",
         )
 
     def _witnesses(self, objects: JournalObjects) -> tuple[dict[str, str], str | None]:

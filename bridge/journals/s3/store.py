@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from bridge.core.cursor import JournalIdentity
 from bridge.core.paging import PageLimits
 from bridge.core.store_questions import EntitiesListed, EventRange, EventsRead, IndexKey, IndexRead
-from bridge.errors import UnavailableError
+from bridge.drivers.failures import not_connected
 from bridge.journals.s3.discovery import Discovery
 from bridge.journals.s3.reading import EventReader
 from bridge.journals.s3.session import S3Session
@@ -97,8 +97,6 @@ class S3Store:
     @contextmanager
     def _asking(self, doing: str) -> Iterator[S3Session]:
         if self._session is None:
-            raise UnavailableError(
-                f"journal {self.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self.shown)
         with s3_errors(f"journal {self.shown}: {doing}"):
             yield self._session

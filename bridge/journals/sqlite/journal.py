@@ -11,6 +11,7 @@ from bridge.core.cursor import Cursor, JournalIdentity
 from bridge.core.effects import Attached
 from bridge.core.positions import HistoryPosition, Position, SequencePosition
 from bridge.core.rows import JournalRow, Page, RowKey
+from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.base import RECENT_EVENTS, PageLimits
 from bridge.journals.numbering import Numbering
@@ -202,18 +203,14 @@ class SqliteJournal:
         try:
             self._flush(self._path)
         except OSError as e:
-            raise UnavailableError(
-                f"SQLite: flushing {self._path}: {e}", "check the disk; it goes on by itself"
-            ) from e
+            raise UnavailableError(f"SQLite: flushing {self._path}: {e}", "check the disk") from e
 
     def _live(self) -> tuple[sqlite3.Connection, PageReader, Numbering]:
         if self._conn is None or self._pages is None or self._numbering is None:
-            raise UnavailableError(
-                f"journal {self._table.table} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self._table.table)
         if file_id(self._path) != self._file:
             # What was opened is no longer what the application writes to.
             raise UnavailableError(
-                f"file {self._path} was replaced or removed", "it is opened anew by itself"
+                f"file {self._path} was replaced or removed", "check that the file is the journal"
             )
         return self._conn, self._pages, self._numbering

@@ -6,9 +6,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from urllib.parse import quote
 
-from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
+from bridge.drivers.failures import outage, refused
+from bridge.errors import BridgeError, OperatorError, SetupError
 
-__all__ = ["connect", "database_errors", "file_id", "immediate", "path_of"]
+__all__ = ["connect", "database_errors", "file_id", "immediate", "path_of", "sqlite_error"]
 
 BUSY_TIMEOUT_S = 5.0
 """How long a relay waits for another program's lock; it tries again by itself."""
@@ -60,7 +61,8 @@ def connect(url: str, patience_s: float | None = None) -> sqlite3.Connection:
     """
     path = path_of(url)
     if not os.path.exists(path):
-        raise SetupError(
+        raise refused(
+            "database-unknown",
             f"SQLite: file {path} does not exist",
             "correct the path in the journal's url, or let the application create the file; an "
             "empty one will do for `bridge init`",
@@ -108,19 +110,21 @@ def database_errors(doing: str) -> Iterator[None]:
     try:
         yield
     except sqlite3.Error as e:
-        raise _error(e, doing) from None
+        raise sqlite_error(e, doing) from None
 
 
-def _error(error: sqlite3.Error, doing: str) -> BridgeError:
+def sqlite_error(error: sqlite3.Error, doing: str) -> BridgeError:
+    """Classify an error of the driver."""
     what = f"SQLite: {doing}: {error}"
     code = getattr(error, "sqlite_errorcode", None)
     primary = None if code is None else code & 0xFF
     if primary in _TRY_AGAIN or (primary is None and isinstance(error, sqlite3.ProgrammingError)):
-        return UnavailableError(what, "it goes on by itself once the file can be used again")
+        return outage(what, "check the disk, and whether another program holds a lock on the file")
     if primary in _WRONG_FILE:
         return OperatorError(what, "the file is damaged or no database: restore it")
     if primary in _NO_RIGHT:
-        return SetupError(what, "give the relay's user write access to the file and its folder")
+        hint = "give the relay's user write access to the file and its folder"
+        return refused("database-privilege", what, hint)
     if isinstance(error, sqlite3.OperationalError):
         return SetupError(what, "run `bridge init`, or correct path, table and layout")
     return OperatorError(what, "`bridge check --connect` inspects the journal")

@@ -25,7 +25,7 @@ from bridge.core.store_questions import (
     ReadIndex,
 )
 from bridge.core.watermark import Watermark, WatermarkSettings
-from bridge.errors import UnavailableError
+from bridge.drivers.failures import not_connected
 from bridge.journals.orderings import other_ordering
 from bridge.journals.watermark.alarms import Alarms
 from bridge.journals.watermark.store import ChangeFeed, FedStore, HeadsView, UnorderedStore
@@ -174,7 +174,5 @@ class WatermarkJournal:
 
     def _require_attached(self) -> Watermark:
         if self._watermark is None:
-            raise UnavailableError(
-                f"journal {self._store.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self._store.shown)
         return self._watermark

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 from bridge.config import Config, Journal
 from bridge.core.sharding import Shard
 from bridge.core.watermark import WatermarkSettings
-from bridge.errors import SetupError
+from bridge.drivers.extras import require_driver
 from bridge.journals.base import Installer, PageLimits
 from bridge.journals.watermark.health import SampledStore
 from bridge.journals.watermark.journal import WatermarkJournal
@@ -49,13 +49,8 @@ def store_module(journal: Journal, modules: Mapping[str, str]) -> ModuleType:
     Raises:
         SetupError: its driver is not installed.
     """
-    try:
-        return import_module(modules[journal.database])
-    except ModuleNotFoundError as e:
-        raise SetupError(
-            f"a journal on {journal.database} needs the package {e.name}, which is not installed",
-            f"install bridge with the extra `{journal.database}`",
-        ) from e
+    require_driver(journal.database)
+    return import_module(modules[journal.database])
 
 
 def open_unordered(

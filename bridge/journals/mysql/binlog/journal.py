@@ -13,7 +13,8 @@ from bridge.core.effects import Attached
 from bridge.core.gtids import GtidState
 from bridge.core.positions import BinlogPosition, HistoryPosition, Position
 from bridge.core.rows import JournalRow, Page, RowKey
-from bridge.errors import BridgeError, SetupError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import BridgeError, SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.mysql.barrier import make_durable
 from bridge.journals.mysql.binlog.anchor import end_of_log, note_event, require_same_log
@@ -206,7 +207,5 @@ class BinlogJournal:
 
     def _live(self) -> _Open:
         if self._open is None:
-            raise UnavailableError(
-                f"journal {self._table.table} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self._table.table)
         return self._open

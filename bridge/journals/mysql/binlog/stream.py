@@ -15,10 +15,12 @@ from pymysqlreplication.event import RotateEvent
 from sqlalchemy.engine import make_url
 
 from bridge.core.gtids import GtidState
-from bridge.errors import BridgeError, SetupError, UnavailableError
+from bridge.drivers import mysql
+from bridge.drivers.failures import outage, refused
+from bridge.errors import BridgeError, UnavailableError
 from bridge.journals.mysql.binlog.entries import EVENTS, Entry, Interpreter
 from bridge.journals.mysql.binlog.extent import GoneError
-from bridge.journals.mysql.session import connect
+from bridge.journals.mysql.session import connect, connect_options
 from bridge.redact import redact
 
 __all__ = ["BinlogStream"]
@@ -106,7 +108,7 @@ class BinlogStream:
         """One connection for the log and one for what the library asks; never a third."""
         if len(self._connections) == 2:
             raise self._lost("the connection was lost")
-        self._connections.append(pymysql.connect(**settings))
+        self._connections.append(mysql.connect(pymysql, settings))
         return self._connections[-1]
 
     def _fetch(self) -> Any:
@@ -125,10 +127,7 @@ class BinlogStream:
         return event
 
     def _lost(self, why: str) -> UnavailableError:
-        return UnavailableError(
-            f"MySQL: reading the binary log for journal {self._shown}: {why}",
-            "check that the database is up; it goes on by itself",
-        )
+        return outage(f"MySQL: reading the binary log for journal {self._shown}: {why}")
 
     def _error(self, error: Any) -> BridgeError:
         code = error.args[0] if error.args else None
@@ -136,13 +135,13 @@ class BinlogStream:
         if code == _GONE:
             return GoneError(what)
         if code in _NO_RIGHT:
-            return SetupError(what, "run `bridge init` as a user that may grant REPLICATION SLAVE")
-        return UnavailableError(what, "check that the database is up; it goes on by itself")
+            hint = "run `bridge init` as a user that may grant REPLICATION SLAVE"
+            return refused("database-privilege", what, hint)
+        # The journal's session has connected before this stream does.
+        return mysql.connection_error(error, what, reached=True) or outage(what)
 
 
 def _settings(url: str) -> Mapping[str, Any]:
     """How PyMySQL connects, whichever driver the journal is read with."""
-    address = make_url(url).set(drivername="mysql+pymysql")
-    _, options = address.get_dialect()().create_connect_args(address)
-    fixed: dict[str, Any] = {"charset": "utf8mb4", "read_timeout": ANSWER_TIMEOUT_S}
-    return {"connect_timeout": 10, **options, **fixed}
+    options = connect_options(make_url(url).set(drivername="mysql+pymysql"))
+    return {**options, "charset": "utf8mb4", "read_timeout": ANSWER_TIMEOUT_S}

@@ -14,7 +14,8 @@ from bridge.core.cursor import Cursor, JournalIdentity
 from bridge.core.effects import Attached
 from bridge.core.positions import HistoryPosition, Position, WalPosition
 from bridge.core.rows import JournalRow, Page, RowKey
-from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.drivers.failures import not_connected
+from bridge.errors import OperatorError, SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.orderings import other_ordering
 from bridge.journals.postgres.barrier import Barrier
@@ -226,9 +227,7 @@ class WalJournal:
 
     def _live(self) -> "_Session":
         if self._session is None or self._session.conn.closed:
-            raise UnavailableError(
-                f"journal {self._table.shown} is not connected", "it is connected anew by itself"
-            )
+            raise not_connected(self._table.shown)
         return self._session
 
 

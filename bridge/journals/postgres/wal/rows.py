@@ -73,7 +73,7 @@ class RowReader:
         if now != self._columns:
             raise UnavailableError(
                 f"journal {self._shown}: its columns have changed while rows were read",
-                "they are read again by itself",
+                "a new attempt reads them again",
             )
 
     def text(self, row: Insert, value_bytes: int = 0) -> str:

@@ -12,6 +12,7 @@ from select import select
 import psycopg
 from psycopg import sql
 
+from bridge.drivers import failures
 from bridge.errors import UnavailableError
 from bridge.journals.postgres.session import connect, database_errors
 from bridge.journals.postgres.wal.messages import Alive, Message, parse, standing
@@ -23,6 +24,8 @@ SILENCE_MS = 300_000
 
 _CONFIRM_S = 5.0
 """How often the server is told what the copy of the slot needs no more."""
+
+_START_POLL_S = 1.0
 
 
 def lsn_text(lsn: int) -> str:
@@ -40,6 +43,7 @@ class WalStream:
     def __init__(self, url: str, label: str, slot: str, begin: int) -> None:
         self._conn = connect(url, label, replication=True)
         self._confirmed_at = time.monotonic()
+        self._asked_at: float | None = None  # of the oldest request without a response
         copy = f"bridge_{secrets.token_hex(12)}"
         start = sql.SQL(
             "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names {})"
@@ -55,9 +59,13 @@ class WalStream:
                     "SELECT pg_catalog.pg_copy_logical_replication_slot(%s, %s, true)", (slot, copy)
                 )
                 self._pg = self._conn.pgconn
-                result = self._pg.exec_(start.as_string(self._conn).encode())
-            if result.status != psycopg.pq.ExecStatus.COPY_BOTH:
-                raise self._ended(result.error_message)
+                self._pg.send_query(start.as_string(self._conn).encode())
+                while self._pg.flush() or self._pg.is_busy():
+                    self._asked_at = self._asked_at or time.monotonic()
+                    self._arrives(_START_POLL_S)
+                result = self._pg.get_result()
+            if result is None or result.status != psycopg.pq.ExecStatus.COPY_BOTH:
+                raise self._ended(result.error_message if result else b"")
         except BaseException:
             self._conn.close()
             raise
@@ -87,6 +95,7 @@ class WalStream:
     def ask(self, reached: int) -> None:
         """Ask how far the server is; an `Alive` says it."""
         self._send(reached, asks=True)
+        self._asked_at = self._asked_at or time.monotonic()
 
     def close(self) -> None:
         """End it; the server drops the copy of the slot."""
@@ -99,14 +108,18 @@ class WalStream:
 
     def _arrives(self, patience_s: float) -> bool:
         if not select([self._pg.socket], [], [], patience_s)[0]:
+            limit_s = failures.RESPONSE_TIMEOUT_S
+            if self._asked_at is not None and time.monotonic() - self._asked_at > limit_s:
+                raise psycopg.OperationalError(f"the server did not respond within {limit_s:g} s")
             return False
+        self._asked_at = None
         self._pg.consume_input()
         return True
 
     @staticmethod
     def _ended(said: bytes) -> UnavailableError:
-        return UnavailableError(
+        return failures.outage(
             f"PostgreSQL does not send its write-ahead log: {said.decode(errors='replace')}",
-            "it is asked again by itself; each shard's relay, and each command that looks at the "
+            "each shard's relay, and each command that looks at the "
             "journal, takes one of max_replication_slots and one of max_wal_senders",
         )

@@ -1,0 +1,1 @@
+"""Database drivers: loading them, connecting with time limits, and classifying their errors."""

@@ -1,0 +1,51 @@
+"""Gives SQLAlchemy engines the time limits and the error classification of their drivers."""
+
+from typing import Any
+
+from sqlalchemy import URL, Dialect, Engine, event
+
+from bridge.drivers import mysql
+from bridge.drivers.extras import require_driver
+from bridge.errors import BridgeError
+
+__all__ = ["connection_error", "limit_waits", "require_extra"]
+
+_DATABASE_OF_DRIVER = {"psycopg": "postgresql", "pymysql": "mysql"}
+
+
+def require_extra(url: URL) -> None:
+    """Raise `SetupError` if the URL names the driver of an extra that is not installed."""
+    require_driver(_DATABASE_OF_DRIVER.get(url.drivername.partition("+")[2], ""))
+
+
+def limit_waits(engine: Engine) -> None:
+    """Make an engine connect as the native adapters do; other drivers keep their own defaults."""
+    if engine.dialect.driver == "psycopg":
+        event.listen(engine, "do_connect", _connect_postgres)
+    elif engine.dialect.driver in {"pymysql", "mysqldb"}:
+        event.listen(engine, "do_connect", _connect_mysql)
+
+
+def _connect_postgres(dialect: Dialect, _: object, args: Any, options: dict[str, Any]) -> Any:
+    from bridge.drivers import postgres  # noqa: PLC0415 - an extra
+
+    settings = postgres.with_defaults(options)
+    if dialect.is_async:
+        return dialect.connect(*args, async_creator_fn=postgres.AsyncConnection.connect, **settings)
+    return postgres.Connection.connect(*args, **settings)
+
+
+def _connect_mysql(dialect: Dialect, _: object, __: object, options: dict[str, Any]) -> Any:
+    return mysql.connect(dialect.loaded_dbapi, options)
+
+
+def connection_error(error: Any, what: str, *, reached: bool) -> BridgeError | None:
+    """Classify a driver's error by that driver's rules; None if they do not cover it."""
+    package = type(error).__module__.partition(".")[0]
+    if package == "psycopg":
+        from bridge.drivers import postgres  # noqa: PLC0415 - an extra
+
+        return postgres.connection_error(error, what, reached=reached)
+    if package in {"pymysql", "MySQLdb"}:
+        return mysql.connection_error(error, what, reached=reached)
+    return None

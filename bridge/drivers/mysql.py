@@ -1,0 +1,86 @@
+"""PyMySQL and mysqlclient: connections whose waits have limits, and the meaning of errors."""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from bridge.drivers import failures
+from bridge.drivers.failures import Refusal, network_error, refused
+from bridge.errors import BridgeError, ConfigError
+
+__all__ = ["connect", "connection_error"]
+
+_REFUSALS: Final[Mapping[Refusal, frozenset[int]]] = {
+    # Also: host not allowed, password expired, account locked, unusable authentication plugin.
+    "database-login": frozenset({1045, 1130, 1251, 1698, 1820, 1862, 2059, 2061, 3118, 4151}),
+    "database-unknown": frozenset({1049}),
+    # 1401 is MySQL's response to XA RECOVER without the privilege; no other XA statement is used.
+    "database-privilege": frozenset({1142, 1143, 1227, 1370, 1401, 1419}),
+    "database-tls": frozenset({3159}),  # require_secure_transport
+}
+_DATABASE_DENIED: Final = 1044
+_TLS_ERROR: Final = 2026
+_BROKEN: Final = re.compile(r"eof|reset|broken pipe|timed out|SYSCALL|lib\(0\)", re.IGNORECASE)
+_CLIENT_ERRORS: Final = range(2000, 3000)
+_VERIFY_OPTIONS: Final = ("ssl_verify_cert", "ssl_verify_identity")
+
+
+def connect(driver: Any, options: Mapping[str, Any]) -> Any:
+    """Connect with SQLAlchemy's arguments for a driver module; the driver's errors pass through.
+
+    Raises:
+        ConfigError: the driver does not take an option.
+        SetupError: a certificate file cannot be used.
+    """
+    settings = {
+        "connect_timeout": failures.CONNECT_TIMEOUT_S,
+        "read_timeout": failures.RESPONSE_TIMEOUT_S,
+        "write_timeout": failures.RESPONSE_TIMEOUT_S,
+        **options,
+    }
+    try:
+        if driver.__name__ == "pymysql":
+            return _connect_pymysql(driver, settings)
+        return driver.connect(**settings)
+    except OSError as e:  # the drivers wrap those of the network
+        raise refused("database-tls", f"MySQL: reading the TLS files in the URL: {e}") from None
+    except (TypeError, ValueError) as e:
+        raise ConfigError(
+            f"MySQL: an option in the URL is not for {driver.__name__}: {e}",
+            "correct what follows the question mark; mysql+pymysql:// chooses PyMySQL",
+        ) from None
+
+
+def _connect_pymysql(driver: Any, settings: dict[str, Any]) -> Any:
+    if any(option in settings for option in _VERIFY_OPTIONS):
+        # With these PyMySQL ignores `ssl`, into which SQLAlchemy has moved the files.
+        files = settings.pop("ssl", {})
+        settings |= {f"ssl_{key}": files[key] for key in ("ca", "cert", "key") if key in files}
+    if isinstance(password := settings.get("password"), str):
+        try:
+            password.encode("latin1")  # as PyMySQL does
+        except UnicodeEncodeError:
+            settings["password"] = password.encode()
+    # PyMySQL waits for the greeting as long as for a query, and has no setter for that limit.
+    connection = driver.connect(**{**settings, "read_timeout": settings["connect_timeout"]})
+    connection._read_timeout = settings["read_timeout"]
+    return connection
+
+
+def connection_error(error: Exception, what: str, *, reached: bool) -> BridgeError | None:
+    """Classify an error of login, privileges or the network; None for any other error.
+
+    Args:
+        what: becomes the message; it quotes the error.
+        reached: see :func:`bridge.drivers.failures.network_error`.
+    """
+    number = error.args[0] if error.args else None
+    for code, numbers in _REFUSALS.items():
+        if number in numbers:
+            return refused(code, what)
+    if number == _DATABASE_DENIED:  # the server does not reveal whether it exists
+        hint = "correct the database in the URL, or grant the user privileges on it"
+        return refused("database-privilege", what, hint)
+    if number == _TLS_ERROR and not _BROKEN.search(str(error)):
+        return refused("database-tls", what)
+    return network_error(what, reached=reached) if number in _CLIENT_ERRORS else None

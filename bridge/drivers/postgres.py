@@ -1,0 +1,139 @@
+"""psycopg: connections whose waits have limits, and the meaning of its errors."""
+
+import re
+import time
+from collections.abc import Generator, Mapping
+from typing import Any, Final, TypeVar
+
+import psycopg
+from psycopg.pq.abc import PGconn
+from psycopg.rows import TupleRow
+
+from bridge.drivers import failures
+from bridge.drivers.failures import Refusal, network_error, outage, refused
+from bridge.errors import BridgeError, ConfigError
+
+__all__ = ["AsyncConnection", "Connection", "connection_error", "with_defaults"]
+
+T = TypeVar("T")
+
+_KEEPALIVES: Final = {
+    "keepalives_idle": 10,
+    "keepalives_interval": 5,
+    "keepalives_count": 3,
+    # Keepalives do not count while data that was sent is unacknowledged; this does.
+    "tcp_user_timeout": 15_000,
+}
+
+_BY_SQLSTATE: Final[Mapping[str, Refusal]] = {
+    "28000": "database-login",
+    "28P01": "database-login",
+    "3D000": "database-unknown",
+    "42501": "database-privilege",
+}
+
+# libpq gives no SQLSTATE for a failed connection attempt. The first match counts: with
+# sslmode=prefer a wrong password is followed by a refusal of the attempt without TLS.
+_BY_MESSAGE: Final[Mapping[Refusal, str]] = {
+    "database-login": (
+        r"authentication failed|no password supplied|role \".*\" does not exist|no such user"
+        r"|is not permitted to log in|authentication method requirement"
+    ),
+    "database-unknown": r"database \".*\" does not exist|no such database",
+    "database-privilege": r"permission denied (for|to)|must be superuser|must have privileges",
+    "database-tls": (
+        r"does not match host name|server does not support SSL|(certificate|private key) file"
+        r"|requires a valid client certificate|SSL required|could not get server's host name"
+    ),
+}
+_NO_HBA_ENTRY: Final = re.compile(r"no pg_hba\.conf entry|pg_hba\.conf rejects")
+_BAD_OPTION: Final = re.compile(
+    r"invalid (\S+ value|integer value|port number|value for parameter|\"?\w+\"? range)"
+    r"|unrecognized configuration parameter|invalid command-line argument|weak sslmode"
+    r"|unsupported startup parameter|could not match \d+ (port|host)|definition of service"
+)
+
+
+def with_defaults(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Add time limits to libpq's options, and the choice of the primary among several hosts."""
+    defaults: dict[str, Any] = {"connect_timeout": failures.CONNECT_TIMEOUT_S, **_KEEPALIVES}
+    if any("," in str(options.get(key, "")) for key in ("host", "hostaddr")):
+        defaults["target_session_attrs"] = "read-write"
+    return {**defaults, **options}
+
+
+class Connection(psycopg.Connection[TupleRow]):
+    """Closes itself when the server stays silent. Keepalives miss a frozen server or proxy.
+
+    Attributes:
+        timeout_s: replaces `RESPONSE_TIMEOUT_S`.
+    """
+
+    timeout_s: float | None = None
+
+    def wait(self, gen: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
+        """Run one exchange with the server, as psycopg does for every statement."""
+        return super().wait(_limited(gen, self.pgconn, self.timeout_s), *args, **kwargs)
+
+
+class AsyncConnection(psycopg.AsyncConnection[TupleRow]):
+    """Closes itself when the server stays silent for `RESPONSE_TIMEOUT_S`."""
+
+    async def wait(self, gen: Generator[Any, Any, T], *args: Any, **kwargs: Any) -> T:
+        """Run one exchange with the server, as psycopg does for every statement."""
+        return await super().wait(_limited(gen, self.pgconn, None), *args, **kwargs)
+
+
+def _limited(
+    exchange: Generator[Any, Any, T], pgconn: PGconn, timeout_s: float | None
+) -> Generator[Any, Any, T]:
+    """Pass an exchange through. psycopg resumes it with a false value while nothing arrives."""
+    limit_s = timeout_s or failures.RESPONSE_TIMEOUT_S
+    heard = time.monotonic()
+    try:
+        wanted = next(exchange)
+        while True:
+            if ready := (yield wanted):
+                heard = time.monotonic()
+            elif time.monotonic() - heard > limit_s:
+                pgconn.finish()
+                raise psycopg.OperationalError(f"the server did not respond within {limit_s:g} s")
+            wanted = exchange.send(ready)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+
+
+def connection_error(error: psycopg.Error, what: str, *, reached: bool) -> BridgeError | None:
+    """Classify an error of login, privileges or the connection; None for any other error.
+
+    Args:
+        what: becomes the message; it quotes the error.
+        reached: see :func:`bridge.drivers.failures.network_error`.
+    """
+    if error.sqlstate is not None:
+        if error.sqlstate in _BY_SQLSTATE:
+            return refused(_BY_SQLSTATE[error.sqlstate], what)
+        return outage(what) if isinstance(error, psycopg.OperationalError) else None
+    message = str(error)
+    if isinstance(error, psycopg.ProgrammingError) and _is_about_options(message):
+        return _bad_option(what)
+    if not isinstance(error, psycopg.OperationalError | psycopg.InterfaceError):
+        return None
+    for code, pattern in _BY_MESSAGE.items():
+        if re.search(pattern, message):
+            return refused(code, what)
+    if _NO_HBA_ENTRY.search(message):
+        hint = "allow this user and client in pg_hba.conf; a hostssl line needs sslmode=require"
+        return refused("database-login", what, hint)
+    if _BAD_OPTION.search(message):
+        return _bad_option(what)
+    return network_error(what, reached=reached)
+
+
+def _is_about_options(message: str) -> bool:
+    return bool(re.search(r"connection option|URI|percent-encoded|connect_timeout", message))
+
+
+def _bad_option(what: str) -> ConfigError:
+    return ConfigError(what, "correct the URL; its options are those of libpq")

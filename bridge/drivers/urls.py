@@ -1,0 +1,48 @@
+"""Database URLs as people write them, in the form that SQLAlchemy reads."""
+
+import re
+from typing import Final
+
+from sqlalchemy.engine import URL, make_url
+from sqlalchemy.exc import ArgumentError
+
+from bridge.errors import ConfigError
+
+__all__ = ["sqlalchemy_url"]
+
+_POSTGRES: Final = re.compile(
+    r"postgres(?:ql)?(?P<driver>\+\w+)?://(?P<login>[^/]*@)?(?P<hosts>[^/?@]*)(?P<rest>[^@]*)"
+)
+_HOST: Final = re.compile(r"\[?(?P<host>.*?)\]?(?::(?P<port>[^:\]]*))?")
+
+
+def sqlalchemy_url(given: str | URL, what: str) -> URL:
+    """Parse a URL, also with libpq's ``postgres://`` and ``host:port,host:port``.
+
+    Args:
+        what: names the URL in an error.
+
+    Raises:
+        ConfigError: it is malformed.
+    """
+    try:
+        url = make_url(_hosts_as_options(given) if isinstance(given, str) else given)
+    except (ArgumentError, ValueError):
+        # Not chained: SQLAlchemy may quote the password.
+        raise ConfigError(
+            f"{what} cannot be understood", "give one like postgresql://user@host:5432/database"
+        ) from None
+    return url.set(drivername=re.sub(r"^postgres\b", "postgresql", url.drivername))
+
+
+def _hosts_as_options(url: str) -> str | URL:
+    parts = _POSTGRES.fullmatch(url)
+    if parts is None or "," not in parts["hosts"]:
+        return url
+    hosts = [found for one in parts["hosts"].split(",") if (found := _HOST.fullmatch(one))]
+    options = {
+        "host": ",".join(one["host"] for one in hosts),
+        "port": ",".join(str(int(one["port"] or 5432)) for one in hosts),
+    }
+    hostless = f"postgresql{parts['driver'] or ''}://{parts['login'] or ''}{parts['rest']}"
+    return make_url(hostless).update_query_dict(options)
