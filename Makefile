@@ -68,11 +68,11 @@ lint: $(VENV)/.ready
 
 # Four workers, because most tests wait for servers. They run in the order of the files
 # (tests/conftest.py groups them): otherwise the longest files, which have few tests, would come last.
-# A test is run again (RERUN) only if a server did not start. helm.mk runs the ignored folders.
+# A test is run again (RERUN) only if a server did not start. Ignored folders have own targets.
 WORKERS ?= 4
 PYTEST = $(BIN)/pytest -raR -n $(WORKERS) --dist loadgroup --no-loadscope-reorder \
   --reruns 1 --only-rerun ServerStartError \
-  --ignore tests/chart --ignore tests/monitoring --ignore tests/cluster
+  --ignore tests/chart --ignore tests/monitoring --ignore tests/cluster --ignore tests/versions
 
 # Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would compile it anew.
 compiled: $(VENV)/.ready
@@ -84,7 +84,8 @@ prepared: python
 
 # Properties get the same examples each time, and commands are forked (tests/hostile/launching.py);
 # `test-full` draws new examples, and starts an interpreter for each command.
-EVERYDAY = BRIDGE_TEST_FORK=1 $(PYTEST) --hypothesis-seed 0
+# With bytecode, pytest need not rewrite every test module again in each worker and each tier.
+EVERYDAY = PYTHONDONTWRITEBYTECODE= BRIDGE_TEST_FORK=1 $(PYTEST) --hypothesis-seed 0
 
 test-fast: WORKERS = auto
 test-fast: compiled
@@ -99,6 +100,10 @@ test-stores: setup
 
 test-full: prepared
 	$(PYTEST)
+
+# The oldest and the newest declared servers, Python and libraries; needs micromamba, mamba or conda.
+test-versions: setup
+	$(BIN)/python -m tests.versions
 
 # The tests of MariaDB with the other driver, which needs a compiler and is taken when it is there.
 test-mysqlclient: setup
@@ -123,4 +128,4 @@ chaos: setup
 benchmark: setup
 	$(BIN)/python -m benchmarks
 
--include helm.mk
+include helm.mk

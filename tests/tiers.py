@@ -24,7 +24,15 @@ class Tier(IntEnum):
 
 _SERVER_NAMES = {
     Tier.SERVERS: ("postgres", "mariadb", "mysql", "kafka", "broker", "chromium", "browser"),
-    Tier.STORES: ("cassandra", "mongodb", "dynamodb", "moto", "object_storage", "seaweedfs"),
+    Tier.STORES: (
+        "cassandra",
+        "mongodb",
+        "dynamodb",
+        "moto",
+        "seaweedfs",
+        "object_storage",
+        "conda",
+    ),
 }
 # These have their own targets in helm.mk.
 _UNTIERED_FOLDERS = ("tests/chart/", "tests/monitoring/", "tests/cluster/")

@@ -47,7 +47,9 @@ def _name(value: object) -> str | None:
     [
         Scenario(BRIDGE, rows=3_000, kills=3, partitions=1),
         Scenario(BRIDGE_GAPS, rows=3_000, kills=3, partitions=6),
-        Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6),
+        pytest.param(
+            Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6), marks=pytest.mark.slow
+        ),
         Scenario(ACTOR_TS_WAL, rows=3_000, kills=3, partitions=1),
     ],
     ids=_name,
@@ -60,7 +62,9 @@ def test_every_event_arrives_once_and_in_order(
 
 _MYSQL_LOCK_MODES = [
     (Scenario(MYSQL_BRIDGE, rows=3_000, kills=3, partitions=1), "2"),
-    (Scenario(MYSQL_ACTOR_TS, rows=3_000, kills=3, partitions=6), "1"),
+    pytest.param(
+        Scenario(MYSQL_ACTOR_TS, rows=3_000, kills=3, partitions=6), "1", marks=pytest.mark.slow
+    ),
 ]
 _MYSQL_MANY_KILLS = [
     (Scenario(MYSQL_BRIDGE, rows=20_000, kills=20, partitions=6, seed=2), "1"),

@@ -204,7 +204,9 @@ def _stored(stage: ForeignStage) -> list[Event]:
     return events
 
 
-@pytest.mark.parametrize("target", _BOTH, ids=_name)
+@pytest.mark.parametrize(
+    "target", [pytest.param(ACTOR_TS_OUTBOX, marks=_SLOW), ACTOR_TS_COLUMNS], ids=_name
+)
 def test_rows_moved_between_partitions_stay_single_events(target: Target, place: Place) -> None:
     """Moved while the relay is at work, while none is, and moved back."""
     target = replace(target, foreign_tables=_PARTITIONED)

@@ -1,6 +1,7 @@
 """Servers that Debian does not have, from conda-forge: installed once per machine and version."""
 
 import fcntl
+import os
 import shutil
 import subprocess
 from dataclasses import dataclass
@@ -12,6 +13,7 @@ __all__ = ["CondaPackage"]
 
 _CLIENTS = ("micromamba", "mamba", "conda")
 _INSTALL_LIMIT_S = 900
+_PUBLIC_CACHE = Path("/var/cache/journal-bridge")
 
 
 @dataclass(frozen=True)
@@ -20,10 +22,12 @@ class CondaPackage:
 
     Attributes:
         version: as conda takes it: ``8.0`` is the newest 8.0.x.
+        public: another user runs it, who cannot enter root's home folder.
     """
 
     name: str
     version: str
+    public: bool = False
 
     @property
     def available(self) -> bool:
@@ -43,7 +47,8 @@ class CondaPackage:
     @property
     def _done(self) -> Path:
         """Marks a complete environment, which cannot be renamed: its programs know their paths."""
-        return cache_folder() / self.name / self.version / "done"
+        root = _PUBLIC_CACHE if self.public and os.geteuid() == 0 else cache_folder()
+        return root / self.name / self.version / "done"
 
     def _install(self, prefix: Path) -> None:
         client, wanted = _client(), f"{self.name}={self.version}"

@@ -27,7 +27,7 @@ class ServerJars:
             ``{name}.version``.
 
     Attributes:
-        version: which one it is.
+        version: ``BRIDGE_TEST_{NAME}_VERSION``, or that of the pom.
     """
 
     def __init__(self, name: str) -> None:
@@ -36,7 +36,7 @@ class ServerJars:
         found = re.search(rf"<{name}\.version>(.+)</{name}\.version>", self._pom.read_text())
         if found is None:
             raise RuntimeError(f"no {name}.version in {self._pom}")
-        self.version = found[1]
+        self.version = os.environ.get(f"BRIDGE_TEST_{name.upper()}_VERSION", found[1])
 
     def tools_missing(self) -> list[str]:
         """Names of the Debian packages without which the server cannot be started."""
@@ -64,6 +64,7 @@ class ServerJars:
         shutil.rmtree(partial, ignore_errors=True)
         command = ["mvn", "-q", "-B", "-f", str(self._pom), "dependency:copy-dependencies"]
         options = [f"-DoutputDirectory={partial}", "-DincludeScope=runtime"]
+        options.append(f"-D{self._name}.version={self.version}")
         done = subprocess.run(
             [*command, *options],
             capture_output=True,

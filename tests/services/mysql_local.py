@@ -68,7 +68,7 @@ def local_mariadb(binary: Path, settings: Mapping[str, str] | None = None) -> My
 
 def local_mysql(settings: Mapping[str, str] | None = None) -> MysqlServer:
     """A started server with a data folder and a `server_uuid` of its own."""
-    port, folder = reserve_port(), scratch_folder("mysql")
+    port, folder = reserve_port(), scratch_folder("conda-mysql")
     shutil.copytree(_empty_data(), folder / "data", ignore=shutil.ignore_patterns("auto.cnf"))
     command = [*_mysqld(folder), *_options(port.number, {**_MYSQL, **(settings or {})})]
     runner = ProcessRunner(command, folder, signal.SIGTERM, None)

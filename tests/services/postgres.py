@@ -14,6 +14,7 @@ from urllib.parse import urlsplit, urlunsplit
 import psycopg
 from psycopg import sql
 
+from tests.services.conda import CondaPackage
 from tests.services.ports import ReservedPort, reserve_port
 from tests.services.processes import (
     ProcessRunner,
@@ -153,7 +154,12 @@ def postgres_settings(port: int, extra: Mapping[str, str] | None = None) -> dict
 
 
 def find_postgres_binaries() -> Path | None:
-    """Folder with the newest usable `initdb` and `postgres` of this machine."""
+    """Folder with the newest usable `initdb` and `postgres` of this machine.
+
+    With ``BRIDGE_TEST_POSTGRES_VERSION``, that version from conda-forge.
+    """
+    if version := os.environ.get("BRIDGE_TEST_POSTGRES_VERSION"):
+        return CondaPackage("postgresql", version, public=True).program("postgres").parent
     debian = Path("/usr/lib/postgresql").glob("*/bin/postgres")
     on_path = shutil.which("postgres")
     candidates = [*debian, *([Path(on_path).resolve()] if on_path else [])]

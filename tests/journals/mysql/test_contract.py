@@ -79,11 +79,12 @@ class TestMysqlBinlogForeign(BinlogContract):
         return subject
 
 
+@pytest.mark.stores  # MySQL comes from conda-forge
 @pytest.mark.timeout(1_200)  # the server may have to be installed first
 @pytest.mark.parametrize("mysql_product", ["mysql"])
 @pytest.mark.parametrize("table", [BRIDGE, ACTOR_TS, BRIDGE_LOG], ids=["gaps", "outbox", "binlog"])
 def test_mysql_delivers_a_late_commit(logged_url: str, table: MysqlTable) -> None:
-    """What the everyday run does of the suites above on MySQL."""
+    """Run a sample of the suites above on MySQL, where they are slow tests."""
     with closing(MysqlSubject(logged_url, table)) as subject:
         subject.installer().install(None)
         reading, late = Reading(subject), subject.begin()

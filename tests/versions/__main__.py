@@ -1,0 +1,88 @@
+"""`make test-versions`: installs bridge beside a set of versions, and runs tests there.
+
+Usage: ``python -m tests.versions [oldest|newest [PYTEST ARGUMENTS]]``
+"""
+
+import os
+import subprocess
+import sys
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.services.conda import CondaPackage
+from tests.services.kafka_jars import KAFKA_VERSION
+
+__all__ = []
+
+_ROOT = Path(__file__).parents[2]
+_TOOLS = ("hypothesis", "jsonschema", "pytest", "pytest-timeout", "pytest-xdist", "testcontainers")
+_QUICK_START = ("tests/versions",)
+# These reach the libraries that the quick start does not use, or uses only in part.
+_LIBRARY_TESTS = (
+    "tests/cli",
+    "tests/config",
+    "tests/demo/test_demo.py",
+    "tests/drivers",
+    "tests/envelope",
+    "tests/readmodels",
+    "tests/service",
+    "tests/writer/test_cassandra.py",
+    "tests/writer/test_mongodb.py",
+)
+
+
+@dataclass(frozen=True)
+class _Versions:
+    python: str
+    postgres: str
+    mysql: str
+    kafka: str
+    lowest_libraries: bool
+
+
+_SETS = {
+    "oldest": _Versions("3.11", "13", "8.0.22", "3.6.2", lowest_libraries=True),
+    "newest": _Versions("3.13", "18", "9.6", KAFKA_VERSION, lowest_libraries=False),
+}
+
+
+def _requirements(*, lowest):
+    project = tomllib.loads((_ROOT / "pyproject.toml").read_text())["project"]
+    extras = [one for extra in project["optional-dependencies"].values() for one in extra]
+    return [one.replace(">=", "==") if lowest else one for one in project["dependencies"] + extras]
+
+
+def _install(name, versions):
+    """Return the Python of an environment with these versions; it is kept for the next run."""
+    folder = _ROOT / ".venv" / "versions" / name
+    python = folder / "bin" / "python"
+    if not python.exists():
+        base = CondaPackage("python", versions.python).program("python")
+        subprocess.run([base, "-m", "venv", folder], check=True)
+    pip = [python, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--upgrade"]
+    wanted = _requirements(lowest=versions.lowest_libraries)
+    subprocess.run([*pip, "-e", _ROOT, *wanted, *_TOOLS], check=True)
+    return python
+
+
+def _run(name, arguments):
+    versions = _SETS[name]
+    print(f"== {name}: {versions}", flush=True)
+    environment = {
+        **os.environ,
+        "BRIDGE_TEST_FORK": "1",
+        "BRIDGE_TEST_POSTGRES_VERSION": versions.postgres,
+        "BRIDGE_TEST_MYSQL_VERSION": versions.mysql,
+        "BRIDGE_TEST_KAFKA_VERSION": versions.kafka,
+    }
+    tests = arguments or [*_QUICK_START, *(_LIBRARY_TESTS if versions.lowest_libraries else ())]
+    # Old libraries use what Python or their own dependencies have deprecated since.
+    options = ["-n", "2", "--dist", "loadgroup", "-W", "ignore::DeprecationWarning"]
+    options += ["-m", "not slow"]
+    command = [_install(name, versions), "-m", "pytest", *options, *tests]
+    return subprocess.run(command, cwd=_ROOT, env=environment, check=False).returncode
+
+
+if __name__ == "__main__":
+    sys.exit(max(_run(name, sys.argv[2:]) for name in sys.argv[1:2] or _SETS))
