@@ -146,7 +146,7 @@ def _ignored(security: KafkaSecurity) -> Iterator[tuple[str, str]]:
     ):
         if names and not used:
             what = (
-                f"{security.protocol}{default} ignores {', '.join(names)}: the connection "
+                f"{security.protocol}{default} ignores {', '.join(names)}, so the connection "
                 f"{effect}; set it to {wanted}, or remove what it ignores"
             )
             yield "security.protocol", what

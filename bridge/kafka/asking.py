@@ -28,7 +28,7 @@ NEVER_S = 3_600.0
 
 Such a request must not time out in a client that lives on: it goes on looking for the coordinator,
 and on finding it uses freed memory, which aborts the process (librdkafka 2.16, its issue 4605). So
-whoever asks stops waiting by itself, and lets go of the client.
+the caller sets its own limit, and drops the client when that expires.
 """
 
 POLL_S = 0.1

@@ -2,6 +2,7 @@
 
 import gc
 import logging
+import os
 import threading
 import weakref
 from collections.abc import Callable
@@ -37,12 +38,19 @@ def create_client(client: Callable[[dict[str, Any]], T], properties: dict[str, A
     try:
         created = client({**properties, "logger": logger})
     except KafkaException as e:
-        raise ConfigError(
-            f"Kafka: the client refuses its properties: {e.args[0].str()}",
-            "correct kafka.properties",
-        ) from e
+        raise _refusal(e.args[0].str(), properties) from e
     _loggers_of_live_clients.add(logger)
     return created
+
+
+def _refusal(reason: str, properties: dict[str, Any]) -> ConfigError:
+    for name, path in properties.items():
+        # OpenSSL's own words for it are "BIO lib".
+        if name.endswith(".location") and name in reason and not os.access(path, os.R_OK):
+            hint = "check the path, the mount and the file's permissions"
+            return ConfigError(f"kafka.properties.{name} names no readable file", hint)
+    what = f"Kafka: the client refuses its properties: {reason}"
+    return ConfigError(what, "correct kafka.properties")
 
 
 def in_background(call: Callable[[], T]) -> "Future[T]":

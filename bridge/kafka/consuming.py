@@ -79,7 +79,12 @@ class GroupConsumer:
             max_partition_fetch_bytes=_FETCH_BYTES,
             **self._properties,
         )
-        await connect(self._consumer.start(), self._settings)
+        await connect(self._bootstrap(), self._settings)
+
+    async def _bootstrap(self) -> None:
+        await self._consumer.start()
+        # aiokafka overlooks that its OAuth token was rejected, until a later request fails.
+        await self._consumer.topics()
 
     async def stop(self) -> None:
         """Leave the group."""

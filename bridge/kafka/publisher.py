@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from confluent_kafka import KafkaException, Producer
+from confluent_kafka import KafkaError, KafkaException, Producer
 
 from bridge.core.effects import Failed, Verdict
 from bridge.envelope.headers import Header
@@ -154,7 +154,7 @@ class KafkaPublisher:
                     if failure := self._make_room():
                         return failure
                 except KafkaException as e:
-                    return self._give_up(failure_of(e, f"producing to {topic}"))
+                    return self._give_up(failure_of(self._cause_of(e), f"producing to {topic}"))
         return None
 
     def commit(self, cursor: bytes, headers: Sequence[Header] = ()) -> Failed | None:
@@ -226,6 +226,15 @@ class KafkaPublisher:
             return self._give_up(self._hidden_failure())
         self._settled |= self._begun
         return None
+
+    def _cause_of(self, refusal: KafkaException) -> KafkaException:
+        """Return why the transaction has failed, where `produce` only says that it has."""
+        if refusal.args[0].code() == KafkaError._STATE:
+            try:
+                self._live().begin_transaction()  # a failed transaction answers with its error
+            except KafkaException as e:
+                return e
+        return refusal
 
     def _make_room(self) -> Failed | None:
         """Wait a moment for the client's queue; a fence shows here as well."""

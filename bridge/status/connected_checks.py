@@ -50,6 +50,7 @@ def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[
     topics = kafka_topics(config)
     brokers = list(guarded(broker_checks.ABOUT, broker_checks.check_brokers(topics)))
     yield from brokers
+    # An error has a code if it ended the check: an outage or a refused connection.
     reachable = not any(check.level == "error" and check.code for check in brokers)
     for name in journals:
         about = f"journal {name}"
@@ -135,9 +136,7 @@ class _JournalTopics:
     ) -> Iterator[Checked]:
         if refused := self._topics.refused_tuning(topic, partitions, settings):
             what = f"the cluster refuses {', '.join(refused)} for topic {topic}"
-            hint = (
-                "the relay will create it with the cluster's defaults for these; no event is lost"
-            )
+            hint = "the relay will use the cluster's defaults for these; no event is lost"
             yield Checked("warning", self._about, what, hint)
 
     def _check_cursors(

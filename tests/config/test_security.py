@@ -33,7 +33,7 @@ def load(tmp_path):
         (CA, r"PLAINTEXT \(the default\) ignores ssl.ca.location.*set it to SSL,"),
         (LOGIN, "ignores sasl.mechanism, sasl.username, sasl.password.*set it to SASL_SSL"),
         ({"security.protocol": "SASL_PLAINTEXT", **CA, **LOGIN}, "would not be encrypted"),
-        ({**TLS, **CA, **LOGIN}, "would have no SASL login"),
+        ({**TLS, **CA, **LOGIN}, "password, so the connection would have no SASL login"),
         ({**SASL, "sasl.username": "shop"}, "sasl.mechanism.*is required"),
         ({**SASL, **LOGIN, "sasl.mechanism": "scram-sha-512"}, "did you mean SCRAM-SHA-512"),
         ({**SASL, **LOGIN, "sasl.mechanisms": "SCRAM-SHA-256"}, "another name for"),

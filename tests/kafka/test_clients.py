@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from bridge.errors import UnavailableError
+from bridge.errors import ConfigError, UnavailableError
 from bridge.kafka import clients, diagnosis, topics
 from bridge.kafka.settings import KafkaSettings
 from tests.services.ports import reserve_port
@@ -29,6 +29,12 @@ def test_an_outage_leaves_no_client_behind(monkeypatch):
     finally:
         gc.enable()
         port.release()
+
+
+def test_a_missing_ca_file_is_named(tmp_path):
+    properties = {"security.protocol": "SSL", "ssl.ca.location": str(tmp_path / "ca.crt")}
+    with pytest.raises(ConfigError, match=r"ssl\.ca\.location names no readable file"):
+        topics.KafkaTopics(KafkaSettings("localhost:1", properties), topics.TopicDefaults(1, 1))
 
 
 _KEEPS_A_CLIENT = """
