@@ -23,6 +23,12 @@ _FREE_LIMIT_S = 2.0
 _loggers_of_live_clients: "weakref.WeakSet[logging.LoggerAdapter[Any]]" = weakref.WeakSet()
 _collecting = threading.Lock()
 
+_SPARE_CLIENTS = 16
+"""How many clients may accumulate between two collections. A failed call leaves its client in a
+reference cycle, with its threads and sockets, and an idle relay almost never collects garbage."""
+
+_collect_at = _SPARE_CLIENTS
+
 
 def create_client(client: Callable[[dict[str, Any]], T], properties: dict[str, Any]) -> T:
     """Create a producer, consumer or admin client.
@@ -34,6 +40,8 @@ def create_client(client: Callable[[dict[str, Any]], T], properties: dict[str, A
     if "oauth_cb" in properties:
         # Called by the client, a failure would cost 10 s and lose its cause.
         properties["oauth_cb"](None)
+    if len(_loggers_of_live_clients) >= _collect_at and not _collecting.locked():
+        in_background(_collect)
     logger = logging.LoggerAdapter(properties["logger"])
     try:
         created = client({**properties, "logger": logger})
@@ -88,5 +96,7 @@ def free_clients() -> None:
 
 
 def _collect() -> None:
+    global _collect_at  # noqa: PLW0603
     with _collecting:  # the collector clears weak references before it destroys a client
         gc.collect()
+        _collect_at = len(_loggers_of_live_clients) + _SPARE_CLIENTS

@@ -61,7 +61,8 @@ def test_held_relay_names_the_cause_measures_its_lag_and_recovers(make_stage):
         assert "max.message.bytes" in reply.text
         relay.wait_for_metric("bridge_lag_records", 5)
         relay.wait(lambda: (relay.metric("bridge_lag_seconds") or 0) > 0, "the lag has an age")
-        relay.wait(lambda: len(relay.lines("holding")) >= 3, "further tries")
+        relay.wait(lambda: len(relay.lines("holding")) >= 12, "further tries")
+        assert relay.metric("process_open_fds") < 300, "each try would leave about 35 open"
         code = relay.lines("holding")[0]["code"]
         assert relay.metric("bridge_relay_error", code=code) == 1
         assert relay.status()["error"]["code"] == code
