@@ -1,6 +1,6 @@
 """The relays of a journal's shards, wired from the configuration."""
 
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, replace
 
 from bridge.config import Config
@@ -12,7 +12,6 @@ from bridge.core.sharding import Shard
 from bridge.envelope.heads import HeadRecords
 from bridge.envelope.parking import ParkingRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
-from bridge.errors import OperatorError, SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.opening import open_health, open_journal
 from bridge.kafka.brokers import Brokers
@@ -142,12 +141,8 @@ class RelayShards:
 
     def _probe_journal(self) -> None:
         try:
-            # The shards report a journal that is reachable but not usable.
-            with (
-                closing(open_health(self._config, self._journal)) as health,
-                suppress(OperatorError, SetupError),
-            ):
-                health.blockers()
+            with closing(open_health(self._config, self._journal)) as health:
+                health.ping()
         except Exception as error:  # noqa: BLE001 - raised by `_require_journal`
             self._probed.put((error,))
         else:
