@@ -34,7 +34,7 @@ def test_the_relay_waits_while_it_may_not_write_and_goes_on_by_itself(
         administrator.withdraw(right)
         try:
             fragile_stage.append(held)
-            wait_until(lambda: "AUTHORIZATION" in relay.printed(), 20, "a refusal")
+            wait_until(lambda: '"kafka-acl"' in relay.printed(), 20, "a refusal")
             relay.check_alive()
             assert event_ids(fragile_stage.records()) == [event.id for event in before]
         finally:
