@@ -27,6 +27,7 @@ test-chart: chart-tools
 	  --reruns 1 --only-rerun ServerStartError tests/chart $(wildcard tests/monitoring)
 
 # The chart and the image on a real one-node Kubernetes. Needs root on Debian 12; not part of CI.
+# HELM=helm3 runs it with Helm 3.
 test-cluster: chart-tools
 	tests/cluster/prepare.sh
 	$(BIN)/python -c 'from tests.services.kafka_jars import kafka_jars; kafka_jars()'

@@ -1,6 +1,7 @@
 """Each ci/*-values.yaml lints, renders, and is valid for Kubernetes and for the operators."""
 
 import json
+import sys
 import tomllib
 
 import pytest
@@ -87,6 +88,15 @@ def test_bridge_accepts_the_configuration_of_every_pod(tmp_path, base):
     release = Release(base)
     for pod in release.pods():
         assert release.config_in(pod, tmp_path).app == "shop"
+
+
+def test_the_output_of_bridge_acls_fits_the_kafka_user(tmp_path):
+    path = tmp_path / "bridge.yaml"
+    path.write_text(Release().one("ConfigMap")["data"]["bridge.yaml"])
+    printed = run(sys.executable, "-m", "bridge", "acls", "--format", "strimzi", "-c", path)
+    acls = YAML(typ="safe").load(printed)
+    user = Release("strimzi", {"kafkaUser": {"acls": acls}}).one("KafkaUser")
+    assert user["spec"]["authorization"]["acls"] == acls
 
 
 def test_the_values_schema_embeds_the_current_configuration_schema():

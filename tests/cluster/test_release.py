@@ -9,13 +9,16 @@ import psycopg
 import pytest
 from psycopg import sql
 
+from tests.chart.values_schema import CHART
 from tests.cluster.load import audit, consume, writing
 from tests.cluster.namespace import CommandError
+from tests.docs.pages import code_blocks
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(900)
 
 PASSWORD = "p@ss:w/rd#%"
+RELAYS = "deployment/shop-journal-bridge-relay-orders"
 WAIT = ("--wait", "--timeout=180s")
 CLEAN = {"lost": 0, "duplicated": 0, "out of order": 0, "unknown": 0}
 
@@ -212,9 +215,36 @@ def test_config_alone_installs_and_the_relays_hold_until_init_has_run(
     with pytest.raises(CommandError, match="failed"):
         namespace.helm("test")
 
-    deployment = "deployment/shop-journal-bridge-relay-orders"
-    assert "installed" in namespace.kubectl("exec", deployment, "--", "journal-bridge", "init")
+    assert "installed" in namespace.kubectl("exec", RELAYS, "--", "journal-bridge", "init")
     assert restarts(settled(namespace, "relay", 2).values()) == 0
+    uninstall(namespace)
+
+
+def test_the_first_example_of_the_manual_works(
+    namespace, database_url, pod_database, pod_brokers, kafka, tmp_path
+):
+    page = CHART.parents[1] / "docs" / "operations" / "deploy.md"
+    example = code_blocks(page.read_text(), "yaml")[0]
+    path = tmp_path / "values.yaml"
+    path.write_text(example.replace("registry.example.com/", "").replace("kafka:9092", pod_brokers))
+    set_password(database_url, "postgres", "owner")
+    namespace.create_secret("orders-db", url=f"postgresql://postgres:owner@{pod_database}")
+    namespace.helm("install", CHART, "-f", path, "--wait")
+    assert "Succeeded" in namespace.helm("test", "--logs")
+    with writing(database_url) as written:
+        wait_until(lambda: written, 30, "the first events are written")
+
+    def has_published():
+        pods = namespace.pods("relay").values()
+        return any('topic="shop.orders"' in get(pod, "/metrics")[1] for pod in pods)
+
+    wait_until(has_published, 60, "the topic exists")
+    wait_until(
+        lambda: audit(written, consume(kafka.bootstrap_servers, "shop.orders")) == CLEAN,
+        60,
+        "all events are published",
+    )
+    assert "orders" in namespace.kubectl("exec", RELAYS, "--", "journal-bridge", "status")
     uninstall(namespace)
 
 
