@@ -195,8 +195,9 @@ class PostgresHealth:
     def _session(self) -> Iterator[Connection[TupleRow]]:
         if self._conn is None:
             self._conn = connect(self._url, "bridge status")
-            self._conn.execute(load(_FILE)["settings"].encode())
-        with database_errors(f"looking at journal {self._table.shown}"):
+            # For each transaction, not for the session: a pooler shares that with the application.
+            self._conn.read_only = True
+        with database_errors(f"looking at journal {self._table.shown}"), self._conn.transaction():
             yield self._conn
 
 

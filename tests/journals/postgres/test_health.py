@@ -64,6 +64,17 @@ def test_without_privileges_a_blocker_is_still_found(foreign: ForeignJournal) ->
     assert (found.state, found.age_s) == (None, None)
 
 
+def test_only_its_transactions_are_read_only_and_not_the_session(foreign):
+    foreign.install("outbox", relay_role=foreign.relay)
+    health = PostgresHealth("shop", "orders", foreign.relay_url(), foreign.table("outbox"))
+    try:
+        with health._session() as conn:
+            assert conn.execute("SHOW transaction_read_only").fetchone() == ("on",)
+        assert conn.execute("SHOW transaction_read_only").fetchone() == ("off",)
+    finally:
+        health.close()
+
+
 def _now(foreign: ForeignJournal) -> PgSnapshot:
     [(text,)] = foreign.rows(foreign.connect(), "SELECT pg_current_snapshot()::text")
     return PgSnapshot.parse(text)

@@ -1,9 +1,6 @@
 -- Statements of the view from outside the relay. {table} is what the relay reads, {journal} what
 -- applications write to; {rows}, {is_history}, {history_keyset} and {published} are fragments.
 
--- name: settings
-SET default_transaction_read_only = on
-
 -- name: lag
 -- {rows} is a query for the event times of committed rows; the statement's own visibility decides
 -- what is committed.
