@@ -9,6 +9,7 @@ from typing import TypeVar
 from confluent_kafka import KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, ClusterMetadata
 
+from bridge.drivers.failures import mark_reached
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.clients import in_background
 from bridge.kafka.deadline import Deadline
@@ -106,6 +107,8 @@ def answer_of(
             raise wait.explained(late)
     if isinstance(failure := request.exception(), KafkaException):
         raise wait.explained(failure.args[0])
+    if settings is not None:
+        mark_reached(settings.bootstrap_servers)
     return request.result()
 
 

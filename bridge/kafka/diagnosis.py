@@ -8,6 +8,7 @@ refusal or a failed verification counts. Nothing is remembered between two diagn
 
 import logging
 import re
+import socket
 from collections.abc import Sequence
 from copy import copy
 
@@ -15,6 +16,7 @@ from confluent_kafka import KafkaError
 from confluent_kafka.admin import AdminClient
 
 from bridge.config.security import MSK_IAM, KafkaSecurity
+from bridge.drivers.failures import was_reached
 from bridge.errors import BridgeError, ConfigError, SetupError, UnavailableError
 from bridge.kafka.clients import create_client, in_background
 from bridge.kafka.deadline import Deadline
@@ -57,6 +59,13 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
         SetupError for a refusal, UnavailableError for the last connection error of an outage, and
         None if the cluster responds or no error is reported.
     """
+    # Once the brokers were reached the names are right: records vanish while pods restart.
+    if not was_reached(settings.bootstrap_servers) and all(map(_is_unknown, settings.addresses)):
+        return SetupError(
+            f"Kafka: no host name of {settings.bootstrap_servers} resolves",
+            "correct kafka.bootstrap_servers",
+            code="kafka-host",
+        )
     errors: list[KafkaError] = []
     properties = settings.administrator() | {"logger": _SILENT, "error_cb": errors.append}
     try:
@@ -81,6 +90,15 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
             if isinstance(cause, SetupError):
                 deadline = Deadline(_SETTLE_S)
     return cause
+
+
+def _is_unknown(address: str) -> bool:
+    """Say whether DNS denies that the host exists; a resolver that is down denies nothing."""
+    try:
+        socket.getaddrinfo(address.rpartition(":")[0].strip("[]"), None)
+    except (OSError, UnicodeError) as e:
+        return getattr(e, "errno", None) == socket.EAI_NONAME
+    return False
 
 
 def _listener_error(settings: KafkaSettings) -> SetupError | None:

@@ -1,11 +1,13 @@
 """Clients that are dropped are freed, and a process exits cleanly with those that are not."""
 
 import gc
+import socket
 import subprocess
 import sys
 
 import pytest
 
+from bridge.drivers import failures
 from bridge.errors import ConfigError, UnavailableError
 from bridge.kafka import clients, diagnosis, topics
 from bridge.kafka.settings import KafkaSettings
@@ -29,6 +31,28 @@ def test_an_outage_leaves_no_client_behind(monkeypatch):
     finally:
         gc.enable()
         port.release()
+
+
+@pytest.mark.parametrize(
+    ("errno", "reached", "unknown"),
+    [
+        (socket.EAI_NONAME, False, True),
+        (socket.EAI_NONAME, True, False),
+        (socket.EAI_AGAIN, False, False),
+    ],
+)
+def test_a_wrong_host_name_is_told_from_a_dns_outage(monkeypatch, errno, reached, unknown):
+    def fail(*_, **__):
+        raise socket.gaierror(errno, "no address")
+
+    port = reserve_port()
+    servers = f"localhost:{port.number}"
+    monkeypatch.setattr(socket, "getaddrinfo", fail)
+    monkeypatch.setattr(diagnosis, "_LIMIT_S", 0.3)
+    monkeypatch.setattr(failures, "_reached", {servers} if reached else set())
+    cause = diagnosis.diagnose(KafkaSettings(servers, {}))
+    port.release()
+    assert (cause is not None and cause.code == "kafka-host") is unknown
 
 
 def test_a_missing_ca_file_is_named(tmp_path):
