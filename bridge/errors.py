@@ -18,14 +18,10 @@ __all__ = [
 ]
 
 ErrorCode = Literal[
-    # One for each class: an error that has no code of its own takes that of its class.
-    "internal",
+    # Exit code 2
     "config",
-    "setup",
-    "unavailable",
-    "fenced",
-    "operator",
-    # Connections
+    "service-port",
+    # Exit code 3
     "extra-missing",
     "kafka-login",
     "kafka-tls",
@@ -33,21 +29,62 @@ ErrorCode = Literal[
     "kafka-protocol",
     "kafka-acl",
     "kafka-policy",
-    "kafka-unavailable",
     "database-login",
     "database-tls",
     "database-host",
     "database-unknown",
     "database-privilege",
-    "database-unavailable",
-    # Processes
-    "service-port",
-    "shard-stalled",
-    "journal-stalled",
+    "database-not-primary",
+    "database-settings",
     "journal-unfit",
+    "install-conflict",
+    "transaction-blocks",
+    "events-present",
+    "topic-settings",
+    "topic-missing",
+    "unsupported",
+    "setup",
+    # Exit code 4
+    "kafka-unavailable",
+    "kafka-replicas",
+    "kafka-open-transaction",
+    "database-unavailable",
+    "database-standbys",
+    "journal-stalled",
+    "shard-stalled",
     "check-overdue",
+    "local-disk",
+    "unavailable",
+    # Exit code 5
+    "relays-running",
+    "fenced",
+    # Exit code 6
+    "event-unsendable",
+    "event-unreadable",
+    "event-order",
+    "database-changed",
+    "ids-reused",
+    "ordering-changed",
+    "outbox-purged",
+    "log-lost",
+    "log-unreadable",
+    "database-error",
+    "cursor-lost",
+    "state-lost",
+    "state-unreadable",
+    "topic-changed",
+    "topic-collision",
+    "shards-mismatch",
+    "change-unfinished",
+    "reanchor-refused",
+    "command-refused",
+    "projection-handler",
+    "projection-offsets",
+    "operator",
+    # Exit code 70
+    "internal",
 ]
-"""Stable names of errors, for alerts and searches. Never rename or reuse one."""
+"""Stable names of errors; never rename or reuse one. Without its own, an error has its class's."""
 
 
 class BridgeError(Exception):

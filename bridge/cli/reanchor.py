@@ -61,6 +61,7 @@ def reanchor(
         raise SetupError(
             f"journal {name}: a store without an order cannot be re-anchored yet",
             "delete the topics of the journal, its internal ones too, and begin anew",
+            code="unsupported",
         )
     if same_history:
         kept = SameHistory(state.config, name)

@@ -201,8 +201,9 @@ class Intake(Generic[R]):
     def _unsendable(self, problem: str) -> OperatorError:
         return OperatorError(
             f"journal {self._settings.journal}: {problem}",
-            "mend the event in the journal or the topic's limits, then start again; "
+            "correct the event in the journal, or the topic's limits; "
             "nothing was skipped, everything before it is published",
+            code="event-unsendable",
         )
 
     def _inversion(self, row: EncodedRow[R], sighting: Sighting) -> OperatorError:
@@ -212,4 +213,5 @@ class Intake(Generic[R]):
             f"became visible after {head} of the same entity ({sighting.value})",
             "a writer probably spreads one entity's events over several connections and commits "
             "them out of order; `on_inversion: late` publishes such events marked bridge_late",
+            code="event-order",
         )

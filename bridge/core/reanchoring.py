@@ -45,6 +45,7 @@ def first_place(
         raise OperatorError(
             f"journal {journal}: its cursors are lost, and with them where `start: now` was",
             "set `start: beginning` to publish what the topics lack, old events included",
+            code="reanchor-refused",
         )
     if isinstance(known.origin, HistoryPosition) and isinstance(start, HistoryPosition):
         return start  # it says anew whether event times go back within an entity
@@ -56,6 +57,7 @@ def first_place(
             "keep its write-ahead log from there on",
             "set `start: beginning` to publish what the topics lack, old events included; or "
             "delete the journal's topics and begin anew",
+            code="reanchor-refused",
         )
     if isinstance(known.origin, BinlogPosition):
         if isinstance(start, HistoryPosition) or start == known.origin:
@@ -65,6 +67,7 @@ def first_place(
             "a new beginning since",
             "set `start: beginning` to publish what the topics lack, old events included; or "
             "delete the journal's topics and begin anew",
+            code="reanchor-refused",
         )
     if _is_beginning(known.origin) or known.identity.system == found.system:
         return known.origin
@@ -72,6 +75,7 @@ def first_place(
         f"journal {journal} began at {known.origin} (`start: now`), a place that the database "
         f"{found.system} does not know",
         "after `pg_upgrade` add --same-history; else delete the journal's topics and begin anew",
+        code="reanchor-refused",
     )
 
 
@@ -121,6 +125,7 @@ def still_marked(cursor: Cursor | None, owner: str) -> Cursor:
         raise OperatorError(
             "the cursors have changed while they were re-anchored",
             "see whether somebody else runs this command or a relay; then run it again",
+            code="command-refused",
         )
     return cursor
 

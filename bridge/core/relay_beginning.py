@@ -31,6 +31,7 @@ def beginning(
             f"timeline {there.timeline}, shard {settings.shard} finds system {here.system} "
             f"timeline {here.timeline}",
             "point both at the same database; if it was exchanged, run `bridge cursors reanchor`",
+            code="database-changed",
         )
     return replace(attached, position=sibling.origin, recent=())
 
@@ -58,6 +59,7 @@ def refusal(
         f"relay.shards={settings.shards}",
         f"stop all its relays and run `bridge cursors reshard --shards {settings.shards}`, or set "
         f"relay.shards={cursor.shards}",
+        code="shards-mismatch",
     )
 
 
@@ -100,4 +102,5 @@ def _cursor_lost(settings: RelaySettings, parked: int) -> OperatorError:
         "says up to where",
         "restore the cursor topic, or run `bridge cursors reanchor`, which publishes what the tag "
         "topics lack",
+        code="cursor-lost",
     )

@@ -90,6 +90,7 @@ def plan_of(journal: str, cursors: Iterable[Cursor], shards: int) -> ReshardPlan
             f"journal {journal}: shard {behind[0]} is still publishing the history, the rows from "
             "before the installation",
             "let the relays finish it: see `bridge status`",
+            code="command-refused",
         )
     return ReshardPlan(change, old, marked, frozenset(done) if begun else frozenset())
 
@@ -102,7 +103,9 @@ def unfinished(journal: str, change: Resharding) -> OperatorError:
         what = f"the change from {change.before} to {change.after} shards"
         command = f"reshard --shards {change.after}"
     return OperatorError(
-        f"journal {journal}: {what} is not finished", f"run `bridge cursors {command}` again"
+        f"journal {journal}: {what} is not finished",
+        f"run `bridge cursors {command}` again",
+        code="change-unfinished",
     )
 
 

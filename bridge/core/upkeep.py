@@ -87,4 +87,5 @@ class Upkeep:
             f"{error.what}; {rows} rows were published since all topics last matched, from "
             f"position {matched.position} to {cursor.position}",
             error.hint,
+            code=error.code,
         )

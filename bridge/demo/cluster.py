@@ -62,7 +62,9 @@ def _await_removal(brokers: Brokers, run: str) -> None:
     deadline = time.monotonic() + _REMOVAL_S
     while left := _topics_of(brokers, run):
         if time.monotonic() > deadline:
-            raise UnavailableError(f"Kafka: topics {', '.join(left)} do not go")
+            raise UnavailableError(
+                f"Kafka: topics {', '.join(left)} do not go", code="kafka-unavailable"
+            )
         time.sleep(_PAUSE_S)
         remove(brokers.settings, left, [])
 

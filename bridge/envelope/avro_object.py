@@ -56,6 +56,7 @@ class AvroObject:
                 f"a {self._what} record begins with {header.hex()}: no {self._what} schema that "
                 "this version knows",
                 "run the version of bridge that wrote it, or a later one",
+                code="state-unreadable",
             )
         body = io.BytesIO(data[_HEADER_LENGTH:])
         record = schemaless_reader(body, schema, None)
@@ -68,6 +69,7 @@ class AvroObject:
         return OperatorError(
             f"a {self._what} record of {len(data)} bytes cannot be read ({error})",
             f"somebody else wrote to the {self._what} topic, or it is damaged; restore the record",
+            code="state-unreadable",
         )
 
     @cached_property

@@ -199,6 +199,7 @@ def _foreign(key: bytes | None) -> OperatorError:
         f"the topic of parked entities holds a record with key {key!r}",
         "somebody else writes to it; take the right to write from all but the relay and its "
         "operators, and write a record without a value under that key",
+        code="state-unreadable",
     )
 
 

@@ -63,6 +63,7 @@ class MemoryJournal:
                 raise OperatorError(
                     f"journal {self._name} in memory cannot go on from {position}",
                     "the cursor was written for another journal",
+                    code="ordering-changed",
                 )
             window = position if position.new else self._next_window(position)
             if window is None:
@@ -116,6 +117,7 @@ class MemoryJournal:
                 f"journal {self._name}: snapshot {snapshot} lies before the cursor's "
                 f"{position.old}",
                 "the database was restored or is another one",
+                code="database-changed",
             )
         self._own_window = WindowPosition(position.old, snapshot)
         return self._own_window

@@ -109,6 +109,7 @@ class MemoryWalJournal:
             raise OperatorError(
                 f"journal {self._name} in memory cannot go on from {position}",
                 "the cursor was written for another journal",
+                code="ordering-changed",
             )
         return position
 

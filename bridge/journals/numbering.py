@@ -106,4 +106,5 @@ class Numbering:
             f"journal {self._shown}: {what}",
             "the table was emptied or made anew, or its numbering was set back, and ids were "
             f"handed out again: events may lie below the cursor, unpublished; {REANCHOR}",
+            code="ids-reused",
         )

@@ -31,4 +31,5 @@ def other_ordering(shown: str, position: Position) -> OperatorError:
     return OperatorError(
         f"the cursor of journal {shown} is one of ordering `{ordering}`",
         "the journal's url or ordering was changed; change it back",
+        code="ordering-changed",
     )

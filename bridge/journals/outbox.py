@@ -141,4 +141,5 @@ def passed_by(shown: str, why: str) -> OperatorError:
         "bridge_state was deleted; stop the relays and run `bridge cursors reanchor`, which "
         "publishes what the topics lack, as far as the journal still has it; a journal that began "
         "with `start: now` has to begin anew",
+        code="outbox-purged",
     )

@@ -123,6 +123,7 @@ def mismatch(relay: tuple[str, str], why: str) -> OperatorError:
     return OperatorError(
         f"journal {journal} of app {app} is not the database of its cursor: {why}",
         REANCHOR,
+        code="database-changed",
     )
 
 

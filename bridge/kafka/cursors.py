@@ -114,4 +114,5 @@ class KafkaCursorStore:
             f"{self._shown} ends at offset {end} but holds no cursor: the cursor is lost",
             "starting over would publish everything twice; restore the topic, or delete it and run "
             "`bridge cursors reanchor`, which publishes what the tag topics lack",
+            code="cursor-lost",
         )

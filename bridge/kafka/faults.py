@@ -49,5 +49,6 @@ def _bridge_error(error: KafkaError, verdict: Verdict, doing: str) -> BridgeErro
     if "AUTHORIZATION" in error.name():
         return AclError(what)
     if error.code() == KafkaError.INVALID_REPLICATION_FACTOR:  # also while brokers are away
-        return outage(detail, "start the missing brokers, or lower topics.replication_factor")
+        hint = "start the missing brokers, or lower topics.replication_factor"
+        return UnavailableError(what, hint, code="kafka-replicas")
     return outage(detail)

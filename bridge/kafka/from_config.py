@@ -115,6 +115,7 @@ def _heads_topic(topics: KafkaTopics, name: str) -> TopicFacts:
         raise OperatorError(
             f"topic {name} is gone, and with it what is published of each entity",
             "restore it; without it every event would be published again",
+            code="state-lost",
         )
     return found
 

@@ -182,6 +182,7 @@ def _usable() -> Iterator[None]:
         raise UnavailableError(
             f"the local cache of published heads cannot be used: {e}",
             "check the free space in relay.cache_dir; the cache can be deleted",
+            code="local-disk",
         ) from e
 
 
@@ -196,5 +197,6 @@ def _heads(records: Iterable[LogRecord], shown: str) -> Iterator[tuple[bytes, by
             raise OperatorError(
                 f"{shown} holds no head at offset {record.offset}",
                 "somebody else writes to it; take the right to write from all but the relay",
+                code="state-unreadable",
             )
         yield record.key, record.value

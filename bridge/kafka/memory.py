@@ -135,6 +135,7 @@ class MemoryCursorStore:
             raise UnavailableError(
                 f"{self._where}: an open transaction hides what is behind offset {stable}",
                 "it ends by its time-out or an abort",
+                code="kafka-open-transaction",
             )
         return decode_cursor(values[-1]) if values else None
 
@@ -177,6 +178,7 @@ class MemoryParkedStore:
             raise UnavailableError(
                 f"{self._where}: an open transaction hides what is behind it",
                 "it ends by its time-out or an abort",
+                code="kafka-open-transaction",
             )
         return self.follow()
 
@@ -210,7 +212,9 @@ class MemoryHeads:
         except BrokerError as fault:
             raise _error(fault, "reading the published heads") from fault
         if hidden:
-            raise UnavailableError(f"{hidden}: an open transaction hides the end")
+            raise UnavailableError(
+                f"{hidden}: an open transaction hides the end", code="kafka-open-transaction"
+            )
         self.follow()
 
     def follow(self) -> None:
@@ -249,7 +253,10 @@ class MemoryTopics:
             for name in wanted:
                 other = forms.setdefault(broker_form(name), name)
                 if other != name:
-                    raise OperatorError(f"topics {name} and {other} differ only in '.' and '_'")
+                    raise OperatorError(
+                        f"topics {name} and {other} differ only in '.' and '_'",
+                        code="topic-collision",
+                    )
                 if name not in self._broker.topics():
                     self._broker.create_topic(name, self._partitions, TAG_TOPIC_CONFIG)
         except BrokerError as fault:
@@ -290,4 +297,8 @@ def _failed(fault: BrokerError, doing: str) -> Failed:
 
 
 def _error(fault: BrokerError, doing: str) -> BridgeError:
-    return UnavailableError(f"memory broker: {doing}: {fault.name}", "see why the broker refuses")
+    return UnavailableError(
+        f"memory broker: {doing}: {fault.name}",
+        "see why the broker refuses",
+        code="kafka-unavailable",
+    )

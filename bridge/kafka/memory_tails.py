@@ -46,4 +46,4 @@ def _written(place: Place, r: StoredRecord) -> Written:
 
 def _error(fault: BrokerError) -> UnavailableError:
     what = f"memory broker: looking at partitions: {fault.name}"
-    return UnavailableError(what, "see why the broker refuses")
+    return UnavailableError(what, "see why the broker refuses", code="kafka-unavailable")

@@ -59,6 +59,7 @@ class KafkaParkedStore:
                     f"{self._log.shown} ends at offset {end}, it had {self._next} records before",
                     "the topic was deleted and made anew: what it said of parked entities is "
                     "lost; restore it",
+                    code="state-lost",
                 )
             if self._next < end:
                 with self._log.reader() as committed:

@@ -65,6 +65,7 @@ class PartitionLog:
                 f"{self.shown} begins at offset {begin}: records of the relay were deleted, and "
                 "events would be published twice or never",
                 "restore the topic, with cleanup.policy=compact alone; or begin anew",
+                code="state-lost",
             )
         return end
 
@@ -102,6 +103,7 @@ class PartitionLog:
             f"{self.shown}: committed records end at offset {reached}, the partition at {end}: "
             "an open transaction of another producer hides the rest",
             "`kafka-transactions.sh find-hanging` names it; it ends by its time-out or an abort",
+            code="kafka-open-transaction",
         )
 
 

@@ -49,6 +49,7 @@ def require_untouched(admin: TopicLister, names: TopicNames, internal_prefix: st
             "starting over would publish events twice; restore the cursor topic, or run `bridge "
             "cursors reanchor`, which publishes what the tag topics lack; if they are somebody "
             "else's, choose another app or topics.name",
+            code="cursor-lost",
         )
     heads = heads_topic_name(names.app, names.journal)
     if heads in admin.existing() and admin.first_with_records([heads]):
@@ -56,6 +57,7 @@ def require_untouched(admin: TopicLister, names: TopicNames, internal_prefix: st
             f"topic {heads} says that events were published, but there is no cursor, and no tag "
             "topic holds records",
             "those events would never be published again; to begin anew delete this topic, too",
+            code="cursor-lost",
         )
 
 
@@ -70,12 +72,14 @@ def require_same(stored: TopicIdentity, found: TopicFacts | None) -> None:
         raise OperatorError(
             f"topic {stored.name} (id {stored.topic_id}) was deleted",
             "restore it, or run `bridge cursors reanchor`, which publishes its records anew",
+            code="topic-changed",
         )
     if found.topic_id != stored.topic_id:
         raise OperatorError(
             f"topic {stored.name} was deleted and made anew: its id is {found.topic_id}, the "
             f"cursor knows {stored.topic_id}",
             "run `bridge cursors reanchor`, which publishes what it lacks",
+            code="topic-changed",
         )
     if found.partitions != stored.partitions:
         raise OperatorError(
@@ -83,4 +87,5 @@ def require_same(stored: TopicIdentity, found: TopicFacts | None) -> None:
             f"{stored.partitions}: entities would move to other partitions and lose their order",
             f"make the topic anew with {stored.partitions} partitions, or publish everything anew "
             "into topics under another name",
+            code="topic-changed",
         )

@@ -263,6 +263,7 @@ class KafkaTopics:
                 raise UnavailableError(
                     f"Kafka: the end of {hidden} is hidden by an open transaction",
                     "everything is published; readers see it once that transaction ends",
+                    code="kafka-open-transaction",
                 )
             time.sleep(_METADATA_PAUSE_S)
 
@@ -363,6 +364,7 @@ class KafkaTopics:
                 raise OperatorError(
                     f"topics {name} and {other} differ only in '.' and '_': brokers refuse that",
                     "give one of the tags another topic name under topics.map",
+                    code="topic-collision",
                 )
 
     def _in_sync(self) -> dict[str, str]:

@@ -245,6 +245,7 @@ class Applier:
             f"projection {self._projection.name}: {_name(record)} (topic {record.topic}, partition "
             f"{record.partition}, offset {record.offset}) could not be applied: {why}",
             "nothing behind it is applied; correct the handler or the read model, start again",
+            code="projection-handler",
         )
 
     def _where(self, record: InboundRecord) -> dict[str, Any]:

@@ -114,6 +114,7 @@ class Claims:
             f"at offset {log.start}: offsets {offset} to {log.start - 1} are gone, "
             f"{log.start - offset} records at most were lost",
             hint,
+            code="projection-offsets",
         )
 
     def _require_same(self, claim: Claim, found: TopicIdentity | None) -> None:
@@ -122,6 +123,7 @@ class Claims:
             raise UnavailableError(
                 f"Kafka: topic {topic} (id {claim.topic_id}) is not there",
                 "if it was deleted, the projection's offsets belong to records that are gone",
+                code="kafka-unavailable",
             )
         if found.topic_id == claim.topic_id:
             return
@@ -130,6 +132,7 @@ class Claims:
             f"and made anew (id {found.topic_id}): the stored offset {claim.next_offset} belongs "
             "to records that are gone",
             "rebuild the read model under another name from the topic as it is now",
+            code="projection-offsets",
         )
 
     async def _require_untruncated(self, place: Place, claim: Claim, log: LogRange) -> None:
@@ -147,7 +150,8 @@ class Claims:
             raise UnavailableError(
                 f"Kafka: partition {place[1]} of {place[0]} ends at offset {log.end}, below the "
                 f"stored {offset}",
-                "a leader that was just elected may be behind; it goes on by itself",
+                "a leader that was just elected may still be catching up",
+                code="kafka-unavailable",
             )
 
     def _truncated(self, place: Place, offset: int) -> OperatorError:
@@ -155,4 +159,5 @@ class Claims:
             f"projection {self._projection.name}: partition {place[1]} of topic {place[0]} has "
             f"lost records below the stored offset {offset}: its log was truncated",
             "a broker lost acknowledged records; rebuild the read model under another name",
+            code="projection-offsets",
         )

@@ -57,7 +57,11 @@ def _error(
     if _is_unavailable(error):
         return network_error(what, reached=reached)
     if isinstance(error, DBAPIError) and _is_refusal(error):
-        return SetupError(what, "give the projection's role the right named in the message")
+        return SetupError(
+            what,
+            "give the projection's role the right named in the message",
+            code="database-privilege",
+        )
     return None
 
 

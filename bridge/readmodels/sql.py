@@ -261,6 +261,7 @@ def _engine(url: URL) -> AsyncEngine:
         raise SetupError(
             f"no driver for {url.drivername}: {e}",
             "install it (psycopg[binary] for PostgreSQL, aiosqlite for SQLite)",
+            code="extra-missing",
         ) from e
     limit_waits(engine.sync_engine)
     return engine

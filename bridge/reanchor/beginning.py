@@ -50,6 +50,7 @@ class Beginning:
             "database may have been restored from a state before that; events written since would "
             f"be left out: {why}",
             _BEGIN_ANEW,
+            code="reanchor-refused",
         )
 
 
@@ -136,6 +137,7 @@ def _is_doubtful(
                     f"journal {journal} began at {place} (`start: now`), its outbox is purged, and "
                     f"the topics may lack events that were in it: {why}",
                     f"restore the topics with their newest records, or {_BEGIN_ANEW}",
+                    code="reanchor-refused",
                 )
         return health.identity_problem(slowest.identity) is not None
     finally:

@@ -120,6 +120,7 @@ class Comparison:
                     "deleted, and nothing else tells which events were published",
                     "after `pg_upgrade` or a planned failover add --same-history; else delete the "
                     "journal's topics and begin anew",
+                    code="reanchor-refused",
                 )
         return spans
 

@@ -77,6 +77,7 @@ class Findings:
             raise OperatorError(
                 f"the journal has lost events of more than {MAX_LOST_ENTITIES} entities",
                 "delete the journal's topics and begin anew: see docs/operations/recover.md",
+                code="reanchor-refused",
             )
         where = f"{record.topic}[{record.partition}]@{record.offset}"
         place = {"topic": record.topic, "partition": record.partition, "offset": record.offset}

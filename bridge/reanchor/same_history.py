@@ -37,6 +37,7 @@ class SameHistory:
             raise OperatorError(
                 f"journal {journal} has no cursors to go on from",
                 "run `bridge cursors reanchor` without --same-history",
+                code="reanchor-refused",
             )
         self._cursors = [one.cursor for one in found]
         self._identity = self._checked()
@@ -100,6 +101,7 @@ class SameHistory:
             raise OperatorError(
                 f"journal {self._journal}: its cursors have changed meanwhile",
                 "see whether somebody else runs this command or a relay; then run it again",
+                code="command-refused",
             )
         return moved
 

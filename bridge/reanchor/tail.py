@@ -74,4 +74,5 @@ def _another_history(name: str, record: TopicRecord, how: str) -> OperatorError:
         f"journal {name}: event {event} was published among the last ones of {record.topic}, and "
         f"the database {how}: it is not the same history",
         "run `bridge cursors reanchor` without --same-history",
+        code="reanchor-refused",
     )

@@ -163,8 +163,9 @@ class Aftermath:
         error = UnavailableError(
             f"Kafka had left a transaction open in {len(places)} partitions, {topic}[{partition}] "
             "among them; it was ended",
-            "the relay goes on by itself; if it says so again and again, another producer's "
+            "nothing is lost; if this repeats, another producer's "
             "transaction is open there: `kafka-transactions.sh find-hanging` names it",
+            code="kafka-open-transaction",
         )
         return Failed(Verdict.NEW_PRODUCER, error)
 

@@ -119,6 +119,7 @@ def require_nobody(config: Config, journal: str, brokers: Brokers) -> None:
             names = ", ".join(member.owner for member in members or ()) or "unknown ones"
             raise FencedError(
                 f"journal {journal}: relays are running for it: {names}",
-                "they publish what is there by themselves: see `bridge status`; or stop them first",
+                "stop them first; `bridge status` shows how far they have published",
+                code="relays-running",
             )
         time.sleep(_LEAVE_PAUSE_S)

@@ -56,6 +56,7 @@ class BoundedJournal:
         raise OperatorError(
             f"the shard stands at {position}, and is to go up to {self._until}",
             "let the relays finish the history first: see `bridge status`",
+            code="command-refused",
         )
 
     def read_entity(

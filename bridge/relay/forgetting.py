@@ -59,6 +59,7 @@ class Forgetting:
             raise OperatorError(
                 f"journal {self._journal}: its cursor tells of no missing ids",
                 "only journals with ordering gaps have some, once a relay has published from them",
+                code="command-refused",
             )
         return cursor.position
 
@@ -76,12 +77,15 @@ class Forgetting:
             raise OperatorError(
                 f"journal {self._journal}: rows wait to be published, perhaps with these ids",
                 "keep the writers stopped, run `bridge relay --until-caught-up`, then this again",
+                code="command-refused",
             )
 
     def _forgotten(self, found: Cursor | None, seen: Cursor | None) -> Cursor:
         if found is None or found != seen:
             raise OperatorError(
-                f"journal {self._journal}: its cursor has changed meanwhile", "run this again"
+                f"journal {self._journal}: its cursor has changed meanwhile",
+                "run this again",
+                code="command-refused",
             )
         position = self._position(found)
         return replace(found, owner=process_name(), position=position.without(position.missing))

@@ -44,6 +44,7 @@ def ensure_heads_topic(
             f"topic {facts.name} has {facts.partitions} partitions, which {shards} shards do not "
             "divide",
             "`bridge cursors reshard` back to a number of shards that does",
+            code="topic-settings",
         )
     return facts
 
@@ -63,5 +64,6 @@ def _ensure_compacted(
             f"topic {name} has cleanup.policy={policy} and {facts.partitions} partitions, {what} "
             f"need `compact` and {shards}",
             "set cleanup.policy=compact; `bridge cursors reshard` changes the number of shards",
+            code="topic-settings",
         )
     return facts

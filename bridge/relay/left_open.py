@@ -60,7 +60,8 @@ class LeftOpen:
                 return UnavailableError(
                     f"Kafka: {topic}[{partition}] hides what is behind offset {offset}: it was not "
                     "told how a transaction ended",
-                    "the relay goes on by itself, with a new producer that ends it",
+                    "nothing is lost; the shard's next producer ends that transaction",
+                    code="kafka-open-transaction",
                 )
             self._open[place] = (offset, since_ms)
         return None

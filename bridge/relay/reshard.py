@@ -149,6 +149,7 @@ class Resharder:
                 f"journal {self._journal}: no relay has begun, there is nothing to change",
                 f"set relay.shards={self._shards}; if topic {self._cursor_topic} is there, delete "
                 "it first",
+                code="command-refused",
             )
         return plan_of(self._journal, cursors, self._shards)
 
@@ -183,12 +184,14 @@ class Resharder:
                     f"topic {facts.name} has {facts.partitions} partitions, which {self._shards} "
                     "shards do not divide: two of them would write to one partition",
                     "choose a number of shards that divides the partitions of every topic",
+                    code="topic-settings",
                 )
 
     def _changed_meanwhile(self) -> OperatorError:
         return OperatorError(
             f"journal {self._journal}: its cursors have changed meanwhile",
             "see whether somebody else runs this command or a relay; then run it again",
+            code="command-refused",
         )
 
 

@@ -33,6 +33,7 @@ def tail_tag(
         raise SetupError(
             f"topic {topic} of tag {tag!r} does not exist",
             "the relay creates it with the first event of this tag; is the tag spelt so?",
+            code="topic-missing",
         )
     yield from tail(kafka_settings(config), topic, facts.partitions, from_beginning=from_beginning)
 

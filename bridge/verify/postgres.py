@@ -60,6 +60,7 @@ class PostgresSource:
                 raise SetupError(
                     f"journal {table.shown}: the server is a standby, which may lag behind",
                     "give the address of the primary",
+                    code="database-not-primary",
                 )
             self._begin()
             on_failure.pop_all()

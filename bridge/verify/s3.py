@@ -90,4 +90,5 @@ class S3Source(UnorderedSource):
             raise OperatorError(
                 f"{self._objects.url(key)} is no append of layout bridge: {type(e).__name__}: {e}",
                 "restore the object, or delete it if no writer of the journal made it",
+                code="event-unreadable",
             ) from None

@@ -105,6 +105,7 @@ class Scratch:
             f"cannot write temporary files: {error}",
             "make room, or set TMPDIR to a folder with about 100 bytes of room for each record and "
             "for each row",
+            code="local-disk",
         )
 
 

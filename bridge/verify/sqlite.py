@@ -177,11 +177,15 @@ class SqliteSource:
         except sqlite3.OperationalError as e:
             if "no such" in str(e):
                 raise SetupError(
-                    f"{doing}: {e}", "run `bridge init`, or correct table and layout"
+                    f"{doing}: {e}",
+                    "run `bridge init`, or correct table and layout",
+                    code="journal-unfit",
                 ) from e
             raise sqlite_error(e, f"verifying journal {self._shown}") from e
         except sqlite3.DatabaseError as e:
-            raise SetupError(f"{doing}: {e}", "check that the url names the journal's file") from e
+            raise SetupError(
+                f"{doing}: {e}", "check that the url names the journal's file", code="journal-unfit"
+            ) from e
 
 
 def _state(cursor: Cursor | None, row: _Raw) -> int:

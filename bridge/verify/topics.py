@@ -129,6 +129,7 @@ def _blocks(
                 f"Kafka: {topic}[{partition}] gives no committed records up to its end {end}",
                 "`kafka-transactions.sh find-hanging` names an open transaction that hides them; "
                 "it ends by its time-out or an abort",
+                code="kafka-open-transaction",
             )
 
 

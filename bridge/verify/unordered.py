@@ -57,6 +57,7 @@ class UnorderedSource(ABC):
         raise SetupError(
             f"{self._shown}: a store without an order does not say which events are new",
             "leave --watch out: a comparison of everything, or --sample, is possible",
+            code="unsupported",
         )
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceRow]:

@@ -134,7 +134,7 @@ class ServiceErrors:
         if code in _REFUSALS:
             return refused(_REFUSALS[code], what, _HINTS.get(_REFUSALS[code], self.set_up))
         if code in self.not_set_up:
-            return SetupError(what, self.set_up)
+            return SetupError(what, self.set_up, code="journal-unfit")
         return outage(what, hint or "check the status of the service")
 
 

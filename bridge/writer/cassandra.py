@@ -83,11 +83,13 @@ def append(
         raise SetupError(
             f"append to {persistence_id!r}: Cassandra refuses it: {e}",
             "run `bridge init`, or correct keyspace and rights; if it is too large, append less",
+            code="journal-unfit",
         ) from e
     except DRIVER_ERRORS as e:
         raise UnavailableError(
             f"append to {persistence_id!r}: Cassandra does not say whether it is stored: {e}",
             "append again with the same expected_sequence_nr: a conflict means that it was",
+            code="database-unavailable",
         ) from e
 
 

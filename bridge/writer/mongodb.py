@@ -73,6 +73,7 @@ def append(
         raise UnavailableError(
             f"append to {persistence_id!r}: MongoDB does not say whether it is stored: {e}",
             "append again with the same expected_sequence_nr: a conflict means that it was",
+            code="database-unavailable",
         ) from e
 
 

@@ -109,7 +109,7 @@ def _store(objects: JournalObjects, persistence_id: str, body: bytes, expected: 
     there = objects.get(key)
     if there is None:
         what = f"append to {persistence_id!r}: another write of {objects.url(key)} is under way"
-        raise UnavailableError(what, APPEND_AGAIN)
+        raise UnavailableError(what, APPEND_AGAIN, code="database-unavailable")
     if there.body != body:  # else it was stored by a try whose answer was lost
         raise SequenceConflictError(persistence_id, expected=expected, found=_last(objects, name))
 

@@ -129,6 +129,7 @@ class JournalObjects:
             raise SetupError(
                 f"there is no journal at {self.url()}",
                 "run `bridge init`, or correct bucket and prefix",
+                code="journal-unfit",
             )
         try:
             manifest = json.loads(found.body)
@@ -140,4 +141,5 @@ class JournalObjects:
         raise SetupError(
             f"{self.url(MANIFEST)} does not describe a journal of format {FORMAT}",
             "correct bucket and prefix, or run the version of bridge that made it",
+            code="journal-unfit",
         )

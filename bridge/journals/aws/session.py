@@ -56,7 +56,11 @@ class StoreClock:
             SetupError: no answer had a date.
         """
         if self._ahead_ms == float("-inf"):
-            raise SetupError("the store's answers have no header Date", "let its proxy pass it on")
+            raise SetupError(
+                "the store's answers have no header Date",
+                "let its proxy pass it on",
+                code="database-settings",
+            )
         return int(self._clock_ms() + self._ahead_ms)
 
 

@@ -59,6 +59,7 @@ class CassandraInstaller:
                 raise SetupError(
                     f"{self._table.table} holds events; it was not dropped",
                     "say that the events may be dropped, if they may",
+                    code="events-present",
                 )
         for statement in self._drops(drop_events=True):
             self._change(statement)
@@ -95,7 +96,11 @@ class CassandraInstaller:
     def _precheck(self, session: Session) -> None:
         problems = wrong_columns(session, self._table)
         if problems:
-            raise SetupError(problems[0], "correct keyspace, layout and table in the configuration")
+            raise SetupError(
+                problems[0],
+                "correct keyspace, layout and table in the configuration",
+                code="journal-unfit",
+            )
 
     def _change(self, statement: str) -> None:
         """Change the schema, and wait until all nodes have it."""
@@ -106,6 +111,7 @@ class CassandraInstaller:
                 raise UnavailableError(
                     "Cassandra: the nodes do not agree on the schema yet",
                     "see `nodetool describecluster`; then run the command again",
+                    code="database-unavailable",
                 )
 
     @contextmanager
@@ -123,4 +129,5 @@ def _refuse_role(relay_role: str | None) -> None:
         raise SetupError(
             "rights in Cassandra are not granted here",
             "leave the role out, and grant it SELECT on the keyspace and MODIFY on bridge_state",
+            code="unsupported",
         )

@@ -109,7 +109,9 @@ class EventReader:
             return
         for row in self._of_slice(part, self._ask(part)):
             problem = self._table.misplaced(row.sequence_nr, part.partition_nr)
-            raise SetupError(f"Cassandra: entity {row[0]!r}: {problem}", SET_PARTITION_SIZE)
+            raise SetupError(
+                f"Cassandra: entity {row[0]!r}: {problem}", SET_PARTITION_SIZE, code="journal-unfit"
+            )
 
     def _of_entity(self, wanted: EventRange, first: ResponseFuture) -> Iterator[JournalRow]:
         """One partition after the other: a gap may be at their boundary."""

@@ -223,7 +223,9 @@ def _error(error: Exception, where: str) -> BridgeError:
     if isinstance(error, Unauthorized):
         return refused("database-privilege", what, "grant the permission to the user")
     if isinstance(error, InvalidRequest):
-        return SetupError(what, "run `bridge init`, or correct keyspace, table and rights")
+        return SetupError(
+            what, "run `bridge init`, or correct keyspace, table and rights", code="journal-unfit"
+        )
     return outage(what, "check that enough replicas are up")
 
 

@@ -54,6 +54,7 @@ class StateKeeper:
             raise SetupError(
                 f"Cassandra: there is no table {self._table.table} in the url's keyspace",
                 "run `bridge init`, or correct keyspace and table",
+                code="journal-unfit",
             )
         return str(found[0])
 

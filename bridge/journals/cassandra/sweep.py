@@ -51,6 +51,10 @@ def _highest(
         for (pid, partition), answer in zip(some, asked, strict=True):
             for (number,) in answer.result():
                 if problem := table.misplaced(number, partition):
-                    raise SetupError(f"Cassandra: entity {pid!r}: {problem}", SET_PARTITION_SIZE)
+                    raise SetupError(
+                        f"Cassandra: entity {pid!r}: {problem}",
+                        SET_PARTITION_SIZE,
+                        code="journal-unfit",
+                    )
                 highest[pid] = max(number, highest.get(pid, 0))
     return list(highest.items())

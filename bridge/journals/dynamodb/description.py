@@ -60,10 +60,13 @@ def describe(client: Any, table: DynamodbTable) -> TableDescription:
         raise SetupError(
             f"DynamoDB: there is no table {table.name} in region {client.meta.region_name}",
             "run `bridge init`, or correct region and table",
+            code="journal-unfit",
         )
     wrong = wrong_keys(found, table)
     if wrong is not None:
-        raise SetupError(wrong, "correct layout and table in the configuration")
+        raise SetupError(
+            wrong, "correct layout and table in the configuration", code="journal-unfit"
+        )
     return found
 
 

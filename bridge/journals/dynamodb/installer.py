@@ -53,6 +53,7 @@ class DynamodbInstaller:
                 raise SetupError(
                     f"{self._table.name} holds events; it was not dropped",
                     "say that the events may be dropped, if they may",
+                    code="events-present",
                 )
             self._send(client, changes)
 
@@ -118,6 +119,7 @@ class DynamodbInstaller:
             raise SetupError(
                 "rights in DynamoDB are not granted here",
                 "leave the role out; the manual names the actions that its policy must allow",
+                code="unsupported",
             )
         clients = Clients(self._url)
         try:

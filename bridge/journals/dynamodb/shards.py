@@ -121,6 +121,7 @@ class StreamShards:
             raise UnavailableError(
                 f"the stream of table {self._table.name} was switched off",
                 "check that the table has a stream; without one only sweeps find events",
+                code="database-unavailable",
             )
         names = [name for name, one in unread.items() if one.get("ParentShardId") not in unread]
         self._followed = {name: self._followed.get(name, _Shard(name)) for name in names}

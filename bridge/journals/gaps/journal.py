@@ -192,6 +192,7 @@ class GapsJournal:
                 f"behind {position.highest}",
                 "the table was made anew, its numbering was reset, or the database was restored; "
                 f"{REANCHOR}",
+                code="ids-reused",
             )
 
     def _require_attached(self) -> Numbering:

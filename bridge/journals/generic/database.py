@@ -70,7 +70,9 @@ class GenericDatabase:
         errors = inspect_journal(session, self._tables).errors
         if errors:
             self.close()
-            raise SetupError("; ".join(e.what for e in errors), errors[0].hint)
+            raise SetupError(
+                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+            )
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         """See the protocol."""

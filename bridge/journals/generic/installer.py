@@ -66,6 +66,7 @@ class GenericInstaller:
                     raise SetupError(
                         f"{events.fullname} holds rows; it was not dropped",
                         "say that the events may be dropped, if they may",
+                        code="events-present",
                     )
                 events.drop(connection)
             if self._tables.counter is not None:
@@ -108,4 +109,5 @@ def _refuse_role(relay_role: str | None) -> None:
             "bridge does not know how this database grants rights",
             "leave the role out, and grant it SELECT on bridge_events, and SELECT, INSERT and "
             "UPDATE on bridge_state",
+            code="unsupported",
         )

@@ -106,6 +106,7 @@ class PageReader:
             f"journal {self._shown}: row ({place},), event {raw[0]!r}/{raw[1]!r}, cannot be read: "
             f"{why}",
             "correct the row; nothing was skipped, everything before it is published",
+            code="event-unreadable",
         )
 
 

@@ -125,6 +125,10 @@ def _error(error: DBAPIError, doing: str, *, reached: bool) -> BridgeError:
         return network_error(what, reached=reached, hint=hint)
     if isinstance(error, ProgrammingError):
         return SetupError(
-            what, "run `bridge init`, or give the user the right named in the message"
+            what,
+            "run `bridge init`, or give the user the right named in the message",
+            code="journal-unfit",
         )
-    return OperatorError(what, "`bridge check --connect` inspects the journal")
+    return OperatorError(
+        what, "`bridge check --connect` inspects the journal", code="database-error"
+    )

@@ -152,4 +152,5 @@ def _incomplete(what: str) -> UnavailableError:
     return UnavailableError(
         f"MongoDB: the server offers change streams, and tells no {what}",
         "if it only imitates MongoDB, set `ordering: watermark`",
+        code="database-unavailable",
     )

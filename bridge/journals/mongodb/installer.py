@@ -78,6 +78,7 @@ class MongodbInstaller:
                 raise SetupError(
                     f"{self._collection.name} holds events; it was not dropped",
                     "say that the events may be dropped, if they may",
+                    code="events-present",
                 )
             else:
                 events.drop()
@@ -98,7 +99,11 @@ class MongodbInstaller:
         """Indexes to make: name → keys."""
         problem = foreign_problem(database, self._collection)
         if problem is not None:
-            raise SetupError(problem, "correct database, layout and table in the configuration")
+            raise SetupError(
+                problem,
+                "correct database, layout and table in the configuration",
+                code="journal-unfit",
+            )
         wanted = {_TIME_INDEX: self._collection.time_index}
         if self._collection.layout == "bridge":
             wanted["bridge_by_entity"] = self._collection.entity_index
@@ -120,4 +125,5 @@ def _refuse_role(relay_role: str | None) -> None:
         raise SetupError(
             "rights in MongoDB are not granted here",
             "leave the role out, and grant it readWrite on the journal's database",
+            code="unsupported",
         )

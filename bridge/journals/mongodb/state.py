@@ -47,6 +47,7 @@ class StateKeeper:
             raise UnavailableError(
                 f"MongoDB: another collection has taken the name {self._events}",
                 "the relay compares it with its cursor, and says what to do",
+                code="database-unavailable",
             )
 
     def renew(
@@ -72,6 +73,7 @@ class StateKeeper:
             raise SetupError(
                 f"MongoDB: there is no collection {self._events} in the url's database",
                 "run `bridge init`, or correct database and table",
+                code="journal-unfit",
             )
         uuid = found[0].get("info", {}).get("uuid", "")
         return uuid.hex() if isinstance(uuid, bytes) else str(uuid)

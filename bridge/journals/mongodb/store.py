@@ -92,6 +92,7 @@ class MongodbStore:
             raise SetupError(
                 f"journal {self.shown}: the server has no change streams",
                 "run it as a replica set (one member is enough), or set `ordering: auto`",
+                code="database-settings",
             )
         return None
 
@@ -181,6 +182,7 @@ class MongodbStore:
             f"journal {self.shown}: {self._collection.name} has a document without a text in {pid} "
             f"or a number in {last}: {dict(document)}",
             "mend it, or move it to another collection",
+            code="event-unreadable",
         )
 
     def _documents(self) -> Documents:

@@ -55,6 +55,7 @@ def make_durable(session: Session, relay: tuple[str, str]) -> None:
             raise UnavailableError(
                 f"MySQL: the redo log was not flushed within {FLUSH_LIMIT_S:.0f} s",
                 "check the server's disk and innodb_flush_log_at_timeout",
+                code="database-unavailable",
             )
         if waited_s > PATIENCE_S and not forced:
             _commit_something(session, relay)

@@ -93,7 +93,9 @@ class MysqlDatabase:
     def _prepare(self, session: Session) -> _Open:
         errors = inspect(session, self._table).errors
         if errors:
-            raise SetupError("; ".join(e.what for e in errors), errors[0].hint)
+            raise SetupError(
+                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+            )
         sql = Statements(self._table, exact_collation(session), self._inline_bytes)
         payloads = [sql.get("read", "payload")]
         if self._table.install is not None:

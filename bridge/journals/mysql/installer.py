@@ -106,17 +106,20 @@ class MysqlInstaller:
         found = columns(session, table.table)
         if not table.is_own and not found:
             raise SetupError(
-                f"table {table.table} does not exist", "let the application create it first"
+                f"table {table.table} does not exist",
+                "let the application create it first",
+                code="journal-unfit",
             )
         problems = wrong_columns(found, table) if found else []
         if problems:
             raise SetupError(
                 f"{table.table} is not a journal of layout {table.layout}: {problems[0]}",
                 "correct layout and table in the configuration",
+                code="journal-unfit",
             )
         faults = list(check_log(session, table)) if table.reader else []
         if faults:
-            raise SetupError(faults[0].what, faults[0].hint)
+            raise SetupError(faults[0].what, faults[0].hint, code="journal-unfit")
         triggers = self._missing_triggers(session)
         with_copies = INSERT_TRIGGER in triggers and are_waiting(session, table)
         if with_copies:
@@ -134,6 +137,7 @@ class MysqlInstaller:
                 raise SetupError(
                     f"the database has install outbox for table {found[0][0]}",
                     "uninstall that first; a database has room for one such journal",
+                    code="install-conflict",
                 )
         return missing
 
@@ -161,6 +165,7 @@ class MysqlInstaller:
             raise SetupError(
                 f"{table.table} holds rows; it was not dropped",
                 "say that the events may be dropped, if they may",
+                code="events-present",
             )
 
     @contextmanager

@@ -102,4 +102,5 @@ def _gave_up(session: Session, journal: str, patience: Patience) -> SetupError:
         f"no lock on {journal} within {patience.limit_s:g} s; open transactions: "
         f"{'; '.join(holders) or 'none that could be seen'}",
         "end that transaction or try again when it has ended",
+        code="transaction-blocks",
     )

@@ -69,6 +69,7 @@ class RowReader:
                     f"journal {self._shown}: row {raw[_PLACE:]}, event {raw[0]!r}/{raw[1]!r}, "
                     f"cannot be read: {e}",
                     "correct the row; nothing was skipped, everything before it is published",
+                    code="event-unreadable",
                 ) from None
         return rows, False
 

@@ -175,11 +175,19 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
         hint = "another transaction holds a lock: end it if this persists"
         return BusyError(what, hint, code="database-unavailable")
     if code in _NOTHING_THERE:
-        return SetupError(what, "run `bridge init`, or correct database, table and layout")
+        return SetupError(
+            what, "run `bridge init`, or correct database, table and layout", code="journal-unfit"
+        )
     if code in _READ_ONLY:
-        return SetupError(what, "point the journal's url at the primary, which can be written to")
+        return SetupError(
+            what,
+            "point the journal's url at the primary, which can be written to",
+            code="database-not-primary",
+        )
     if code != _WRONG_PLACE and isinstance(
         error, driver.OperationalError | driver.InterfaceError | driver.InternalError
     ):
         return outage(what)
-    return OperatorError(what, "`bridge check --connect` inspects the journal")
+    return OperatorError(
+        what, "`bridge check --connect` inspects the journal", code="database-error"
+    )

@@ -31,6 +31,7 @@ def require_copyable(session: Session, table: MysqlTable, statements: Statements
             f"{table.table} holds more than {MAX_UNNUMBERED} events without numbers, which would "
             "have to be copied while its writers wait",
             "delete those that another relay has published already",
+            code="install-conflict",
         )
     found = session.rows(statements.get("install", "without_order"))
     if found:
@@ -38,4 +39,5 @@ def require_copyable(session: Session, table: MysqlTable, statements: Statements
             f"{table.table} holds several events of {found[0][0]!r}, and nothing tells their order",
             "delete those that another relay has published already, or name a column that rises "
             "from event to event: `columns: {id: …}`",
+            code="install-conflict",
         )

@@ -62,7 +62,9 @@ class Barrier:
         """Return once everything is durable that was written up to now."""
         row = conn.execute(load("read")["now"]).fetchone()
         if row is None:
-            raise UnavailableError("PostgreSQL tells no WAL position", "try again")
+            raise UnavailableError(
+                "PostgreSQL tells no WAL position", "try again", code="database-unavailable"
+            )
         _, inserted, flushed = row
         self.note_flushed(lsn(flushed))
         self.pass_(conn, lsn(inserted))
@@ -92,12 +94,14 @@ class Barrier:
                 raise SetupError(
                     "PostgreSQL hides the standbys' positions from the relay's role",
                     "grant it pg_monitor, or use durability: flushed",
+                    code="database-privilege",
                 )
             if time.monotonic() > deadline:
                 raise UnavailableError(
                     f"PostgreSQL: {reached} of {self._standbys} standbys have flushed WAL position "
                     f"{text}, {connected} are connected",
                     "bring the standbys back; until then nothing is published",
+                    code="database-standbys",
                 )
             time.sleep(_PAUSE_S)
 

@@ -73,7 +73,9 @@ class PostgresGaps:
         with database_errors(f"attaching journal {self.shown}"):
             errors = inspect(conn, self._table).errors
             if errors:
-                raise SetupError("; ".join(e.what for e in errors), errors[0].hint)
+                raise SetupError(
+                    "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+                )
             sequence = relation(conn, self._table.schema, self._table.sequence)
             self._sequence = sequence.oid if sequence else 0
 

@@ -54,6 +54,7 @@ class IdentityKeeper:
             raise SetupError(
                 "the server is a standby, which cannot tell open transactions from ended ones",
                 "point the journal's url at the writable primary",
+                code="database-not-primary",
             )
         if named is None:
             return self._write(conn, JournalIdentity(system, timeline, None))
@@ -93,7 +94,7 @@ class IdentityKeeper:
             return "", 0, True
         row = conn.execute(load("read")["identity"]).fetchone()
         if row is None:
-            raise OperatorError("PostgreSQL does not tell its identity")
+            raise OperatorError("PostgreSQL does not tell its identity", code="database-error")
         return row[0], row[1], row[2]
 
     def _witnesses(self, conn: Connection[TupleRow], *, lock: bool = False) -> dict[str, str]:

@@ -118,6 +118,7 @@ def _execute(conn: Connection, table: JournalTable, steps: list[Step], patience:
         raise SetupError(
             f"{table.shown} holds rows; it was not dropped",
             "say that the events may be dropped, if they may",
+            code="events-present",
         ) from error
 
 
@@ -135,11 +136,18 @@ def _precheck(conn: Connection, table: JournalTable) -> list[Relation]:
     if journal is None:
         if table.shape is None:
             return []
-        raise SetupError(f"table {table.shown} does not exist", "let the application create it")
+        raise SetupError(
+            f"table {table.shown} does not exist",
+            "let the application create it",
+            code="journal-unfit",
+        )
     _require_usable(table, journal)
     problems = wrong_columns(table, catalog.columns(conn, journal.oid))
     if problems:
-        raise SetupError(f"{table.shown} is not a journal of layout {table.layout}: {problems[0]}")
+        raise SetupError(
+            f"{table.shown} is not a journal of layout {table.layout}: {problems[0]}",
+            code="journal-unfit",
+        )
     _require_few_unnumbered(conn, table)
     members = catalog.members(conn, journal.oid)
     if table.install == "columns":
@@ -152,22 +160,28 @@ def _require_server(conn: Connection) -> None:
         raise SetupError(
             f"PostgreSQL {conn.info.server_version // 10000} is too old, 13 is needed",
             "upgrade the server",
+            code="database-settings",
         )
     row = conn.execute("SELECT pg_is_in_recovery()").fetchone()
     if row is not None and row[0]:
         raise SetupError(
-            f"{conn.info.host}:{conn.info.port} is a standby", "connect to the writable primary"
+            f"{conn.info.host}:{conn.info.port} is a standby",
+            "connect to the writable primary",
+            code="database-not-primary",
         )
 
 
 def _require_schema(conn: Connection, table: JournalTable) -> None:
     schema = catalog.schema(conn, table.schema)
     if schema is None:
-        raise SetupError(f"schema {table.schema} does not exist", "create it first")
+        raise SetupError(
+            f"schema {table.schema} does not exist", "create it first", code="journal-unfit"
+        )
     if not schema.may_create:
         raise SetupError(
             f"role {conn.info.user} may not create anything in schema {table.schema}",
             f"GRANT CREATE, USAGE ON SCHEMA {table.schema} to it",
+            code="database-privilege",
         )
 
 
@@ -182,16 +196,22 @@ def _require_alone(conn: Connection, table: JournalTable) -> None:
             raise SetupError(
                 f"schema {table.schema} has install {record['install']} for table {journal}",
                 "uninstall that first; each further journal needs a schema of its own",
+                code="install-conflict",
             )
 
 
 def _require_usable(table: JournalTable, journal: catalog.Found) -> None:
     if journal.kind not in {"r", "p"}:
-        raise SetupError(f"{table.shown} is not a table", "name the table that is written to")
+        raise SetupError(
+            f"{table.shown} is not a table",
+            "name the table that is written to",
+            code="journal-unfit",
+        )
     if table.install is not None and not journal.owned:
         raise SetupError(
             f"{table.shown} belongs to role {journal.owner}, which is for the owner to prepare",
             "run this as the owner of the table, or as a member of that role",
+            code="database-privilege",
         )
 
 
@@ -211,6 +231,7 @@ def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
             f"{table.shown} holds more than {MAX_UNNUMBERED} events without numbers, which would "
             "have to be copied while its writers wait",
             "delete those that another relay has published already",
+            code="install-conflict",
         )
 
 
@@ -221,4 +242,5 @@ def _require_last_trigger(conn: Connection, table: JournalTable, members: list[R
             raise SetupError(
                 f"BEFORE trigger {trigger.name} on {table.shown} would fire after {ours}",
                 "rename it, or use install outbox",
+                code="install-conflict",
             )

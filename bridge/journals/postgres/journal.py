@@ -144,7 +144,9 @@ class PostgresJournal:
     def _require_sound(self, conn: Connection[TupleRow]) -> None:
         errors = inspect(conn, self._table).errors
         if errors:
-            raise SetupError("; ".join(e.what for e in errors), errors[0].hint)
+            raise SetupError(
+                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+            )
 
     def _first_position(self, conn: Connection[TupleRow]) -> Position:
         if self._start == "now":
@@ -201,6 +203,7 @@ class PostgresJournal:
                 f"journal {self._table.shown}: the server's snapshot {snapshot} lies before the "
                 f"cursor's {position.old}",
                 f"the database was restored or is another one; {REANCHOR}",
+                code="database-changed",
             )
         self._own_window = WindowPosition(position.old, snapshot)
         return self._own_window
@@ -208,7 +211,9 @@ class PostgresJournal:
     def _now(self, conn: Connection[TupleRow]) -> tuple[PgSnapshot, int]:
         row = conn.execute(load("read")["now"]).fetchone()
         if row is None:
-            raise UnavailableError("PostgreSQL gave no snapshot", "try again")
+            raise UnavailableError(
+                "PostgreSQL gave no snapshot", "try again", code="database-unavailable"
+            )
         snapshot, inserted, flushed = row
         self._barrier.note_flushed(lsn(flushed))
         return PgSnapshot.parse(snapshot), lsn(inserted)

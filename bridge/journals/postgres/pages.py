@@ -109,6 +109,7 @@ class PageReader:
                 raise OperatorError(
                     f"journal event {raw[0]!r}/{raw[1]} cannot be read: {e}",
                     "correct the row; nothing was skipped, everything before it is published",
+                    code="event-unreadable",
                 ) from None
         return rows
 

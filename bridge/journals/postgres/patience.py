@@ -116,4 +116,5 @@ def _gave_up(table: JournalTable, patience: Patience, blockers: list[_Holder]) -
         f"no lock on {table.shown} within {patience.limit_s:g} s; held up by {named}",
         "end that transaction or try again when it has ended; nothing was left half done except "
         "an INVALID index, which the next try replaces",
+        code="transaction-blocks",
     )

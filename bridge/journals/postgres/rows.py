@@ -39,7 +39,9 @@ def read_rows(
             if rows:
                 return rows, True
             raise OperatorError(
-                f"journal event {raw[0]!r}/{raw[1]} cannot be read: {e}", "correct the row"
+                f"journal event {raw[0]!r}/{raw[1]} cannot be read: {e}",
+                "correct the row",
+                code="event-unreadable",
             ) from None
     return rows, False
 
@@ -58,4 +60,5 @@ def _payload(conn: Connection[TupleRow], queries: ReadQueries, raw: RawRow) -> b
     raise UnavailableError(
         f"journal event {raw[0]!r}/{raw[1]} was deleted while it was read",
         "a new attempt reads the journal again",
+        code="database-unavailable",
     )

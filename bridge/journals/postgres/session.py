@@ -93,8 +93,12 @@ def _error(error: psycopg.Error, doing: str, *, reached: bool) -> BridgeError:
         return found
     match error:
         case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedColumn():
-            return SetupError(what, "run `bridge init`, or correct schema, table and layout")
+            return SetupError(
+                what, "run `bridge init`, or correct schema, table and layout", code="journal-unfit"
+            )
         case psycopg.InternalError():
             return outage(what)
         case _:
-            return OperatorError(what, "`bridge check --connect` inspects the journal")
+            return OperatorError(
+                what, "`bridge check --connect` inspects the journal", code="database-error"
+            )

@@ -77,6 +77,7 @@ class S3Installer:
                 raise SetupError(
                     f"{objects.url()} holds events; nothing was deleted",
                     "say that the events may be dropped, if they may",
+                    code="events-present",
                 )
             _empty(objects, INDEX)
             _empty(objects, STATE)
@@ -104,6 +105,7 @@ class S3Installer:
             raise SetupError(
                 "rights in object storage are not granted here",
                 "leave the role out; the manual names the actions that its policy must allow",
+                code="unsupported",
             )
         session = S3Session(self._url)
         with closing(session), s3_errors(session.objects.url(), "try again"):
@@ -129,6 +131,7 @@ def _is_new(objects: JournalObjects) -> bool:
         raise SetupError(
             f"{objects.url(taken)} is there, but no {MANIFEST}: the prefix is used otherwise",
             f"choose another prefix, or restore {objects.url(MANIFEST)}",
+            code="install-conflict",
         )
     return True
 
@@ -145,4 +148,5 @@ def _delete(objects: JournalObjects, keys: Sequence[str]) -> None:
         raise SetupError(
             f"{failed[0]['Key']} in {objects.bucket} was not deleted: {failed[0]['Code']}",
             "allow it, and uninstall again",
+            code="database-privilege",
         )

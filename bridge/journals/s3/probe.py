@@ -32,6 +32,7 @@ def probe(objects: JournalObjects) -> None:
             f"the server of {objects.url()} {fault}",
             "use a server, or a version of it, with conditional writes and consistent, sorted "
             "listings; a proxy in front of it must pass all headers on",
+            code="database-settings",
         )
 
 

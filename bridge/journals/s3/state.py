@@ -53,6 +53,7 @@ class StateKeeper:
         raise UnavailableError(
             f"{objects.url(self._key)} was changed by others {_TRIES} times in a row",
             "check whether another process keeps writing that object",
+            code="database-unavailable",
         )
 
     def _witnesses(self, objects: JournalObjects) -> tuple[dict[str, str], str | None]:
@@ -61,5 +62,7 @@ class StateKeeper:
             return (_WITNESSES.validate_json(found.body), found.etag) if found else ({}, None)
         except ValidationError:
             raise OperatorError(
-                f"{objects.url(self._key)} was not written by a relay", "restore the object"
+                f"{objects.url(self._key)} was not written by a relay",
+                "restore the object",
+                code="state-unreadable",
             ) from None

@@ -100,18 +100,21 @@ class SqliteInstaller:
             if table.install is None:
                 return
             raise SetupError(
-                f"table {table.table} does not exist", "let the application create it first"
+                f"table {table.table} does not exist",
+                "let the application create it first",
+                code="journal-unfit",
             )
         problems = wrong_columns(conn, table)
         if problems:
             raise SetupError(
                 f"{table.table} is not a journal of layout {table.layout}: {problems[0]}",
                 "correct layout and table in the configuration",
+                code="journal-unfit",
             )
         if table_exists(conn, table.read_table) and (
             problem := order_problem(conn, table.read_table)
         ):
-            raise SetupError(problem.what, problem.hint)
+            raise SetupError(problem.what, problem.hint, code="journal-unfit")
 
     def _require_alone(self, conn: sqlite3.Connection) -> None:
         """The names of our objects are fixed, so a file has room for one foreign journal."""
@@ -121,6 +124,7 @@ class SqliteInstaller:
                 raise SetupError(
                     f"the file has install {record['install']} for table {journal}",
                     "uninstall that first; a file has room for one such journal",
+                    code="install-conflict",
                 )
 
     def _statements(self) -> list[str]:
@@ -156,6 +160,7 @@ class SqliteInstaller:
             raise SetupError(
                 f"{table.table} holds rows; it was not dropped",
                 "say that the events may be dropped, if they may",
+                code="events-present",
             )
 
     def _forget(self, conn: sqlite3.Connection) -> None:
@@ -183,7 +188,9 @@ class SqliteInstaller:
 def _refuse_role(relay_role: str | None) -> None:
     if relay_role is not None:
         raise SetupError(
-            "SQLite has no roles", "leave the role out; rights on the file are its folder's matter"
+            "SQLite has no roles",
+            "leave the role out; rights on the file are its folder's matter",
+            code="unsupported",
         )
 
 

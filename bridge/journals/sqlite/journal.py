@@ -141,7 +141,9 @@ class SqliteJournal:
     def _require_sound(self, conn: sqlite3.Connection) -> None:
         errors = inspect(conn, self._table).errors
         if errors:
-            raise SetupError("; ".join(e.what for e in errors), errors[0].hint)
+            raise SetupError(
+                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+            )
 
     def _first_position(self, conn: sqlite3.Connection) -> Position:
         if self._start == "now":
@@ -193,6 +195,7 @@ class SqliteJournal:
                 f"{highest}, the cursor stands behind {position.after}",
                 "the table was made anew, its sqlite_sequence was reset, or the file was restored; "
                 f"{REANCHOR}",
+                code="ids-reused",
             )
 
     def _highest(self, conn: sqlite3.Connection) -> int:
@@ -203,7 +206,9 @@ class SqliteJournal:
         try:
             self._flush(self._path)
         except OSError as e:
-            raise UnavailableError(f"SQLite: flushing {self._path}: {e}", "check the disk") from e
+            raise UnavailableError(
+                f"SQLite: flushing {self._path}: {e}", "check the disk", code="database-unavailable"
+            ) from e
 
     def _live(self) -> tuple[sqlite3.Connection, PageReader, Numbering]:
         if self._conn is None or self._pages is None or self._numbering is None:
@@ -211,6 +216,8 @@ class SqliteJournal:
         if file_id(self._path) != self._file:
             # What was opened is no longer what the application writes to.
             raise UnavailableError(
-                f"file {self._path} was replaced or removed", "check that the file is the journal"
+                f"file {self._path} was replaced or removed",
+                "check that the file is the journal",
+                code="database-unavailable",
             )
         return self._conn, self._pages, self._numbering

@@ -120,7 +120,9 @@ class SqliteOutbox:
                 self._conn = self._connected()
             elif file_id(self._path) != self._file:
                 # Side files are found by name: writing on could damage the file that is there now.
-                raise UnavailableError(f"file {self._path} was replaced or removed")
+                raise UnavailableError(
+                    f"file {self._path} was replaced or removed", code="database-unavailable"
+                )
             yield self._conn
 
     def _connected(self) -> sqlite3.Connection:

@@ -38,6 +38,7 @@ class CheckedRows:
                 f"journal {self._shown}: row {raw[_PLACE:]}, event {raw[0]!r}/{raw[1]!r}, cannot "
                 f"be read: {e}",
                 "correct the row; nothing was skipped, everything before it is published",
+                code="event-unreadable",
             ) from e
 
 

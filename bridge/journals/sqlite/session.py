@@ -121,13 +121,19 @@ def sqlite_error(error: sqlite3.Error, doing: str) -> BridgeError:
     if primary in _TRY_AGAIN or (primary is None and isinstance(error, sqlite3.ProgrammingError)):
         return outage(what, "check the disk, and whether another program holds a lock on the file")
     if primary in _WRONG_FILE:
-        return OperatorError(what, "the file is damaged or no database: restore it")
+        return OperatorError(
+            what, "the file is damaged or no database: restore it", code="database-error"
+        )
     if primary in _NO_RIGHT:
         hint = "give the relay's user write access to the file and its folder"
         return refused("database-privilege", what, hint)
     if isinstance(error, sqlite3.OperationalError):
-        return SetupError(what, "run `bridge init`, or correct path, table and layout")
-    return OperatorError(what, "`bridge check --connect` inspects the journal")
+        return SetupError(
+            what, "run `bridge init`, or correct path, table and layout", code="journal-unfit"
+        )
+    return OperatorError(
+        what, "`bridge check --connect` inspects the journal", code="database-error"
+    )
 
 
 def _lenient_text(data: bytes) -> str:

@@ -59,6 +59,7 @@ def require_same_log(session: Session, reader: tuple[str, str], shown: str) -> N
     raise OperatorError(
         f"journal {shown}: the binary log is another one: {event} is not in {file} at {place}",
         f"it was reset; run `bridge init`, which makes a new beginning; {REANCHOR}",
+        code="log-lost",
     )
 
 

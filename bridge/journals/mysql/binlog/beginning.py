@@ -119,6 +119,7 @@ def require_same_beginning(
         raise OperatorError(
             f"journal {reader[1]}: a new beginning was made while its history was being read",
             REANCHOR,
+            code="log-lost",
         )
 
 
@@ -138,6 +139,7 @@ def _require_none_prepared(session: Session) -> None:
         raise SetupError(
             f"MySQL: {len(prepared)} transactions are prepared (XA), and would be lost",
             "end them (XA RECOVER lists them), and run the command again",
+            code="transaction-blocks",
         )
 
 

@@ -141,6 +141,7 @@ class Interpreter:
                 f"journal {self._shown} {why}",
                 "give it back its name or correct `table`, run `bridge init`, then `bridge cursors "
                 "reanchor`: it publishes what the topics lack",
+                code="log-unreadable",
             )
         if self._standalone or text in {"COMMIT", "ROLLBACK"}:
             return Ends(committed=text != "ROLLBACK")
@@ -176,4 +177,5 @@ class Interpreter:
             "see that it does not happen again, run `bridge init`, which makes a new beginning, "
             "then `bridge cursors reanchor`: it publishes what the topics lack; or use `ordering: "
             "gaps`",
+            code="log-unreadable",
         )

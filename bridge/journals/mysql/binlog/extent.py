@@ -22,6 +22,8 @@ _PAUSE_S = 0.005
 class GoneError(OperatorError):
     """The server cannot give the log from a place on."""
 
+    code = "log-lost"
+
     def __init__(self, what: str) -> None:
         super().__init__(
             what,
@@ -58,7 +60,9 @@ def end_behind(session: Session, shown: str, taken: GtidState) -> GtidState:
     if logged.covers(taken) and taken.covers(purged):
         return logged
     has = f"no longer has {purged}" if logged.covers(taken) else f"goes up to [{logged}]"
-    raise GoneError(f"journal {shown}: the binary log {has}, the cursor stands behind {taken}")
+    raise GoneError(
+        f"journal {shown}: the binary log {has}, the cursor stands behind {taken}", code="log-lost"
+    )
 
 
 def end_at_snapshot(session: Session) -> GtidState:
@@ -77,6 +81,7 @@ def end_at_snapshot(session: Session) -> GtidState:
         raise SetupError(
             f"MySQL: the server does not tell the transactions before {file}:{place}",
             "check log_bin, and run the command again",
+            code="database-settings",
         )
     return GtidState.parse(gtids)
 
@@ -85,11 +90,16 @@ def _extent(session: Session) -> tuple[GtidState, GtidState]:
     statement = load("binlog", "extent_mariadb" if session.is_mariadb else "extent_mysql")
     [(logged, purged, mode)] = session.rows(statement)
     if mode != "ON":  # the end would stand still while events are written
-        raise SetupError(f"gtid_mode is {mode}: transactions have no ids", "set it to ON")
+        raise SetupError(
+            f"gtid_mode is {mode}: transactions have no ids",
+            "set it to ON",
+            code="database-settings",
+        )
     if tag := re.search(r":([a-z_]\w*)", logged):
         raise SetupError(
             f"the server has tagged GTIDs (tag {tag[1]}), by which its binary log cannot be read",
             "use ordering gaps",
+            code="database-settings",
         )
     return GtidState.parse(logged), GtidState.parse(purged)
 
@@ -103,6 +113,7 @@ def _await_commits(session: Session) -> None:
                 f"MySQL: transactions have not ended within {COMMIT_LIMIT_S:.0f} s of getting "
                 f"their ids (number#session): {', '.join(sorted(waiting))}",
                 "end these sessions, and run the command again",
+                code="database-unavailable",
             )
         time.sleep(_PAUSE_S)
 

@@ -97,7 +97,9 @@ class BinlogJournal:
         try:
             errors = inspect(session, self._table).errors
             if errors:
-                raise SetupError("; ".join(e.what for e in errors), errors[0].hint)
+                raise SetupError(
+                    "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+                )
             end = end_of_log(session)
             identity = self._identity.establish(session, cursor.identity if cursor else None)
             require_same_log(session, self._reader, self._table.table)
@@ -172,6 +174,7 @@ class BinlogJournal:
             raise SetupError(
                 f"journal {self._table.table}: it is not known where its binary log begins",
                 "run `bridge init`",
+                code="journal-unfit",
             )
         inline_bytes = max(1024, 4 * self._limits.max_bytes // self._limits.max_rows)
         sql = Statements(self._table, exact_collation(session), inline_bytes)

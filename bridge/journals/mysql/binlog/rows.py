@@ -111,6 +111,7 @@ class RowDecoder:
                 f"journal {self._shown}: a row in the binary log cannot be read: {e!r}",
                 "the log keeps it as it was written: correct the row in the table, run `bridge "
                 "init`, which makes a new beginning, then `bridge cursors reanchor`",
+                code="log-unreadable",
             ) from None
 
     def _row(

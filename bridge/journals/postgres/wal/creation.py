@@ -62,6 +62,7 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
                 "a replication slot begins only when each transaction that is open in the server "
                 f"has ended, and one did not within {PATIENCE_S} s ({e.diag.context})",
                 _END_IT,
+                code="transaction-blocks",
             ) from None
         if made is None:
             raise SetupError("PostgreSQL has made no replication slot", "try again")
@@ -100,5 +101,6 @@ def _await_commits(conn: Connection[Any], names: WalNames) -> None:
                 f"transaction {waiting[0]} is committed, but did not end within {PATIENCE_S} s: "
                 "it may be waiting for a synchronous standby",
                 _END_IT,
+                code="transaction-blocks",
             )
         conn.execute("SELECT pg_sleep(0.05)")  # in the server, where a stop can cancel it

@@ -55,7 +55,7 @@ class WalInstaller:
         with self._connection() as (conn, names):
             for found in check_server(conn, names):
                 if found.severity == "error":
-                    raise SetupError(found.what, found.hint)
+                    raise SetupError(found.what, found.hint, code="journal-unfit")
             install.install(
                 conn,
                 self._table,

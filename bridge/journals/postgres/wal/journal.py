@@ -98,7 +98,9 @@ class WalJournal:
             names, slot = self._require_sound_slot(conn)
             errors = inspect(conn, self._table).errors
             if errors:
-                raise SetupError("; ".join(e.what for e in errors), errors[0].hint)
+                raise SetupError(
+                    "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+                )
             self._barrier.reset()
             self._barrier.pass_now(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor)

@@ -103,7 +103,11 @@ class WalReader:
             until: place of the log that is durable: what was committed before it is wanted now.
         """
         if self._stream is None:
-            raise UnavailableError("the write-ahead log is not being read", "it is begun anew")
+            raise UnavailableError(
+                "the write-ahead log is not being read",
+                "it is begun anew",
+                code="database-unavailable",
+            )
         self._collect(self._stream, until)
         found: list[LoggedRow] = []
         size = 0
@@ -191,7 +195,9 @@ class WalReader:
     def _require_wanted(self) -> None:
         if self._stopped.is_set():
             raise UnavailableError(
-                "the reading of the write-ahead log was interrupted", "try again"
+                "the reading of the write-ahead log was interrupted",
+                "try again",
+                code="database-unavailable",
             )
 
 

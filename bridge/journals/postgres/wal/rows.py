@@ -64,6 +64,7 @@ class RowReader:
                 f"journal {self._shown}: when rows were written its columns were "
                 f"{', '.join(names)}, and they are {', '.join(sorted(here))} now",
                 "give renamed columns their names back until these rows are published",
+                code="log-unreadable",
             )
         places = {name: place for place, name in enumerate(names)}
         self._order = [None if name is None else places.get(name) for name in self._columns]
@@ -74,6 +75,7 @@ class RowReader:
             raise UnavailableError(
                 f"journal {self._shown}: its columns have changed while rows were read",
                 "a new attempt reads them again",
+                code="database-unavailable",
             )
 
     def text(self, row: Insert, value_bytes: int = 0) -> str:
@@ -105,6 +107,7 @@ class RowReader:
                     f"journal {self._shown}: rows were written while its columns had other types: "
                     f"{(e.diag.message_detail or str(e))[:_MAX_QUOTED]}",
                     "give the columns their types back until these rows are published",
+                    code="log-unreadable",
                 ) from None
             raws = cursor.fetchall()
         rows: list[JournalRow] = []
@@ -120,6 +123,7 @@ class RowReader:
                     "the write-ahead log keeps it as it was written: correct the row, drop the "
                     f"replication slot {self._names.slot}, then run `bridge init` and `bridge "
                     "cursors reanchor`",
+                    code="log-unreadable",
                 ) from None
         return rows, len(found)
 

@@ -127,7 +127,9 @@ def slot_name(conn: Connection[Any], table: JournalTable) -> str:
     app, journal = reader_of(table)
     row = conn.execute(load(_FILE)["names"]).fetchone()
     if row is None:
-        raise UnavailableError("PostgreSQL does not name its database", "try again")
+        raise UnavailableError(
+            "PostgreSQL does not name its database", "try again", code="database-unavailable"
+        )
     unique = hashlib.sha256(f"{app}/{journal}/{row[0]}".encode()).hexdigest()[:12]
     return f"bridge_{f'{app}_{journal}'.replace('-', '_')[:40]}_{unique}"
 
@@ -143,7 +145,9 @@ def look(conn: Connection[Any], names: WalNames) -> SlotNow:
     with conn.cursor(row_factory=class_row(SlotNow)) as cursor:
         found = cursor.execute(names.statement("look").encode()).fetchone()
     if found is None:
-        raise UnavailableError("PostgreSQL tells nothing of its slots", "try again")
+        raise UnavailableError(
+            "PostgreSQL tells nothing of its slots", "try again", code="database-unavailable"
+        )
     return found
 
 
@@ -167,7 +171,7 @@ def damage(slot: Slot, now: SlotNow) -> str | None:
 def require_undamaged(shown: str, slot: Slot, now: SlotNow) -> None:
     """Make sure that the slot is the one that was made; raises OperatorError."""
     if (why := damage(slot, now)) is not None:
-        raise OperatorError(f"journal {shown}: {why}", _ANEW)
+        raise OperatorError(f"journal {shown}: {why}", _ANEW, code="log-lost")
 
 
 def require_kept(shown: str, slot: Slot, now: SlotNow, position: Position) -> None:
@@ -185,6 +189,7 @@ def require_kept(shown: str, slot: Slot, now: SlotNow, position: Position) -> No
             f"journal {shown}: its replication slot begins at {lsn_text(now.confirmed or 0)}, "
             f"behind the cursor's {position}: it was made anew or moved by somebody else",
             _ANEW,
+            code="log-lost",
         )
 
 
@@ -201,5 +206,9 @@ def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalNames, 
     names = WalNames(table, slot_name(conn, table))
     slot = recorded(conn, names)
     if slot is None:
-        raise SetupError(f"journal {table.shown} has no replication slot yet", "run `bridge init`")
+        raise SetupError(
+            f"journal {table.shown} has no replication slot yet",
+            "run `bridge init`",
+            code="journal-unfit",
+        )
     return names, slot
