@@ -22,13 +22,12 @@ _PAUSE_S = 0.005
 class GoneError(OperatorError):
     """The server cannot give the log from a place on."""
 
-    code = "log-lost"
-
     def __init__(self, what: str) -> None:
         super().__init__(
             what,
             "the log was purged or reset, or the server is one that lacks these transactions; "
             f"run `bridge init`, which makes a new beginning; {REANCHOR}",
+            code="log-lost",
         )
 
 
@@ -60,9 +59,7 @@ def end_behind(session: Session, shown: str, taken: GtidState) -> GtidState:
     if logged.covers(taken) and taken.covers(purged):
         return logged
     has = f"no longer has {purged}" if logged.covers(taken) else f"goes up to [{logged}]"
-    raise GoneError(
-        f"journal {shown}: the binary log {has}, the cursor stands behind {taken}", code="log-lost"
-    )
+    raise GoneError(f"journal {shown}: the binary log {has}, the cursor stands behind {taken}")
 
 
 def end_at_snapshot(session: Session) -> GtidState:
