@@ -82,8 +82,9 @@ def test_a_refused_login_exits_with_3(shop, postgres):
 def test_several_hosts_work_and_sessions_are_closed(shop, postgres, closed_port):
     hosts = f"127.0.0.1:{closed_port},{postgres.host}:"
     _point(shop, shop.url.replace("postgresql:", "postgres:").replace(f"{postgres.host}:", hosts))
-    open_and_abandoned = (
-        "SELECT numbackends, sessions_abandoned FROM pg_stat_database WHERE datname = %s"
+    open_and_abandoned = (  # PostgreSQL 13 does not count the latter
+        "SELECT numbackends, coalesce((to_jsonb(d) ->> 'sessions_abandoned')::int, 0)"
+        " FROM pg_stat_database AS d WHERE datname = %s"
     )
     name = shop.url.rpartition("/")[2]
     with psycopg.connect(postgres.url(), autocommit=True) as conn:

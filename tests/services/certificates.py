@@ -1,6 +1,7 @@
 """A certificate authority for tests."""
 
 import datetime
+from ipaddress import ip_address
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -15,10 +16,14 @@ _PEM = serialization.Encoding.PEM
 class Identity:
     """A key and its certificate for `name`: a CA's own without `issuer`."""
 
-    def __init__(self, name, issuer=None, *, valid_days=30):
+    def __init__(self, name, issuer=None, *, valid_days=30, addresses=()):
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
         now, signer = datetime.datetime.now(datetime.UTC), issuer or self
+        names = [x509.DNSName(name), *(x509.IPAddress(ip_address(one)) for one in addresses)]
+        # Python 3.13 verifies strictly: it requires key identifiers, and a CA's key usage.
+        signed_by = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.key.public_key())
+        usage = x509.KeyUsage(True, False, False, False, True, issuer is None, False, False, False)
         self.certificate = (
             x509.CertificateBuilder()
             .subject_name(self.subject)
@@ -28,7 +33,10 @@ class Identity:
             .not_valid_before(now - datetime.timedelta(days=2))
             .not_valid_after(now + datetime.timedelta(days=valid_days))
             .add_extension(x509.BasicConstraints(ca=issuer is None, path_length=None), True)
-            .add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), False)
+            .add_extension(x509.SubjectAlternativeName(names), False)
+            .add_extension(x509.SubjectKeyIdentifier.from_public_key(self.key.public_key()), False)
+            .add_extension(signed_by, False)
+            .add_extension(usage, True)
             .sign(signer.key, hashes.SHA256())
         )
         self.certificate_pem = self.certificate.public_bytes(_PEM).decode()

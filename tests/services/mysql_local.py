@@ -92,5 +92,5 @@ def _mysqld(folder: Path) -> list[str]:
         *(["--user=root"] if os.geteuid() == 0 else []),  # no other user may enter root's cache
         *_places(folder),
         f"--socket={folder / 'socket'}",
-        "--innodb-redo-log-capacity=32M",
+        "--loose-innodb-redo-log-capacity=32M",  # from 8.0.30
     ]

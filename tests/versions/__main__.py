@@ -25,6 +25,7 @@ _LIBRARY_TESTS = (
     "tests/demo/test_demo.py",
     "tests/drivers",
     "tests/envelope",
+    "tests/kafka/test_clients.py",
     "tests/readmodels",
     "tests/service",
     "tests/writer/test_cassandra.py",
@@ -85,4 +86,7 @@ def _run(name, arguments):
 
 
 if __name__ == "__main__":
-    sys.exit(max(_run(name, sys.argv[2:]) for name in sys.argv[1:2] or _SETS))
+    chosen = sys.argv[1:2] or list(_SETS)
+    if chosen[0] not in _SETS:
+        sys.exit(__doc__)
+    sys.exit(max(_run(name, sys.argv[2:]) for name in chosen))
