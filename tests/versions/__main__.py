@@ -28,6 +28,7 @@ _LIBRARY_TESTS = (
     "tests/kafka/test_clients.py",
     "tests/readmodels",
     "tests/service",
+    "--ignore=tests/service/test_backends.py",  # needs moto, and SQLAlchemy 2.1 for its writer
     "tests/writer/test_cassandra.py",
     "tests/writer/test_mongodb.py",
 )
