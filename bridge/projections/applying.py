@@ -85,9 +85,9 @@ class Applier:
         projection: Projection,
         subscription: Subscription,
         pause: Callable[[float], Awaitable[bool]],
-        observer: WorkerObserver,
+        observer: WorkerObserver | None = None,
     ) -> None:
-        self._observer = observer
+        self._observer = observer or WorkerObserver()
         self._projection = projection
         self._subscription = subscription
         self._store = projection.store

@@ -60,7 +60,7 @@ class Worker:
         self._consumer = consumer
         self._topics = topics
         self._claiming = claims
-        self._applier = Applier(projection, subscription, self._pause, observer or WorkerObserver())
+        self._applier = Applier(projection, subscription, self._pause, observer)
         self._claims: dict[Place, Claim] = {}
         self._not_before: dict[Place, float] = {}
         self._batch = asyncio.Lock()
