@@ -10,7 +10,7 @@ from pydantic import BaseModel, SecretStr
 from bridge.config.models import Config
 from bridge.config.problems import KeyPath
 
-__all__ = ["fields_at", "is_integer", "is_text", "known_paths", "type_at"]
+__all__ = ["fields_at", "is_integer", "is_text", "known_paths", "member_of", "type_at"]
 
 Annotation = object
 ROOT: Annotation = Config
@@ -25,11 +25,11 @@ def type_at(path: KeyPath) -> Annotation:
     """Return the type of the key at `path`; None if there is no such key."""
     here: Annotation = ROOT
     for part in path:
-        here = _member_of(here, part)
+        here = member_of(here, part)
     return here
 
 
-def _member_of(annotation: Annotation, key: str) -> Annotation:
+def member_of(annotation: Annotation, key: str) -> Annotation:
     """Return the type of `key` in a section or a mapping of that type, None if it has no such."""
     fields = _fields(annotation)
     if fields is not None:
@@ -59,7 +59,7 @@ def _below(annotation: Annotation, path: KeyPath, journals: tuple[str, ...]) -> 
     fields = _fields(annotation)
     if fields is None and path == ("journals",):
         for name in journals:
-            yield from _below(_member_of(annotation, name), (*path, name), journals)
+            yield from _below(member_of(annotation, name), (*path, name), journals)
         return
     for name, kind in (fields or {}).items():
         yield (*path, name)

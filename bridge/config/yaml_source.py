@@ -50,7 +50,7 @@ class Source:
         self.unexpanded: list[Problem] = []
 
 
-def read_yaml(path: Path, environ: Mapping[str, str]) -> Source:
+def read_yaml(path: Path, environ: Mapping[str, str] | None = None) -> Source:
     """Read a configuration file and expand its variables; problems are part of the result."""
     source = Source(path.name)
     try:
@@ -70,7 +70,7 @@ def read_yaml(path: Path, environ: Mapping[str, str]) -> Source:
     return source
 
 
-def parse_value(text: str, path: KeyPath) -> object:
+def parse_value(text: str, path: KeyPath = ()) -> object:
     """Read the key at `path` from an environment variable: a YAML scalar, or JSON.
 
     Raises:
