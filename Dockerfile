@@ -1,5 +1,5 @@
 # The base must provide Python 3.11 or newer with venv and pip, and glibc.
-ARG BASE=docker.io/library/python:3.11-slim-bookworm
+ARG BASE=python:3.11-slim-bookworm
 
 FROM ${BASE} AS build
 # Database drivers to include; see [project.optional-dependencies] in pyproject.toml.

@@ -3,6 +3,7 @@
 import copy
 import http.client
 import re
+import shlex
 from urllib.parse import urlsplit
 
 import psycopg
@@ -245,6 +246,38 @@ def test_the_first_example_of_the_manual_works(
         "all events are published",
     )
     assert "orders" in namespace.kubectl("exec", RELAYS, "--", "journal-bridge", "status")
+    uninstall(namespace)
+
+
+def _commands(page, word):
+    """Return the commands of the shell block of a page that holds this word."""
+    blocks = code_blocks((CHART.parents[1] / page).read_text(), "sh")
+    (block,) = [block for block in blocks if word in block]
+    return block.replace("\\\n", " ").splitlines()
+
+
+def test_the_readme_installs_and_a_command_runs_with_the_relays_stopped(
+    app, namespace, database_url, pod_database, pod_brokers
+):
+    set_password(database_url, "postgres", "owner")
+    namespace.create_secret("orders-db", url=f"postgresql://postgres:owner@{pod_database}")
+    install = _commands("README.md", "helm install")[-1].replace("registry.example.com/", "")
+    install = install.replace("kafka:9092", pod_brokers).replace("app=shop", f"app={app}")
+    namespace.helm("install", CHART, *shlex.split(install)[4:])
+    pod = next(iter(settled(namespace, "relay", 2)))
+
+    copy_pod, stop, reanchor, start, delete = [
+        shlex.split(line.replace("POD", pod).replace(" -it ", " "))[1:]
+        for line in _commands("docs/operations/recover.md", "kubectl debug")
+    ]
+    namespace.kubectl(*copy_pod)
+    namespace.kubectl(*stop)
+    namespace.kubectl("wait", "--for=condition=Ready", "pod/bridge-tools", "--timeout=60s")
+    wait_until(lambda: not namespace.pods("relay"), 90, "the relays have stopped")
+    namespace.kubectl(*reanchor, "--yes")
+    namespace.kubectl(*start)
+    namespace.kubectl(*delete, "--grace-period=1")
+    settled(namespace, "relay", 2)
     uninstall(namespace)
 
 
