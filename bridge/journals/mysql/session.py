@@ -50,7 +50,14 @@ class Session:
         self._doing = doing
         self._key = url.render_as_string()
         require_extra(url)
-        self._driver: Any = url.get_dialect().import_dbapi()
+        try:
+            self._driver: Any = url.get_dialect().import_dbapi()
+        except ImportError:
+            raise ConfigError(
+                f"the driver of {url.drivername} is not installed",
+                "install it, or write mysql+pymysql:// for the driver of the extra `mysql`",
+                code="extra-missing",
+            ) from None
         options = {**connect_options(url), "charset": "utf8mb4", "autocommit": True}
         with self._errors():
             self._connection = mysql.connect(self._driver, options)
