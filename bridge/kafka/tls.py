@@ -97,7 +97,7 @@ def _load_client_certificate(context: ssl.SSLContext, properties: Mapping[str, s
 
 def _encrypted_bundle(properties: Mapping[str, str], passphrase: bytes) -> bytes:
     """Return the client's key, encrypted, and its certificate chain as PEM."""
-    from cryptography.hazmat.primitives import serialization  # noqa: PLC0415 - slow, seldom needed
+    from cryptography.hazmat.primitives import serialization  # noqa: PLC0415 - slow, rarely needed
     from cryptography.hazmat.primitives.serialization import pkcs12  # noqa: PLC0415
 
     pem = serialization.Encoding.PEM
@@ -120,7 +120,7 @@ def _encrypted_bundle(properties: Mapping[str, str], passphrase: bytes) -> bytes
 
 def _certificates_only(pem: bytes) -> bytes:
     """Drop the private key that a combined PEM file also holds."""
-    from cryptography import x509  # noqa: PLC0415 - slow, seldom needed
+    from cryptography import x509  # noqa: PLC0415 - slow, rarely needed
     from cryptography.hazmat.primitives.serialization import Encoding  # noqa: PLC0415
 
     return b"".join(one.public_bytes(Encoding.PEM) for one in x509.load_pem_x509_certificates(pem))
