@@ -231,6 +231,7 @@ class RelayDriver:
             duplicates=intake.duplicates_dropped - self._reported[0],
             dead_letters=intake.parkings[0] - self._reported_parkings[0],
             parked=intake.parked,
+            may_be_late=bool(intake.late or intake.parkings[1]),  # a released event can be late
         )
 
     def _note_failure(self, error: BridgeError) -> None:

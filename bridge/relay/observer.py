@@ -22,6 +22,7 @@ class Commit:
         duplicates: rows dropped as duplicates since the previous commit.
         dead_letters: events that it parked.
         parked: the shard's parked entities; valid only during the call.
+        may_be_late: False if none of its records can be late, which spares a search.
     """
 
     before: Cursor
@@ -31,6 +32,7 @@ class Commit:
     duplicates: int
     dead_letters: int
     parked: Mapping[str, ParkedEntity]
+    may_be_late: bool
 
 
 class ShardObserver:

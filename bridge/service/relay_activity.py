@@ -2,17 +2,20 @@
 
 import time
 from collections import Counter as Tally
+from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import islice
-from operator import itemgetter
+from itertools import chain, islice
+from operator import attrgetter
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
+from bridge.core.batching import EncodedRow
 from bridge.core.cursor import Cursor
 from bridge.core.effects import Failed, Verdict
 from bridge.core.parking import ParkedEntity
 from bridge.core.positions import GapsPosition, Position, WatermarkPosition
 from bridge.envelope.headers import LATE_HEADER
+from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError
 from bridge.relay.observer import Commit, ShardObserver
 from bridge.service.metrics import LATENCY_BUCKETS, TRANSACTION_BUCKETS
@@ -87,12 +90,9 @@ class RelayActivity(ShardObserver):
     def committed(self, commit: Commit) -> None:
         shard = commit.after.shard
         labels = (self._journal, shard)
-        rows = [step.row for step in commit.steps if step.row is not None]
-        records = [record for row in rows for record in row.records]
-        for topic, count in Tally(map(itemgetter(0), records)).items():
+        for topic, count in Tally(map(attrgetter("topic"), _records(commit))).items():
             self._records.labels(*labels, topic).inc(count)
-        # The mark is always appended last; this spares a search of every record's headers.
-        late = len([r for r in records if r.headers and r.headers[-1] is LATE_HEADER])
+        late = sum(LATE_HEADER in r.headers for r in _records(commit)) if commit.may_be_late else 0
         filled, expired = _closed_gaps(commit.before.position, commit.after.position)
         for metric, more, count in (
             (self._transactions, ("committed",), 1),
@@ -105,8 +105,8 @@ class RelayActivity(ShardObserver):
             if count:
                 metric.labels(*labels, *more).inc(count)
         self._duration.labels(*labels).observe(commit.duration_ms / 1000)
-        if rows and rows[0].source is not None:
-            latency_ms = commit.after.committed_at_ms - rows[0].source.timestamp_ms
+        if (first := next(_rows(commit), None)) is not None and first.source is not None:
+            latency_ms = commit.after.committed_at_ms - first.source.timestamp_ms
             self._latency.labels(*labels).observe(max(0, latency_ms) / 1000)
         before = self.commits.get(shard)
         self.commits[shard] = LastCommit(
@@ -122,6 +122,15 @@ class RelayActivity(ShardObserver):
             self._transactions.labels(self._journal, shard, "failed").inc()
         if failure.verdict is Verdict.FENCED:
             self._fenced.labels(self._journal, shard).inc()
+
+
+def _rows(commit: Commit) -> Iterator[EncodedRow[OutboundRecord]]:
+    return filter(None, map(attrgetter("row"), commit.steps))
+
+
+def _records(commit: Commit) -> Iterator[OutboundRecord]:
+    """Iterate without a loop in Python: this runs for every record that is published."""
+    return chain.from_iterable(map(attrgetter("records"), _rows(commit)))
 
 
 def _closed_gaps(before: Position, after: Position) -> tuple[int, int]:
