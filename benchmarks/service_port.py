@@ -1,6 +1,7 @@
 """``python -m benchmarks.service_port``: what the service port adds to drain time and memory.
 
 Both sides are ``bridge relay`` processes that drain the same backlog, in alternating order.
+With ``--together`` they run at the same time, so that a noisy machine disturbs both alike.
 """
 
 import argparse
@@ -9,6 +10,8 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -43,6 +46,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.service_port", description=__doc__)
     parser.add_argument("--rows", type=int, default=1_000_000, help="backlog to drain")
     parser.add_argument("--rounds", type=int, default=7, help="drains of each side")
+    parser.add_argument("--together", action="store_true", help="run both sides at once")
     options = parser.parse_args()
     port = reserve_port().number
     off: list[_Drain] = []
@@ -51,8 +55,11 @@ def main() -> None:
         setting.fill(options.rows)
         _drain(setting, options.rows, None)  # warms up the broker
         for number in range(options.rounds):
-            for side in (off, on) if number % 2 else (on, off):
-                side.append(_drain(setting, options.rows, port if side is on else None))
+            ports = (None, port) if number % 2 else (port, None)
+            with ThreadPoolExecutor(2 if options.together else 1) as pool:
+                drains = pool.map(partial(_drain, setting, options.rows), ports)
+                for used, drain in zip(ports, drains, strict=True):
+                    (on if used else off).append(drain)
     print(f"backlog of {options.rows:,} rows, medians of {options.rounds} rounds")
     print(f"  {'':10}{'drain s':>9}{'CPU s':>9}{'peak MB':>9}")
     for name, side in (("no port", off), ("port", on)):
