@@ -15,7 +15,11 @@ __all__ = [
     "SetupError",
     "UnavailableError",
     "needs_operator",
+    "shortened",
 ]
+
+MAX_SHOWN = 200
+"""Characters of a user's value that a message quotes."""
 
 ErrorCode = Literal[
     # Exit code 2
@@ -151,6 +155,11 @@ class OperatorError(BridgeError):
 
     exit_code = 6
     code = "operator"
+
+
+def shortened(value: str) -> str:
+    """Return the start of a value for a message; a column can hold megabytes."""
+    return value if len(value) <= MAX_SHOWN else f"{value[:MAX_SHOWN]}… ({len(value)} characters)"
 
 
 def needs_operator(error: BridgeError) -> bool:

@@ -29,6 +29,7 @@ from bridge.config.values import (
     BootstrapServers,
     CheckIntervalMs,
     Durability,
+    EventBytes,
     HoldRetryMs,
     Identifier,
     LogBytes,
@@ -47,10 +48,13 @@ from bridge.config.values import (
     SourceUri,
     StallMs,
     Standbys,
+    TagCount,
     TopicCount,
     TransactionMs,
     TransactionPartitions,
 )
+from bridge.core.limits import EventLimits
+from bridge.core.paging import PageLimits
 from bridge.layouts import Layout
 from bridge.redact import MASK, is_secret_name, redact
 
@@ -370,6 +374,9 @@ class Relay(Section):
         stall_ms: how long one step of a shard may take before its relay ends.
         batch_max_records: records of one transaction at most.
         batch_max_bytes: bytes of one transaction at most; a single larger record still fits.
+        max_payload_bytes: an event with a larger payload is parked without being fetched.
+        max_metadata_bytes: the same for its tags, type and metadata together.
+        max_tags: an event with more tags is parked.
         transaction_max_ms: a transaction is committed after this time at the latest.
         transaction_max_partitions: partitions one transaction touches at most.
         poll_interval_ms: pause between two looks at an idle journal.
@@ -387,6 +394,9 @@ class Relay(Section):
     stall_ms: StallMs = 120_000
     batch_max_records: BatchRecords = 5_000
     batch_max_bytes: BatchBytes = 8_388_608
+    max_payload_bytes: EventBytes = EventLimits().payload_bytes
+    max_metadata_bytes: EventBytes = EventLimits().metadata_bytes
+    max_tags: TagCount = EventLimits().tags
     transaction_max_ms: TransactionMs = 500
     transaction_max_partitions: TransactionPartitions = 100
     poll_interval_ms: PollIntervalMs = 20
@@ -394,6 +404,12 @@ class Relay(Section):
     on_poison: Literal["park", "stop"] = "park"
     on_fatal: Literal["exit", "hold"] = "exit"
     hold_retry_ms: HoldRetryMs = 60_000
+
+    @property
+    def page_limits(self) -> PageLimits:
+        """Limits of one read from a journal."""
+        event = EventLimits(self.max_payload_bytes, self.max_metadata_bytes, self.max_tags)
+        return PageLimits(self.batch_max_records, self.batch_max_bytes, event)
 
 
 class Service(Section):

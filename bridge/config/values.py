@@ -45,6 +45,7 @@ __all__ = [
     "BootstrapServers",
     "CheckIntervalMs",
     "Durability",
+    "EventBytes",
     "HoldRetryMs",
     "Identifier",
     "JsonPath",
@@ -64,6 +65,7 @@ __all__ = [
     "SourceUri",
     "StallMs",
     "Standbys",
+    "TagCount",
     "TopicCount",
     "TransactionMs",
     "TransactionPartitions",
@@ -90,6 +92,7 @@ STALL_MS_MAX: Final = 86_400_000
 BATCH_BYTES_MIN: Final = 1_024
 # Two batches are in memory at once: one is read while the other commits.
 BATCH_BYTES_MAX: Final = 268_435_456
+EVENT_BYTES_MAX: Final = 1_000_000_000  # the highest message.max.bytes of librdkafka
 # The broker aborts a transaction after 15 s; the commit itself needs a part of that.
 TRANSACTION_MS_MAX: Final = 10_000
 TRANSACTION_PARTITIONS_MAX: Final = 10_000
@@ -219,6 +222,8 @@ ReplicationFactor = Annotated[
 TopicCount = Annotated[int, _Whole, Field(ge=1, le=TOPICS_MAX)]
 BatchRecords = Annotated[int, _Whole, Field(ge=1, le=BATCH_RECORDS_MAX)]
 BatchBytes = Annotated[int, _Whole, Field(ge=BATCH_BYTES_MIN, le=BATCH_BYTES_MAX)]
+EventBytes = Annotated[int, _Whole, Field(ge=BATCH_BYTES_MIN, le=EVENT_BYTES_MAX)]
+TagCount = Annotated[int, _Whole, Field(ge=1, le=TOPICS_MAX)]
 TransactionMs = Annotated[int, _Whole, Field(ge=1, le=TRANSACTION_MS_MAX)]
 TransactionPartitions = Annotated[int, _Whole, Field(ge=1, le=TRANSACTION_PARTITIONS_MAX)]
 Shards = Annotated[int, _Whole, Field(ge=1, le=SHARDS_MAX)]

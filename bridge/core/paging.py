@@ -1,7 +1,8 @@
 """Pages: how much is read at a time."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from bridge.core.limits import EventLimits
 from bridge.core.rows import JournalRow
 
 __all__ = ["PageLimits", "cut_page"]
@@ -9,10 +10,11 @@ __all__ = ["PageLimits", "cut_page"]
 
 @dataclass(frozen=True, slots=True)
 class PageLimits:
-    """Upper bounds of one page; a single row may exceed `max_bytes`."""
+    """Upper bounds of one page; a single row may exceed `max_bytes`, up to the `event` limits."""
 
     max_rows: int
     max_bytes: int
+    event: EventLimits = field(default_factory=EventLimits)
 
 
 def cut_page(rows: list[JournalRow], limits: PageLimits) -> tuple[list[JournalRow], bool]:

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from bridge.core.positions import Place, Position
 
-__all__ = ["JournalRow", "Page", "RowKey"]
+__all__ = ["JournalRow", "Page", "RowKey", "UnreadableRow"]
 
 
 class RowKey(NamedTuple):
@@ -42,6 +42,30 @@ class JournalRow(NamedTuple):
     content_type: str | None
     metadata: tuple[tuple[str, str], ...]
     place: Place
+
+
+class UnreadableRow(JournalRow):
+    """An event that cannot be published as stored; its fields hold what could be read of it.
+
+    Attributes:
+        reason: which value is wrong, worded to follow "cannot be sent: ".
+        payload_bytes: size of the stored payload, which may not have been fetched.
+        tags_known: False if the tags could not be read, so that the event may belong in any topic.
+    """
+
+    reason: str
+    payload_bytes: int
+    tags_known: bool
+
+    @classmethod
+    def of(
+        cls, row: JournalRow, reason: str, *, payload_bytes: int = 0, tags_known: bool = True
+    ) -> "UnreadableRow":
+        """Return `row` marked as unreadable."""
+        marked = cls(*row)
+        marked.reason, marked.tags_known = reason, tags_known
+        marked.payload_bytes = payload_bytes or len(row.payload or b"")
+        return marked
 
 
 @dataclass(frozen=True, slots=True)

@@ -91,6 +91,10 @@ class TopicNames:
             names = self._cache[tags] = self._resolve(tags)
         return names
 
+    def routes(self, tags: tuple[str, ...]) -> bool:
+        """Whether a row with these tags has any topic."""
+        return self._everything is not None or any(self.of_tag(tag) for tag in tags)
+
     def of_tag(self, tag: str) -> str | None:
         """Topic of one tag, None when it is not relayed."""
         if not any(fnmatchcase(tag, glob) for glob in self._include):

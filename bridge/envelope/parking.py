@@ -6,7 +6,7 @@ from bridge.core.batching import EncodedRow
 from bridge.core.cursor import TopicIdentity
 from bridge.core.murmur2 import partition_of
 from bridge.core.parking import ParkingChange
-from bridge.core.rows import JournalRow
+from bridge.core.rows import JournalRow, UnreadableRow
 from bridge.envelope.headers import LATER_BYTES, Header, HeaderFactory, foreign_metadata
 from bridge.envelope.parked_codec import (
     discarded_key,
@@ -18,6 +18,7 @@ from bridge.envelope.parked_codec import (
     sendable,
 )
 from bridge.envelope.records import OutboundRecord, TopicFacts, exact_size, mark_late
+from bridge.errors import shortened
 
 __all__ = ["PAYLOAD_HEADER", "REASON_HEADER", "SIZE_HEADER", "ParkingRecords"]
 
@@ -28,7 +29,7 @@ SIZE_HEADER = "bridge_dlq_size"
 """Bytes of the payload in the journal."""
 
 PAYLOAD_HEADER = "bridge_dlq_payload"
-"""``whole``; ``null``: the journal holds NULL; ``omitted``: the dead-letter topic cannot take it.
+"""``whole``; ``null``: the journal holds NULL; ``omitted``: it is too large to carry.
 
 The journal keeps the event in each case: a release reads it there.
 """
@@ -113,9 +114,9 @@ class ParkingRecords:
         topic = self._dead_letters
         key = persistence_id_bytes(row.persistence_id)
         partition = partition_of(key, topic.partitions)
-        size = len(row.payload or b"")
         payload = row.payload or b""
-        whole = "null" if row.payload is None else "whole"
+        size = row.payload_bytes if isinstance(row, UnreadableRow) else len(payload)
+        whole = "whole" if row.payload is not None else "omitted" if size else "null"
         readable = _readable(row)
         bare = readable._replace(tags=(), event_type=None, content_type=None, metadata=())
         for event, value, how in (
@@ -150,8 +151,9 @@ def _with_records(row: Row, records: tuple[OutboundRecord, ...]) -> Row:
 
 def _too_long(row: Row, topic: TopicFacts) -> str:
     return (
-        f"event {row.persistence_id!r}/{row.sequence_nr} cannot even be parked: topic {topic.name} "
-        f"takes max.message.bytes={topic.max_message_bytes}, less than the event without payload"
+        f"event {shortened(repr(row.persistence_id))}/{row.sequence_nr} cannot even be parked: "
+        f"topic {topic.name} takes max.message.bytes={topic.max_message_bytes}, "
+        "less than the event without payload"
     )
 
 

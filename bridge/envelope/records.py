@@ -6,7 +6,8 @@ from functools import partial
 from typing import NamedTuple
 
 from bridge.core.batching import EncodedRow
-from bridge.core.rows import JournalRow
+from bridge.core.limits import EventLimits
+from bridge.core.rows import JournalRow, UnreadableRow
 from bridge.envelope.headers import (
     LATE_HEADER,
     LATER_BYTES,
@@ -15,6 +16,7 @@ from bridge.envelope.headers import (
     ReservedHeaderError,
 )
 from bridge.envelope.naming import TopicNames
+from bridge.errors import shortened
 
 __all__ = ["OutboundRecord", "RowEncoder", "TopicFacts", "exact_size", "mark_late"]
 
@@ -25,6 +27,7 @@ _OVERHEAD = _BATCH_OVERHEAD + 34
 """With the most bytes of a record's own fields: lengths, attributes, deltas, header count."""
 
 _INT64_MAX = 2**63 - 1
+_LIMITS = EventLimits()
 
 
 class OutboundRecord(NamedTuple):
@@ -112,16 +115,33 @@ class RowEncoder:
         names: tags → topics.
         source: value of ``ce_source``.
         late: room is kept for the headers that a relay adds after the check.
+        max_tags: an event with more tags cannot be sent.
+        stored_in: where a release reads an event again; ends the reason of an unsendable one.
     """
 
-    def __init__(self, names: TopicNames, source: str, *, late: bool = False) -> None:
+    def __init__(
+        self,
+        names: TopicNames,
+        source: str,
+        *,
+        late: bool = False,
+        max_tags: int = _LIMITS.tags,
+        stored_in: str | None = None,
+    ) -> None:
+        self._max_tags = max_tags
+        self._stored_in = f"; it is read from {stored_in}" if stored_in else ""
         self._names = names
         self._headers = HeaderFactory(source)
         self._reserved = LATER_BYTES if late else 0
 
     def topics_of(self, rows: Sequence[JournalRow]) -> set[str]:
-        """All topics that the rows go to."""
-        return {name for tags in {row.tags for row in rows} for name in self._names.of_tags(tags)}
+        """All topics that the rows go to; none for a row that is known to be unsendable."""
+        return {name for names in self.topic_lists(rows) for name in names}
+
+    def topic_lists(self, rows: Sequence[JournalRow]) -> list[tuple[str, ...]]:
+        """The same topics, grouped by the rows that need them together, in the order of rows."""
+        found = {row.tags: None for row in rows if type(row) is not UnreadableRow}
+        return [self._names.of_tags(tags) for tags in found if not self._tags_problem(tags)]
 
     def encode(
         self,
@@ -135,13 +155,42 @@ class RowEncoder:
             topics: facts of every topic of the rows, or why the topic cannot be used.
         """
         prepared = {tags: self._targets(tags, topics) for tags in {row.tags for row in rows}}
-        return [self._encode_row(row, prepared[row.tags], now_ms) for row in rows]
+        return [
+            self._unreadable(row, prepared[row.tags])
+            if type(row) is UnreadableRow
+            else self._encode_row(row, prepared[row.tags], now_ms)
+            for row in rows
+        ]
+
+    def _tags_problem(self, tags: tuple[str, ...]) -> str | None:
+        if len(tags) > self._max_tags:
+            return f"its {len(tags)} tags exceed relay.max_tags={self._max_tags}"
+        try:
+            "".join(tags).encode()
+        except UnicodeEncodeError:
+            return "it holds text that is not Unicode (in a tag)"
+        return None
+
+    def _unreadable(self, row: UnreadableRow, targets: _Targets) -> EncodedRow[OutboundRecord]:
+        if row.tags_known and not targets:
+            return _unrouted(row)
+        return self._unsendable(row, row.payload_bytes, row.reason)
+
+    def _unsendable(self, row: JournalRow, size: int, why: str) -> EncodedRow[OutboundRecord]:
+        event = f"{shortened(repr(row.persistence_id))}/{row.sequence_nr} ({size} bytes)"
+        problem = f"event {event} cannot be sent: {why}{self._stored_in}"
+        return EncodedRow(
+            row.persistence_id, row.sequence_nr, row.place, (), size, (), problem, row
+        )
 
     def _targets(self, tags: tuple[str, ...], topics: Mapping[str, TopicFacts | str]) -> _Targets:
         """The topics of these tags, or why one of them cannot be used."""
+        if problem := self._tags_problem(tags):
+            return problem if self._names.routes(tags) else ()
         targets = []
         for name in self._names.of_tags(tags):
-            facts = topics[name]
+            # Only unreadable rows have topics that were not looked up.
+            facts = topics.get(name, f"topic {name} is unknown")
             if isinstance(facts, str):
                 return facts
             pairs = tuple((name, p) for p in range(facts.partitions))
@@ -153,18 +202,20 @@ class RowEncoder:
     ) -> EncodedRow[OutboundRecord]:
         payload = row.payload
         if not targets:
-            return EncodedRow(row.persistence_id, row.sequence_nr, row.place, (), 0, (), None, row)
+            return _unrouted(row)
         if payload is None:
-            return _unsendable(row, 0, "its payload is NULL, which Kafka would take as a deletion")
+            why = "its payload is NULL, which Kafka would take as a deletion"
+            return self._unsendable(row, 0, why)
         try:
             key, key_hash, headers, headers_size = self._headers.envelope(row)
         except UnicodeEncodeError as e:
-            return _unsendable(row, len(payload), f"it holds text that is not Unicode ({e})")
+            return self._unsendable(row, len(payload), f"it holds text that is not Unicode ({e})")
         except ReservedHeaderError as e:
-            return _unsendable(row, len(payload), f"its metadata has the reserved name {e}")
+            why = f"its metadata has the reserved name {shortened(str(e))}"
+            return self._unsendable(row, len(payload), why)
         size = _OVERHEAD + len(key) + len(payload) + headers_size
         if isinstance(targets, str):
-            return _unsendable(row, size, targets)
+            return self._unsendable(row, size, targets)
         timestamp_ms = row.timestamp_ms
         if not 0 < timestamp_ms <= _INT64_MAX:  # 0 would be replaced by now, Java refuses less
             timestamp_ms = 1 if timestamp_ms <= 0 else _INT64_MAX
@@ -175,11 +226,11 @@ class RowEncoder:
             record = _record((*pair, key, payload, timestamp_ms, headers))
             limit = facts.max_message_bytes - self._reserved
             if size > limit and (exact := exact_size(record)) > limit:
-                return _unsendable(
+                return self._unsendable(
                     row, exact, f"topic {pair[0]} takes max.message.bytes={facts.max_message_bytes}"
                 )
             if limits_time and (refusal := facts.refusal(timestamp_ms, now_ms)):
-                return _unsendable(row, size, f"topic {pair[0]}: {refusal}")
+                return self._unsendable(row, size, f"topic {pair[0]}: {refusal}")
             records += (record,)
             partitions += (pair,)
         size *= len(records)
@@ -211,6 +262,5 @@ def _varint_length(number: int) -> int:
     return max(1, -(-(2 * number).bit_length() // 7))
 
 
-def _unsendable(row: JournalRow, size: int, why: str) -> EncodedRow[OutboundRecord]:
-    problem = f"event {row.persistence_id!r}/{row.sequence_nr} ({size} bytes) cannot be sent: {why}"
-    return EncodedRow(row.persistence_id, row.sequence_nr, row.place, (), size, (), problem, row)
+def _unrouted(row: JournalRow) -> EncodedRow[OutboundRecord]:
+    return EncodedRow(row.persistence_id, row.sequence_nr, row.place, (), 0, (), None, row)

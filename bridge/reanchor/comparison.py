@@ -11,7 +11,7 @@ from bridge.core.cursor import Cursor
 from bridge.core.positions import Position
 from bridge.core.rows import JournalRow
 from bridge.errors import OperatorError
-from bridge.journals.base import Journal, PageLimits
+from bridge.journals.base import Journal
 from bridge.journals.opening import open_journal
 from bridge.kafka.brokers import Brokers
 from bridge.kafka.from_config import read_parked, topic_names
@@ -137,7 +137,7 @@ class Comparison:
     def _read_journal(self, beginning: Cursor) -> None:
         _log.info("reading_journal")
         relay = self._config.relay
-        limits = PageLimits(relay.batch_max_records, relay.batch_max_bytes)
+        limits = relay.page_limits
         journal = open_journal(self._config, self._journal, limits, claims=False)
         try:
             position = journal.attach(beginning).position

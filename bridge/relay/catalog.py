@@ -56,16 +56,31 @@ class TopicCatalog:
         self._shards = shards
         self._facts: dict[str, TopicFacts] = {}
 
+    def usable_together(self, lists: Iterable[Sequence[str]]) -> Mapping[str, TopicFacts | str]:
+        """Like `usable`, but create no topic of a list unless `max_topics` leaves room for all.
+
+        An event is sent to all its topics or to none, so it must not use up the others' room.
+        """
+        refused: dict[str, TopicFacts | str] = {}
+        for names in lists:
+            missing = {name for name in names if name not in self._facts}
+            if len(missing) > self._max_topics - len(self._facts):
+                refused |= {name: self._over_limit(name) for name in missing}
+            elif missing:
+                found = self.usable(missing)
+                refused |= {name: found[name] for name in missing if name not in self._facts}
+        return {**refused, **self._facts} if refused else self._facts
+
+    def _over_limit(self, name: str) -> str:
+        return f"topic {name} would exceed topics.max_topics={self._max_topics}"
+
     def usable(self, wanted: Iterable[str]) -> Mapping[str, TopicFacts | str]:
         """Facts of each topic, or why it cannot be used."""
         missing = sorted(set(wanted) - self._facts.keys())
         if not missing:
             return self._facts
         room = max(0, self._max_topics - len(self._facts))
-        refused: dict[str, TopicFacts | str] = {
-            name: f"topic {name} would exceed topics.max_topics={self._max_topics}"
-            for name in missing[room:]
-        }
+        refused: dict[str, TopicFacts | str] = {n: self._over_limit(n) for n in missing[room:]}
         for name in missing[:room]:
             try:
                 self._facts[name] = self._admin.ensure([name])[name]

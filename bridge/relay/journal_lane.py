@@ -171,8 +171,9 @@ class JournalLane:
         self, found: Sequence[JournalRow], now_ms: int
     ) -> tuple[list[EncodedRow[OutboundRecord]], list[TopicIdentity], int]:
         """Rows encoded, identities of their topics, most bytes of a batch that all topics take."""
-        names = self._encoder.topics_of(found)
-        topics = self._catalog.usable(names)
+        lists = self._encoder.topic_lists(found)
+        topics = self._catalog.usable_together(lists)
+        names = {name for names in lists for name in names}
         limits = [f.max_message_bytes for n in names if not isinstance(f := topics[n], str)]
         rows = self._encoder.encode(found, topics, now_ms)
         smallest = min([self._batch_bytes, self._parking.batch_bytes, *limits])

@@ -3,7 +3,7 @@
 from contextlib import closing
 from dataclasses import dataclass, replace
 
-from bridge.config import Config
+from bridge.config import Config, Journal
 from bridge.core.batching import BatchLimits
 from bridge.core.cursor import Resharding
 from bridge.core.positions import Position
@@ -12,7 +12,6 @@ from bridge.core.sharding import Shard
 from bridge.envelope.heads import HeadRecords
 from bridge.envelope.parking import ParkingRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
-from bridge.journals.base import PageLimits
 from bridge.journals.opening import open_health, open_journal
 from bridge.kafka.brokers import Brokers
 from bridge.kafka.cursors import KafkaSiblings
@@ -171,7 +170,7 @@ class RelayShards:
             self._settings(shard), parking, self._batch_bytes(), runtime.clock_ms()
         )
         cursor_topic = cursor_topic_name(config.app, journal)
-        limits = PageLimits(config.relay.batch_max_records, config.relay.batch_max_bytes)
+        limits = config.relay.page_limits
         clients = self._clients(shard)
         rows = open_journal(config, journal, limits, shard, heads=clients.heads)
         until = self._step.until if self._step else None
@@ -183,7 +182,13 @@ class RelayShards:
             machine,
             JournalLane(
                 rows if until is None else BoundedJournal(rows, until),
-                RowEncoder(names, source, late=True),
+                RowEncoder(
+                    names,
+                    source,
+                    late=True,
+                    max_tags=limits.event.tags,
+                    stored_in=_stored_in(config.journals[journal]),
+                ),
                 TopicCatalog(
                     self._brokers.topics, names, prefix, config.topics.max_topics, self._shards
                 ),
@@ -266,6 +271,13 @@ class RelayShards:
         if self._config.journals[self._journal].strategy in ("wal", "binlog"):
             return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)
         return settings
+
+
+def _stored_in(journal: Journal) -> str | None:
+    """Name the copy to correct, where a release does not read the application's own row."""
+    if journal.install != "outbox":
+        return None
+    return "its copy in table bridge_outbox, or from the journal if it has no copy"
 
 
 @dataclass(frozen=True, slots=True)

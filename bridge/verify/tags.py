@@ -1,9 +1,9 @@
 """Stored tags → tags."""
 
-import json
 from collections.abc import Callable
 
-from bridge.layouts import Layout, TagColumn
+from bridge.journals.layouts import readable_tags
+from bridge.layouts import Layout
 
 __all__ = ["TagReader", "tag_reader"]
 
@@ -13,9 +13,7 @@ _MAX_CACHED = 10_000
 
 
 def tag_reader(shape: Layout | None) -> TagReader:
-    """Reader of a journal's tags, as its source gives them: JSON, or joined by commas."""
-    tags = shape.tags if shape else None
-    parse = _joined if isinstance(tags, TagColumn) and tags.format == "commas" else _json
+    """Reader of a journal's tags, as its source gives them; none where they cannot be read."""
     known: dict[str | None, tuple[str, ...]] = {}
 
     def read(text: str | None) -> tuple[str, ...]:
@@ -23,16 +21,7 @@ def tag_reader(shape: Layout | None) -> TagReader:
         if tags is None:
             if len(known) >= _MAX_CACHED:
                 known.clear()
-            tags = known[text] = parse(text)
+            tags = known[text] = tuple(readable_tags(shape, text)) if text else ()
         return tags
 
     return read
-
-
-def _json(text: str | None) -> tuple[str, ...]:
-    found = json.loads(text or "[]")
-    return (found,) if isinstance(found, str) else tuple(tag for tag in found or () if tag)
-
-
-def _joined(text: str | None) -> tuple[str, ...]:
-    return tuple(tag for tag in (text or "").split(",") if tag)
