@@ -20,7 +20,7 @@ _CUSTOM: Final = Layout(
     tags=FixedTags(()),
     databases=frozenset({"postgresql", "mysql", "sqlite"}),
 )
-_SAME: Final = ("sequence_nr", "payload", "timestamp", "event_type", "metadata", "id")
+_SAME: Final = ("sequence_nr", "payload", "timestamp", "event_type", "metadata", "id", "event_id")
 
 Identifiers = Annotated[tuple[Identifier, ...], Field(strict=False), OneOrMany]
 
@@ -41,6 +41,7 @@ class Columns(BaseModel):
         metadata: column with a JSON object whose members become headers.
         deleted: column that is true in rows that are no events.
         id: column that rises with each insert over the whole table, unique.
+        event_id: identifies an event that has no sequence number.
         tags: the tags of every event.
         tags_column, tags_format: where an event's own tags are, and how.
         tags_path: where they are in a column that holds JSON, as ``$.name.name``.
@@ -60,6 +61,7 @@ class Columns(BaseModel):
     metadata: Identifier | None = None
     deleted: Identifier | None = None
     id: Identifier | None = None
+    event_id: Identifier | None = None
     tags: Annotated[tuple[str, ...], Field(strict=False), OneOrMany] | None = None
     tags_column: Identifier | None = None
     tags_format: TagFormat | None = None
@@ -94,6 +96,10 @@ class Columns(BaseModel):
             given["time_format"] = self.timestamp_format
         if self.headers is not None:
             given["headers"] = self.headers
+            if layout.event_id not in self.headers:  # the table may lack the layout's column
+                given.setdefault("event_id", None)
+        if self.payload:
+            given["binary_payload"] = None
         if self.deleted:
             given["skip"] = (self.deleted, True)
         if tags := self._tags():

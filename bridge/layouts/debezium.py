@@ -15,5 +15,6 @@ DEBEZIUM_OUTBOX = Layout(
     tags=TagColumn("aggregatetype"),
     event_type="type",
     headers=("id",),
+    event_id="id",
     databases=frozenset({"postgresql", "mysql"}),
 )

@@ -80,6 +80,10 @@ class Layout:
         id: column that rises with each insert over the whole table, unique, if there is one.
         id_at_insert: the `id` is taken in the transaction that inserts the row, so that the
             ordering `gaps` may read by it.
+        event_id: identifies an event that has no sequence number; see `identity`.
+        binary_payload: a column of bytes that replaces `payload` unless it is NULL. The table need
+            not have it.
+        updates_rows: the framework updates or moves rows after it has written them.
         databases: where such a journal can be, as the configuration names them.
     """
 
@@ -100,12 +104,24 @@ class Layout:
     id: str | None = None
     id_at_insert: bool = True
     databases: frozenset[str] = frozenset({"postgresql", "mysql", "sqlite"})
+    event_id: str | None = None
+    binary_payload: str | None = None
+    updates_rows: bool = False
+
+    @property
+    def identity(self) -> str | None:
+        """Return the column that identifies an event without a sequence number, if there is one.
+
+        Rows are one event if they agree in this column, the persistence id and the payload. The
+        column alone would drop a new event whose id was used before.
+        """
+        return None if self.sequence_nr else self.event_id or self.id
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The columns of the journal that are read, each once."""
+        """The columns of the journal that are read, each once; without `binary_payload`."""
         tags = self.tags.column if isinstance(self.tags, TagColumn) else None
         single = (self.sequence_nr, self.payload, tags, self.timestamp, self.event_type)
-        more = (self.metadata, self.skip[0] if self.skip else None, self.id)
+        more = (self.metadata, self.skip[0] if self.skip else None, self.id, self.identity)
         named = (*self.persistence_id, *single, *self.headers, *more)
         return tuple(dict.fromkeys(name for name in named if name is not None))
