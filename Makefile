@@ -23,11 +23,12 @@ setup: python
 python:
 	@[ -n "$(PYTHON)" ] || { set -- python3 python3-venv; $(INSTALL); }
 
-# The test servers: PostgreSQL, MariaDB, Java with Maven for Kafka, and Chromium. Only what is missing,
+# The test servers: PostgreSQL, PgBouncer, MariaDB, Java with Maven for Kafka, and Chromium. Only what is missing,
 # only as root. Services that the packages start are not used: each run starts its own servers.
 packages:
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || set -- postgresql; \
 	PATH="$$PATH:/usr/sbin" command -v mariadbd >/dev/null || set -- "$$@" mariadb-server; \
+	PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || set -- "$$@" pgbouncer; \
 	command -v java >/dev/null || set -- "$$@" default-jre-headless; \
 	command -v mvn >/dev/null || set -- "$$@" maven; \
 	command -v chromium >/dev/null || set -- "$$@" chromium; \

@@ -6,7 +6,7 @@ import os
 import signal
 import uuid
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from functools import cache
 from typing import TYPE_CHECKING, TypeVar
 
@@ -28,6 +28,7 @@ from tests.services import (
     resolve_postgres,
 )
 from tests.services.mysql import READABLE_LOG
+from tests.services.pgbouncer import PgBouncer
 from tests.services.shared_kafka import offer_to_workers, shared_broker
 
 if TYPE_CHECKING:
@@ -215,6 +216,19 @@ def database_url(postgres: PostgresServer) -> Iterator[str]:
     url = postgres.create_database()
     yield url
     postgres.drop_database(url)
+
+
+@pytest.fixture(scope="session")
+def pgbouncer(postgres: PostgresServer) -> Iterator[PgBouncer]:
+    """A pooler in transaction mode in front of the shared PostgreSQL server."""
+    with closing(_or_fail(lambda: PgBouncer(postgres))) as pooler:
+        yield pooler
+
+
+@pytest.fixture
+def pooled_url(pgbouncer: PgBouncer, database_url: str) -> str:
+    """The URL of the database `database_url` through that pooler."""
+    return pgbouncer.url(database_url)
 
 
 @pytest.fixture

@@ -237,8 +237,8 @@ class PostgresDatabase:
         if not self._made:
             return
         with _closing(self.connect()) as session:
-            session.execute(f"SET lock_timeout = {int(_LOCK_WAIT_S * 1000)}")
-            session.execute(f"DROP SCHEMA IF EXISTS {self._schema} CASCADE")
+            limit = f"SET LOCAL lock_timeout = {int(_LOCK_WAIT_S * 1000)}"
+            session.execute(f"{limit}; DROP SCHEMA IF EXISTS {self._schema} CASCADE")
 
 
 def open_database(url: str, run: str) -> Database:

@@ -32,6 +32,8 @@ def _connect_postgres(dialect: Dialect, _: object, args: Any, options: dict[str,
     settings = postgres.with_defaults(options)
     if dialect.is_async:
         return dialect.connect(*args, async_creator_fn=postgres.AsyncConnection.connect, **settings)
+    # A prepared statement would stay in a pooled session, and collide with the application's.
+    settings.setdefault("prepare_threshold", None)
     return postgres.Connection.connect(*args, **settings)
 
 

@@ -11,9 +11,9 @@ from psycopg.rows import TupleRow
 
 from bridge.drivers import failures
 from bridge.drivers.failures import Refusal, network_error, outage, refused
-from bridge.errors import BridgeError, ConfigError
+from bridge.errors import BridgeError, ConfigError, SetupError
 
-__all__ = ["AsyncConnection", "Connection", "connection_error", "with_defaults"]
+__all__ = ["AsyncConnection", "Connection", "connection_error", "no_replication", "with_defaults"]
 
 T = TypeVar("T")
 
@@ -55,8 +55,12 @@ _BAD_OPTION: Final = re.compile(
 
 
 def with_defaults(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Add time limits to libpq's options, and the choice of the primary among several hosts."""
-    defaults: dict[str, Any] = {"connect_timeout": failures.CONNECT_TIMEOUT_S, **_KEEPALIVES}
+    """Add time limits and UTF-8 to libpq's options, and choose the primary among several hosts."""
+    defaults: dict[str, Any] = {
+        "connect_timeout": failures.CONNECT_TIMEOUT_S,
+        "client_encoding": "UTF8",
+        **_KEEPALIVES,
+    }
     if any("," in str(options.get(key, "")) for key in ("host", "hostaddr")):
         defaults["target_session_attrs"] = "read-write"
     return {**defaults, **options}
@@ -111,6 +115,8 @@ def connection_error(error: psycopg.Error, what: str, *, reached: bool) -> Bridg
         what: becomes the message; it quotes the error.
         reached: see :func:`bridge.drivers.failures.network_error`.
     """
+    if found := _pooler_refusal(error, what):
+        return found
     if error.sqlstate is not None:
         if error.sqlstate in _BY_SQLSTATE:
             return refused(_BY_SQLSTATE[error.sqlstate], what)
@@ -129,6 +135,23 @@ def connection_error(error: psycopg.Error, what: str, *, reached: bool) -> Bridg
     if _BAD_OPTION.search(message):
         return _bad_option(what)
     return network_error(what, reached=reached)
+
+
+def no_replication(what: str) -> SetupError:
+    """Return the error for a pooler that does not pass replication connections on."""
+    hint = "ordering wal needs replication connections: point the journal's url at the server"
+    return SetupError(what, hint, code="unsupported")
+
+
+def _pooler_refusal(error: psycopg.Error, what: str) -> SetupError | None:
+    if not isinstance(error, psycopg.OperationalError):
+        return None
+    if "not allowed in statement pooling mode" in str(error):
+        hint = "bridge needs transactions: set the pooler's pool_mode to transaction or session"
+        return SetupError(what, hint, code="unsupported")
+    if "unsupported startup parameter: replication" in str(error):
+        return no_replication(what)
+    return None
 
 
 def _is_about_options(message: str) -> bool:

@@ -45,9 +45,10 @@ class PostgresWalSource(PostgresSource):
         return self._rows(since=self._part("since_history", state=self._state(earlier)))
 
     def _begin(self) -> None:
-        """The list has to be there before a snapshot that may not write."""
+        """Take the snapshot. The list lives in its transaction: a pooler shares the session."""
+        self._conn.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         self._conn.execute(compose(_FILE, "create_listed").encode())
-        super()._begin()
+        self._conn.execute("SET TRANSACTION READ ONLY")
 
     def _list_behind(self, place: WalPosition | None) -> None:
         """List what was committed behind a place, keys only; None: behind the history."""

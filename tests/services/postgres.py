@@ -58,17 +58,18 @@ class PostgresServer:
         """Address of a database, as libpq and SQLAlchemy read it."""
         return urlunsplit(self._base._replace(path=f"/{database}"))
 
-    def create_database(self, prefix: str = "test") -> str:
+    def create_database(self, prefix: str = "test", encoding: str | None = None) -> str:
         """Create an empty database with a name of its own; returns its address."""
         name = f"{prefix}_{uuid.uuid4().hex[:12]}"
         with psycopg.connect(self.url(), autocommit=True) as connection:
-            connection.execute(sql.SQL("CREATE DATABASE {}").format(sql.Identifier(name)))
+            options = f"ENCODING {encoding!r} LOCALE 'C' TEMPLATE template0" if encoding else ""
+            connection.execute(f'CREATE DATABASE "{name}" {options}')
         return self.url(name)
 
     def drop_database(self, url: str) -> None:
         """Drop a database with its sessions and prepared transactions."""
         name = urlsplit(url).path.removeprefix("/")
-        with psycopg.connect(url, autocommit=True) as connection:
+        with psycopg.connect(url, autocommit=True, client_encoding="UTF8") as connection:
             prepared = "SELECT gid FROM pg_prepared_xacts WHERE database = current_database()"
             for (gid,) in connection.execute(prepared).fetchall():
                 connection.execute(sql.SQL("ROLLBACK PREPARED {}").format(sql.Literal(gid)))

@@ -16,6 +16,7 @@ class Server:
         isolation: level at which a reader does not wait for writers, and sees a table as it was at
             one moment; None: the default is one.
         on_connect: makes our own commits wait for the disk.
+        on_begin: does the same for one transaction, where a pooler may share the session.
         flushes: tells by a true value that each commit is on the disk; None: it always is.
     """
 
@@ -23,6 +24,7 @@ class Server:
     isolation: str | None = None
     on_connect: str | None = None
     flushes: str | None = None
+    on_begin: str | None = None
 
 
 _MYSQL: Final = Server("pymysql", flushes="SELECT @@GLOBAL.innodb_flush_log_at_trx_commit = 1")
@@ -30,7 +32,9 @@ _SERVERS: Final[Mapping[str, Server]] = {
     "mssql": Server(isolation="SNAPSHOT"),
     "mysql": _MYSQL,
     "mariadb": _MYSQL,
-    "postgresql": Server("psycopg", on_connect="SET synchronous_commit = on"),
+    "postgresql": Server(
+        "psycopg", on_begin="SET LOCAL synchronous_commit = on; SET LOCAL statement_timeout = 0"
+    ),
     "sqlite": Server(on_connect="PRAGMA synchronous = EXTRA"),
 }
 

@@ -83,6 +83,8 @@ class Session:
     def transaction(self) -> Iterator[Connection]:
         """A transaction of its own; rolled back when its body fails."""
         with self._errors(), self._connection.begin():
+            if self.server.on_begin is not None:
+                self._connection.exec_driver_sql(self.server.on_begin)
             yield self._connection
 
     def interrupt(self) -> None:

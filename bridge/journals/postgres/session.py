@@ -4,16 +4,17 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 import psycopg
-from psycopg import ClientCursor, Connection, Cursor
+from psycopg import ClientCursor, Connection
 from psycopg.conninfo import conninfo_to_dict
 from psycopg.rows import TupleRow
 
 from bridge.drivers import postgres
 from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.postgres.local_settings import TEXT_FORMS, LocalConnection, LocalCursor
 from bridge.redact import redact
 
-__all__ = ["connect", "database_errors", "interrupt"]
+__all__ = ["connect", "database_errors", "interrupt", "is_pooled"]
 
 CANCEL_TIMEOUT_S = 2.0
 
@@ -21,20 +22,12 @@ MAX_QUOTED = 1_000
 """Characters of a server's error that are shown."""
 
 _SETUP_TIMEOUT_S = 30
-_SETTINGS = (
-    # A generic plan cannot know how few rows a window holds and may scan the whole table.
-    "SET plan_cache_mode = force_custom_plan",
-    "SET jit = off",
-    # Each statement has to see what was committed while the one before it waited for a lock.
-    "SET default_transaction_isolation = 'read committed'",
-    "SET client_min_messages = warning",
-)
 
 
 def connect(
     url: str, application_name: str, *, replication: bool = False, timeout_s: float | None = None
 ) -> Connection[TupleRow]:
-    """Open an autocommit connection for the reading side.
+    """Open an autocommit connection with transaction-local settings, and UTF-8 as its encoding.
 
     Args:
         url: SQLAlchemy or libpq form; a driver in the scheme is ignored.
@@ -48,10 +41,11 @@ def connect(
             conninfo_to_dict(f"postgresql://{url.partition('://')[2]}")
         )
         options["application_name"] = application_name
+        options["client_encoding"] = "UTF8"  # a pooler restores it for each of its clients
         options["replication"] = "database" if replication else None
-        conn = postgres.Connection.connect(
+        conn = (postgres.Connection if replication else LocalConnection).connect(
             autocommit=True,
-            cursor_factory=ClientCursor if replication else Cursor,
+            cursor_factory=ClientCursor if replication else LocalCursor,
             # A prepared statement fails for ever when a column of the journal changes its type.
             prepare_threshold=None,
             **options,
@@ -60,13 +54,32 @@ def connect(
         # A pooler accepts the login even while it has no server to pass statements to.
         conn.timeout_s = _SETUP_TIMEOUT_S
         try:
-            for setting in _SETTINGS:
-                conn.execute(setting)
+            if replication:
+                _set_up_walsender(conn)
+            else:
+                with conn.transaction():
+                    pass  # a pooler in statement mode refuses it
         except BaseException:
             conn.close()
             raise
         conn.timeout_s = timeout_s
         return conn
+
+
+def _set_up_walsender(conn: Connection[TupleRow]) -> None:
+    """Fix how values are printed. Settings may last here: a walsender is never shared."""
+    try:
+        conn.execute("IDENTIFY_SYSTEM")
+    except psycopg.errors.SyntaxError:
+        what = "PostgreSQL: a pooler has turned a replication connection into an ordinary one"
+        raise postgres.no_replication(what) from None
+    settings = {**TEXT_FORMS, "statement_timeout": "0"}
+    conn.execute("; ".join(f"SET {name} = '{value}'" for name, value in settings.items()))
+
+
+def is_pooled(conn: Connection[TupleRow]) -> bool:
+    """Return whether a pooler is in between: it announces a process id of its own at login."""
+    return conn.execute("SELECT pg_backend_pid()").fetchone() != (conn.info.backend_pid,)
 
 
 def interrupt(*connections: Connection[TupleRow] | None) -> None:

@@ -67,7 +67,7 @@ class PostgresSubject(ForeignSubject):
 
     def begin(self) -> SqlWriting:
         values = bridge_values if self.table.layout == "bridge" else actor_ts_values
-        conn = psycopg.connect(self.url, autocommit=True)
+        conn = psycopg.connect(self.url, autocommit=True, prepare_threshold=None)
         return SqlWriting(conn, _INSERT[self.table.layout], values)
 
     def save_copy(self) -> None:

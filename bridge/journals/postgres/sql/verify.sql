@@ -122,6 +122,7 @@ CREATE TEMPORARY TABLE bridge_listed (
   persistence_id text COLLATE "C" NOT NULL, sequence_nr bigint NOT NULL,
   lsn bigint NOT NULL, number bigint NOT NULL,
   PRIMARY KEY (persistence_id, sequence_nr, lsn, number))
+ON COMMIT DROP
 
 -- name: list
 -- Events that the log has behind a place, where they were committed and their numbers there.

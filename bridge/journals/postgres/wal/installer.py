@@ -17,7 +17,7 @@ from bridge.journals.patience import random_pause
 from bridge.journals.postgres import catalog, ddl, install
 from bridge.journals.postgres.inspect import inspect
 from bridge.journals.postgres.installer import LOCK_LIMIT_S
-from bridge.journals.postgres.session import connect, database_errors
+from bridge.journals.postgres.session import connect, database_errors, is_pooled
 from bridge.journals.postgres.table import STATE_TABLE, JournalTable
 from bridge.journals.postgres.wal.checks import check_server
 from bridge.journals.postgres.wal.creation import (
@@ -53,6 +53,7 @@ class WalInstaller:
     def install(self, relay_role: str | None) -> None:
         """See the port; a slot that is sound stays, any other one is made anew."""
         with self._connection() as (conn, names):
+            self._require_replication(conn)
             for found in check_server(conn, names):
                 if found.severity == "error":
                     raise SetupError(found.what, found.hint, code="journal-unfit")
@@ -94,11 +95,17 @@ class WalInstaller:
     def inspect(self) -> Inspection:
         """See the port."""
         with self._connection() as (conn, _):
+            self._require_replication(conn)
             return inspect(conn, self._table)
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
         """See the port; nothing gets past the log."""
         return 0
+
+    def _require_replication(self, conn: Connection[TupleRow]) -> None:
+        """Raise SetupError behind a pooler that does not pass replication connections on."""
+        if is_pooled(conn):
+            connect(self._url, "bridge install", replication=True).close()
 
     @contextmanager
     def _connection(self) -> Iterator[tuple[Connection[TupleRow], WalNames]]:

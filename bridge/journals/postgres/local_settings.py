@@ -1,0 +1,117 @@
+"""Apply bridge's settings to each transaction, and never to a session.
+
+A pooler in transaction mode shares its sessions with the application. The settings are sent with
+the first statement of a transaction, so that they cost no round trip.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from functools import cache
+from typing import Any, Final, NamedTuple, Self
+
+import psycopg
+from psycopg import sql
+from psycopg.abc import Params
+from psycopg.pq import Format, TransactionStatus
+
+from bridge.drivers import postgres
+
+__all__ = ["TEXT_FORMS", "LocalConnection", "LocalCursor"]
+
+TEXT_FORMS: Final[Mapping[str, str]] = {
+    "DateStyle": "ISO, MDY",
+    "IntervalStyle": "postgres",
+    "TimeZone": "UTC",
+    "bytea_output": "hex",
+    "extra_float_digits": "1",
+}
+"""Settings that decide how a value is printed. A role's defaults must not change a record."""
+
+_SETTINGS: Final[Mapping[str, str]] = {
+    **TEXT_FORMS,
+    # A generic plan cannot know how few rows a window holds and may scan the whole table.
+    "plan_cache_mode": "force_custom_plan",
+    "jit": "off",
+    "client_min_messages": "warning",
+    # Sorting a backfill takes minutes. The driver limits the wait for a response.
+    "statement_timeout": "0",
+}
+_HAS_TRANSACTION_TIMEOUT: Final = 170_000
+
+# Each statement has to see what was committed while the one before it waited for a lock. This
+# setting ends with the transaction even without LOCAL, which would log a warning in a pipeline.
+_ISOLATION: Final = b"SET transaction_isolation = 'read committed'"
+
+_OUTSIDE_TRANSACTIONS: Final = re.compile(
+    rb"(\s|--.*\n)*(VACUUM|(CREATE(\s+UNIQUE)?|DROP|REINDEX)\s+INDEX\s+CONCURRENTLY)\b", re.I
+)
+
+
+class _Prelude(NamedTuple):
+    """The settings in two forms.
+
+    Attributes:
+        statements: one for each setting. They take no snapshot, so that a BEGIN may follow.
+        select: one statement for all but the isolation level.
+    """
+
+    statements: tuple[bytes, ...]
+    select: bytes
+
+
+@cache
+def _prelude(server_version: int) -> _Prelude:
+    settings = dict(_SETTINGS)
+    if server_version >= _HAS_TRANSACTION_TIMEOUT:
+        settings["transaction_timeout"] = "0"
+    statements = (f"SET LOCAL {name} = '{value}'".encode() for name, value in settings.items())
+    calls = (f"set_config('{name}', '{value}', true)" for name, value in settings.items())
+    return _Prelude((_ISOLATION, *statements), f"SELECT {', '.join(calls)}".encode())
+
+
+class LocalCursor(psycopg.Cursor[Any]):
+    """Sends the settings ahead of a statement that starts a transaction, explicit or implicit."""
+
+    def execute(  # type: ignore[override]  # no template strings
+        self,
+        query: str | bytes | sql.Composable,
+        params: Params | None = None,
+        *,
+        prepare: bool | None = None,
+        binary: bool | None = None,
+    ) -> Self:
+        """See psycopg."""
+        conn = self.connection
+        if isinstance(query, sql.Composable):
+            query = query.as_bytes(conn)
+        text = query.encode() if isinstance(query, str) else query
+        idle = conn.pgconn.transaction_status == TransactionStatus.IDLE
+        if not idle or _OUTSIDE_TRANSACTIONS.match(text):
+            return super().execute(text, params, prepare=prepare, binary=binary)
+        prelude = _prelude(conn.pgconn.server_version)
+        if params or binary or self.format == Format.BINARY:
+            # A statement with parameters cannot share a message. A pipeline is one transaction too.
+            with conn.pipeline(), psycopg.Cursor(conn) as ahead:
+                ahead.execute(_ISOLATION)
+                ahead.execute(prelude.select)
+                super().execute(text, params, prepare=prepare, binary=binary)
+            return self
+        super().execute(b"; ".join((*prelude.statements, text)), params, prepare=prepare)
+        return self.set_result(len(prelude.statements))
+
+
+class LocalConnection(postgres.Connection):
+    """An autocommit connection whose `transaction` blocks start with the settings."""
+
+    @contextmanager
+    def transaction(
+        self, savepoint_name: str | None = None, force_rollback: bool = False
+    ) -> Iterator[psycopg.Transaction]:
+        """See psycopg."""
+        outermost = self.pgconn.transaction_status == TransactionStatus.IDLE
+        with super().transaction(savepoint_name, force_rollback) as transaction:
+            if outermost:
+                statements = _prelude(self.pgconn.server_version).statements
+                self.execute(b"; ".join(statements[self.isolation_level is not None :]))
+            yield transaction
