@@ -1,6 +1,7 @@
 """Records → effects: in order, each event once, what fails is tried again and then named."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -10,14 +11,14 @@ import structlog
 from bridge.core.attempts import Attempts
 from bridge.core.backoff import Backoff
 from bridge.core.pace import Pace
-from bridge.core.projected import Claim, EntityKey, Seen
+from bridge.core.projected import Claim, EntityKey, PartitionKey, Seen
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
 from bridge.envelope.subscription import Subscription
-from bridge.errors import BridgeError, OperatorError
-from bridge.projections.handlers import caller, cause_of
+from bridge.errors import BridgeError, OperatorError, shortened
+from bridge.projections.handlers import Caller, RepeatBatchError, cause_of
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.projection import Projection
-from bridge.readmodels.base import ClaimLostError
+from bridge.readmodels.base import ClaimLostError, CommitFailedError, GuardedStore
 
 __all__ = ["Applier"]
 
@@ -91,9 +92,14 @@ class Applier:
         self._projection = projection
         self._subscription = subscription
         self._store = projection.store
-        self._call = caller(projection)
+        self._guarded = self._store if isinstance(self._store, GuardedStore) else None
+        self._caller = Caller(projection.handler, projection.store)
         self._pause = pause
-        self._attempts = Attempts(projection.attempts, RETRY_PAUSE)
+        # Both by partition, and kept across claims: a failure may cost the claim every time.
+        self._attempts: dict[PartitionKey, Attempts] = defaultdict(
+            lambda: Attempts(projection.attempts, RETRY_PAUSE)
+        )
+        self._refused_up_to: dict[PartitionKey, int] = {}
         self._pace = Pace(projection.batch_max_records)
 
     async def apply(self, claim: Claim, records: Sequence[InboundRecord]) -> Claim | None:
@@ -106,7 +112,7 @@ class Applier:
         while rest:
             if await self._pause(0):
                 return None
-            chunk = rest[: alone or self._pace.events]
+            chunk = rest[: alone or self._batch_size(claim.key, rest)]
             alone = 0
             try:
                 progress = await self._take(claim, chunk)
@@ -117,11 +123,13 @@ class Applier:
             if failure is None:
                 continue
             if failure.index is None and len(chunk) > 1:
-                alone = 1  # one by one, until the event that the database refuses is found
+                self._refused_up_to[claim.key] = chunk[-1].offset
+                if failure.gone:
+                    return None
                 continue
             index = failure.index or 0
-            delay_ms = self._failed(chunk[index], failure)
-            if index > progress.applied:
+            delay_ms = self._failed(claim.key, chunk[index], failure)
+            if index > progress.applied and not isinstance(failure.error, SystemExit):
                 alone = index - progress.applied  # what precedes it is applied first, by itself
                 continue
             if delay_ms is None:
@@ -140,6 +148,13 @@ class Applier:
             return None
         self._observer.committed((), 0.0)
         return replace(claim, next_offset=to)
+
+    def _batch_size(self, key: PartitionKey, rest: Sequence[InboundRecord]) -> int:
+        """Halve a batch that the database refused as a whole, until the event is found."""
+        last = self._refused_up_to.get(key, -1)
+        if rest[0].offset > last:
+            return self._pace.events
+        return max(1, sum(record.offset <= last for record in rest) // 2)
 
     async def _take(self, claim: Claim, chunk: Sequence[InboundRecord]) -> _Progress:
         """Apply a batch, or the part of it before the first failure."""
@@ -171,6 +186,12 @@ class Applier:
         except _HandlerError as e:
             gone = self._store.is_gone(e.error)
             return _Progress(claim, 0, _Failure(e.item.index, e.error, gone))
+        except RepeatBatchError:
+            return _Progress(claim, 0, None)
+        except CommitFailedError as e:
+            # In a real outage the next attempt fails earlier, and is not counted.
+            _log.warning("unavailable", projection=self._projection.name, code=e.code, error=e.what)
+            return _Progress(claim, 0, _Failure(None, e.__cause__ or e, gone=True))
         except (BridgeError, ClaimLostError):
             raise
         except Exception as e:  # noqa: BLE001 - the database's own: a constraint checked at the end
@@ -200,9 +221,24 @@ class Applier:
         if item.event is None:
             raise _HandlerError(item, item.problem or MalformedRecordError())
         try:
-            await self._call(item.event, tx)
-        except Exception as e:
+            if self._projection.delivery == "exactly_once":
+                await self._in_transaction(item.event, tx)
+            else:
+                await self._caller.without_transaction(item.event)
+        except BaseException as e:
+            if _passes_through(e):
+                raise
             raise _HandlerError(item, e) from e
+
+    async def _in_transaction(self, event: Event, tx: Any) -> None:
+        try:
+            await self._caller.in_transaction(event, tx)
+        except Exception:
+            if self._guarded is not None:
+                await self._guarded.after_handler(tx, failed=True)
+            raise
+        if self._guarded is not None:
+            await self._guarded.after_handler(tx, failed=False)
 
     async def _sift(self, claim: Claim, chunk: Sequence[InboundRecord]) -> list[_Item]:
         """The records that have an effect: taken from this topic, and not applied before."""
@@ -229,14 +265,17 @@ class Applier:
         key = EntityKey(event.source, event.persistence_id.encode())
         return _Item(index, event, Seen(key, event.sequence_nr, event.late, event.offset), None)
 
-    def _failed(self, record: InboundRecord, failure: _Failure) -> float | None:
+    def _failed(self, key: PartitionKey, record: InboundRecord, failure: _Failure) -> float | None:
+        """Count a failure; return the pause before the next attempt, or None if there is none."""
         _log.warning(
             "event_failed",
             error=cause_of(failure.error),
             failed=_name(record),
             **self._where(record),
         )
-        return self._attempts.failed(record.topic, record.partition, record.offset)
+        if isinstance(failure.error, SystemExit):  # it may come from a signal handler
+            return None
+        return self._attempts[key].failed(record.topic, record.partition, record.offset)
 
     def _given_up(self, record: InboundRecord, failure: _Failure) -> OperatorError:
         malformed = isinstance(failure.error, MalformedRecordError)
@@ -257,6 +296,14 @@ class Applier:
         }
 
 
+def _passes_through(error: BaseException) -> bool:
+    """Whether an exception from a handler concerns the worker, and is no failure of the event."""
+    if isinstance(error, asyncio.CancelledError):
+        task = asyncio.current_task()
+        return task is None or task.cancelling() > 0  # else it awaited something that was cancelled
+    return isinstance(error, RepeatBatchError | KeyboardInterrupt | GeneratorExit)
+
+
 def _seen(items: Sequence[_Item]) -> list[Seen]:
     return [item.seen for item in items if item.seen is not None]
 
@@ -267,4 +314,4 @@ def _name(record: InboundRecord) -> str:
     if record.key is None or number is None:
         return "a record that is no event"
     entity, digits = record.key.decode(errors="replace"), number.decode(errors="replace")
-    return f"event {entity!r}/{digits.lstrip('0')}"
+    return f"event {shortened(entity)!r}/{digits.lstrip('0')}"

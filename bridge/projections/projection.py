@@ -10,6 +10,7 @@ from typing import Any, Final, Literal
 from bridge.config import Config
 from bridge.errors import ConfigError
 from bridge.kafka.brokers import Brokers
+from bridge.projections.handlers import is_generator
 from bridge.projections.running import Running, run_beside
 from bridge.readmodels.base import OffsetStore
 
@@ -28,7 +29,8 @@ class Projection:
         tags: whose events it gets; an event with several of them comes once.
         handler: applies one event. With ``exactly_once`` it is `async def handler(event, tx)`, or
             a plain function that gets a synchronous connection; with ``at_least_once`` it is
-            `handler(event)`, async or plain, a plain one on a thread.
+            `handler(event)`, async or plain, a plain one on a thread. An awaitable that it
+            returns is awaited.
         store: the read model's database.
         delivery: ``exactly_once``: the effect and the offset commit in one transaction of `store`.
             ``at_least_once``: the offset is stored after the effect; after a crash, a lost
@@ -63,6 +65,11 @@ class Projection:
             raise ConfigError(f"{where}: unknown start", "choose beginning or earliest-available")
         if self.attempts < 1 or self.batch_max_records < 1:
             raise ConfigError(f"{where}: attempts and batch_max_records are 1 or more")
+        if is_generator(self.handler):
+            raise ConfigError(
+                f"{where}: the handler is a generator, whose body would never run",
+                "remove its `yield`",
+            )
         try:
             inspect.signature(self.handler).bind(*[None] * _ARGUMENTS[self.delivery])
         except TypeError as e:

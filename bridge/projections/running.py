@@ -5,6 +5,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Protocol
 
+from bridge.errors import OperatorError
+
 __all__ = ["Runnable", "Running", "run_beside"]
 
 _LAST_BATCH_S = 15.0
@@ -68,7 +70,7 @@ async def run_beside(worker: Runnable) -> AsyncIterator[Running]:
 
     def interrupt(ended: "asyncio.Task[None]") -> None:
         nonlocal interrupted
-        if inside and not ended.cancelled() and ended.exception() is not None:
+        if inside and (ended.cancelled() or ended.exception() is not None):
             interrupted = True
             block.cancel()
 
@@ -89,3 +91,9 @@ async def run_beside(worker: Runnable) -> AsyncIterator[Running]:
             await asyncio.wait({task})
     if not task.cancelled():
         task.result()
+    elif not unfinished:
+        raise OperatorError(
+            "the task of the projection was cancelled, by its handler or by other code",
+            "the batch in flight was rolled back; use `stop`, or leave the block, to end it",
+            code="projection-handler",
+        )

@@ -9,17 +9,44 @@ back with all that it did.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar, runtime_checkable
 
 from bridge.core.projected import Claim, EntityKey, Known, PartitionKey, Seen, StoredOffset
+from bridge.errors import UnavailableError
 
-__all__ = ["ClaimLostError", "OffsetStore"]
+__all__ = [
+    "ClaimLostError",
+    "CommitFailedError",
+    "GuardedStore",
+    "HandlerMisuseError",
+    "OffsetStore",
+]
 
 Tx_co = TypeVar("Tx_co", covariant=True)
 
 
 class ClaimLostError(Exception):
     """Somebody else has claimed the partition, or reset it: nothing was changed."""
+
+
+class HandlerMisuseError(Exception):
+    """A handler did something that would lose its effects. The message quotes no event."""
+
+
+class CommitFailedError(UnavailableError):
+    """The commit failed as in an outage. The handler may be the cause; the outcome is unknown."""
+
+
+@runtime_checkable
+class GuardedStore(Protocol):
+    """A store that can tell after each event whether the handler has left its transaction sound."""
+
+    async def after_handler(self, tx: Any, *, failed: bool) -> None:
+        """Raise HandlerMisuseError if the handler has ended the transaction, or hidden its failure.
+
+        Args:
+            failed: the handler raised.
+        """
 
 
 class OffsetStore(Protocol[Tx_co]):

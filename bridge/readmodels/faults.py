@@ -3,15 +3,22 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from sqlalchemy.exc import DBAPIError, InterfaceError, OperationalError, ProgrammingError
+from sqlalchemy.exc import (
+    DBAPIError,
+    InterfaceError,
+    OperationalError,
+    PendingRollbackError,
+    ProgrammingError,
+)
 from sqlalchemy.exc import TimeoutError as PoolTimeoutError
 
 from bridge.drivers.engines import connection_error
-from bridge.drivers.failures import network_error
-from bridge.errors import BridgeError, SetupError
+from bridge.drivers.failures import network_error, outage
+from bridge.errors import BridgeError, SetupError, UnavailableError
+from bridge.readmodels.base import CommitFailedError
 from bridge.redact import redact
 
-__all__ = ["is_gone", "translated"]
+__all__ = ["committing", "is_gone", "translated"]
 
 _REFUSED_CLASSES = ("28", "3D", "42")
 """SQLSTATE classes of a wrong password, a missing database, a missing right or table."""
@@ -45,6 +52,28 @@ def translated(doing: str, *, reached: bool = True) -> Iterator[None]:
         if error is None:
             raise
         raise error from e
+
+
+@contextmanager
+def committing() -> Iterator[None]:
+    """Translate errors of a commit, at which deferred constraints and triggers run.
+
+    Raises:
+        CommitFailedError: it looks like an outage. Other errors stay those of the driver.
+    """
+    doing = "committing to the read model"
+    try:
+        yield
+    except PendingRollbackError as e:  # a handler caught the error of a broken connection
+        lost = outage(f"read model: {doing}: the connection was lost")
+        raise CommitFailedError(lost.what, lost.hint, code=lost.code) from e
+    except DBAPIError as e:
+        error = _error(e, doing, reached=True)
+        if not isinstance(error, UnavailableError):
+            raise
+        if getattr(e.orig, "sqlite_errorname", "").startswith("SQLITE_BUSY"):
+            raise error from e  # another process holds the file
+        raise CommitFailedError(error.what, error.hint, code=error.code) from e
 
 
 def _error(

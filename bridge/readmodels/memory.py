@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from copy import copy
 from dataclasses import replace
 from typing import Any
 
@@ -18,14 +19,16 @@ from bridge.readmodels.base import ClaimLostError
 
 __all__ = ["MemoryStore"]
 
+_CONTAINERS = (dict, list, set)
+
 _Sightings = dict[tuple[str, str, EntityKey, int], tuple[int, int]]
 
 
 class MemoryStore:
     """Offsets and a read model that live as long as this object.
 
-    A handler's transaction is a dictionary: a copy of `rows`. What it has changed there is changed
-    in `rows` at the commit; transactions of other partitions may have committed meanwhile.
+    A handler's transaction is a dictionary: a copy of `rows`, and of the dictionaries, lists and
+    sets in it. Its changes reach `rows` at the commit; other partitions may commit meanwhile.
 
     Attributes:
         rows: the read model as committed.
@@ -79,7 +82,7 @@ class MemoryStore:
         """A transaction that moves the offset to `to`."""
         self._require(claim)
         before = dict(self.rows)
-        rows = dict(before)
+        rows = _copied(before)
         yield rows
         self._require(claim)  # there is no lock that would have kept others away
         stored = self._offsets[claim.key]
@@ -109,7 +112,7 @@ class MemoryStore:
     def _write(self, before: Mapping[Any, Any], after: Mapping[Any, Any]) -> None:
         for key in before.keys() - after.keys():
             self.rows.pop(key, None)
-        changed = {k: v for k, v in after.items() if k not in before or before[k] is not v}
+        changed = {k: v for k, v in after.items() if k not in before or _differs(before[k], v)}
         self.rows.update(changed)
 
     def _remember(self, claim: Claim, to: int, seen: Sequence[Seen]) -> None:
@@ -134,3 +137,18 @@ class MemoryStore:
             for k, v in self._heads.items()
             if k[:2] != claim.key[:2] or v[1] != partition or v[2] >= limit
         }
+
+
+def _copied(value: Any) -> Any:
+    """Copy nested containers, so that a rollback also undoes changes inside them."""
+    if not isinstance(value, _CONTAINERS):
+        return value
+    duplicate = copy(value)
+    if not isinstance(duplicate, set):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            duplicate[key] = _copied(item)
+    return duplicate
+
+
+def _differs(before: object, after: object) -> bool:
+    return before != after if isinstance(before, _CONTAINERS) else before is not after

@@ -1,12 +1,13 @@
 """Read models in PostgreSQL and SQLite, through SQLAlchemy's asyncio engine."""
 
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Any
 
 from sqlalchemy import URL, Connection, Table, delete, select, text, update
 from sqlalchemy.dialects.postgresql import Insert as PostgresInsert
 from sqlalchemy.dialects.sqlite import Insert as SqliteInsert
-from sqlalchemy.exc import ArgumentError, InvalidRequestError
+from sqlalchemy.exc import ArgumentError, DBAPIError, InvalidRequestError
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_engine
 from sqlalchemy.sql.elements import ColumnElement
 
@@ -24,7 +25,8 @@ from bridge.drivers.failures import mark_reached, was_reached
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import ConfigError, SetupError
 from bridge.readmodels.base import ClaimLostError
-from bridge.readmodels.faults import is_gone, translated
+from bridge.readmodels.faults import committing, is_gone, translated
+from bridge.readmodels.guard import TransactionGuard, guard_for
 from bridge.readmodels.tables import ProjectionTables
 
 __all__ = ["SqlStore"]
@@ -59,16 +61,25 @@ class SqlStore:
         self._opened: AsyncEngine | None = None
         self._tables = ProjectionTables(schema)
         self._max_idle_ms = int(max_idle_s * 1000)
+        self._guards: dict[AsyncConnection, TransactionGuard] = {}
+        self._pooled = False
 
     async def open(self) -> None:
         """Connect; missing tables are made."""
         given = self._given
         self._opened = given if isinstance(given, AsyncEngine) else _engine(given)
+        if self._engine.dialect.name not in _DRIVERS:
+            raise ConfigError(
+                f"read models in {self._engine.dialect.name} are not supported",
+                "use PostgreSQL or SQLite",
+            )
         server = self._engine.url.render_as_string()
         with translated("opening the read model", reached=was_reached(server)):
             async with self._engine.begin() as connection:
                 mark_reached(server)
                 await self._require_transactions(connection)
+                self._pooled = await _is_pooled(connection)
+                await self._prepare_nothing_if_pooled(connection)
                 # Two workers that find a table missing at once would collide.
                 lock = f"SELECT pg_advisory_xact_lock({_TABLES_LOCK})"
                 await connection.execute(text(lock if self._on_postgresql else "BEGIN IMMEDIATE"))
@@ -85,7 +96,7 @@ class SqlStore:
         offsets = self._tables.offsets
         wanted = select(offsets).where(offsets.c.projection == projection)
         with translated("reading the offsets"):
-            async with self._engine.connect() as connection:
+            async with self._transaction() as connection:
                 rows = (await connection.execute(wanted)).all()
         return {
             (row.topic, row.partition): StoredOffset(
@@ -105,7 +116,7 @@ class SqlStore:
             .returning(offsets)
         )
         with translated(f"claiming partition {key.partition} of {key.topic}"):
-            async with self._engine.begin() as connection:
+            async with self._transaction() as connection:
                 if self._on_postgresql:
                     await connection.execute(text(f"SET LOCAL lock_timeout = '{CLAIM_WAIT_S}s'"))
                 await connection.execute(self._insert(offsets), first)
@@ -118,7 +129,7 @@ class SqlStore:
         heads: dict[EntityKey, int] = {}
         late: list[tuple[EntityKey, int]] = []
         with translated("reading the last numbers"):
-            async with self._engine.connect() as connection:
+            async with self._transaction() as connection:
                 for table in (self._tables.heads, self._tables.late):
                     wanted = select(table.c.source, table.c.entity, table.c.sequence_nr).where(
                         table.c.projection == key.projection,
@@ -149,16 +160,29 @@ class SqlStore:
             )
             .values(next_offset=to, leader_epoch=claim.leader_epoch)
         )
-        with translated("committing to the read model"):
-            async with self._engine.begin() as connection:
-                # First of all: whoever lost the claim must not do anything else.
+        async with AsyncExitStack() as transaction:
+            with translated("writing to the read model"):
+                connection = await transaction.enter_async_context(self._transaction())
+                # First of all: a worker that lost the claim must not do anything else.
                 if (await connection.execute(move)).rowcount != 1:
                     raise ClaimLostError
                 if self._on_postgresql:
                     limit = f"SET LOCAL idle_in_transaction_session_timeout = {self._max_idle_ms}"
                     await connection.execute(text(limit))
                 await self._remember(connection, claim, to, seen)
-                yield connection
+                guard = self._guards[connection] = await guard_for(connection)
+                transaction.callback(self._guards.pop, connection)
+                transaction.push_async_callback(guard.stop)
+                await guard.start()
+            yield connection
+            with committing():
+                await guard.confirm()
+                await guard.stop()
+                await connection.commit()
+
+    async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
+        """See :class:`bridge.readmodels.base.GuardedStore`."""
+        await self._guards[tx].after_handler(failed=failed)
 
     async def call_plain(
         self, tx: AsyncConnection, function: Callable[[Connection], object]
@@ -180,13 +204,30 @@ class SqlStore:
     def _on_postgresql(self) -> bool:
         return self._engine.dialect.name == "postgresql"
 
+    @asynccontextmanager
+    async def _transaction(self) -> AsyncIterator[AsyncConnection]:
+        """Commit after the block, or roll back. A failed rollback does not hide its cause."""
+        failure: BaseException | None = None
+        try:
+            async with self._engine.begin() as connection:
+                try:
+                    await self._prepare_nothing_if_pooled(connection)
+                    yield connection
+                except BaseException as e:
+                    failure = e
+                    raise
+        except DBAPIError:
+            if failure is None:
+                raise
+            raise failure from failure.__cause__
+
+    async def _prepare_nothing_if_pooled(self, connection: AsyncConnection) -> None:
+        """A prepared statement would stay in a session that the application uses next."""
+        if self._pooled:
+            (await _driver(connection)).prepare_threshold = None
+
     async def _require_transactions(self, connection: AsyncConnection) -> None:
-        if self._engine.dialect.name not in _DRIVERS:
-            raise ConfigError(
-                f"read models in {self._engine.dialect.name} are not supported",
-                "use PostgreSQL or SQLite",
-            )
-        if await connection.get_isolation_level() == "AUTOCOMMIT":
+        if await _autocommits(connection):
             raise ConfigError(
                 "the engine of the read model commits each statement by itself",
                 "make it without isolation_level=AUTOCOMMIT: effect and offset commit together",
@@ -244,6 +285,29 @@ class SqlStore:
             return insert.on_conflict_do_nothing()
         changed = {column: insert.excluded[column] for column in replace}
         return insert.on_conflict_do_update(index_elements=list(table.primary_key), set_=changed)
+
+
+async def _driver(connection: AsyncConnection) -> Any:
+    return (await connection.get_raw_connection()).driver_connection
+
+
+async def _autocommits(connection: AsyncConnection) -> bool:
+    """Ask the driver: the server reports an isolation level in either case."""
+    raw = await connection.get_raw_connection()
+    if connection.dialect.detect_autocommit_setting(raw):
+        return True
+    if connection.dialect.name != "sqlite":
+        return False
+    driver = await _driver(connection)  # Python 3.12 added a switch that only its thread may read
+    return await driver._execute(getattr, driver._conn, "autocommit", None) is True
+
+
+async def _is_pooled(connection: AsyncConnection) -> bool:
+    """Detect a pooler in front of psycopg by the process id of its own that it announces."""
+    if connection.dialect.driver != "psycopg":
+        return False
+    pid = await connection.scalar(text("SELECT pg_backend_pid()"))
+    return bool(pid != (await _driver(connection)).info.backend_pid)
 
 
 def _address(given: str | URL) -> URL:
