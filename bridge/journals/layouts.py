@@ -70,7 +70,7 @@ def row_maker(shape: Layout | None) -> RowMaker:
     def make(raw: RawRow, payload: bytes | None) -> JournalRow:
         pid, number, tags, timestamp, metadata = raw[0], raw[1], raw[4], raw[5], raw[8]
         event_type = manifest(payload) if typed_payload else raw[6]
-        media_type, place = raw[7] if shape is None else content_type, raw[_PLACE:]
+        media_type, place = raw[7] if shape is None else raw[7] or content_type, raw[_PLACE:]
         try:
             if (
                 type(number) is int is type(timestamp)
@@ -129,7 +129,9 @@ def _checked_row(
         timestamp_ms=timestamp or 0,
         metadata=metadata,
     )
-    return UnreadableRow.of(row, problems[0], tags_known=tags is not None) if problems else row
+    # A trigger that could not read its row leaves a stand-in without tags.
+    known = tags is not None and not (raw[4] is None and pid.startswith(STAND_IN_PREFIX))
+    return UnreadableRow.of(row, problems[0], tags_known=known) if problems else row
 
 
 def usable_id(value: object) -> str | None:

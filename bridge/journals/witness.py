@@ -56,7 +56,8 @@ def require_same(
         raise mismatch(
             relay,
             "the witness that the cursor names is missing in bridge_state: the database was "
-            "restored from a state before the cursor",
+            "restored from a state before the cursor, or `bridge init` found rows that no relay "
+            "has seen",
         )
 
 

@@ -42,6 +42,8 @@ MESSAGES: Final[Mapping[str, str]] = {
     "outbox_not_purged": "Published rows stay in the outbox for now; no event waits for that.",
     # SQL journals
     "transactions_hidden": "Open transactions cannot be listed, so missing ids do not expire.",
+    "install_warning": "`bridge init` goes on despite a risk; `what` and `hint` name it.",
+    "purged_rows_left_out": "Rows of the table are not published: their copies were purged.",
     "event_deleted_while_read": "An event was deleted before its payload was read.",
     # Stores without an order
     "ordering_chosen": "The journal is read by this ordering.",

@@ -9,6 +9,7 @@ from psycopg import Connection, ServerCursor, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.cursor import Cursor
+from bridge.core.limits import STAND_IN_PREFIX
 from bridge.core.positions import (
     GapsPosition,
     HistoryPosition,
@@ -84,7 +85,7 @@ class PostgresSource:
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceRow]:
         """See the port."""
-        return self._rows(entities=self._among(entities))
+        return self._rows(stored=self._among(entities)["stored"])
 
     def entities(self) -> Iterator[bytes]:
         """See the port."""
@@ -107,7 +108,7 @@ class PostgresSource:
             "purged" if with_rows else "purged_and_deleted",
             journal=self._journal,
             purged=self._purged,
-            entities=self._among(entities),
+            **self._among(entities),
         )
         for pid, first, last in self._stream(statement):
             yield pid.encode(), first, last
@@ -125,7 +126,7 @@ class PostgresSource:
         return database_errors(f"verifying journal {self._table.shown}")
 
     def _rows(
-        self, entities: sql.Composable = _ALL, since: sql.Composable = _ALL
+        self, stored: sql.Composable = _ALL, since: sql.Composable = _ALL
     ) -> Iterator[SourceRow]:
         table, read_tags = self._table, self._read_tags
         kind = "bridge" if table.shape is None else table.install or "columns"
@@ -133,9 +134,9 @@ class PostgresSource:
             _FILE,
             f"rows_{kind}",
             journal=self._journal,
-            outbox=sql.Identifier(table.schema, table.read_table),
+            outbox=read_source(table),
             state=self._state(self._cursor),
-            entities=entities,
+            stored=stored,
             since=since,
         )
         position, origin = _places(self._cursor)
@@ -207,7 +208,7 @@ class PostgresSource:
             return sql.Literal(int(RowState.BEFORE_START if never_meant else RowState.EXPECTED))
         return sql.Literal(int(RowState.PENDING))
 
-    def _kept_statement(self, entities: sql.Composable) -> str:
+    def _kept_statement(self, among: dict[str, sql.Composable]) -> str:
         table = self._table
         if table.layout == "actor-ts":
             name = f"{table.table}_meta"
@@ -219,7 +220,7 @@ class PostgresSource:
                     "kept_with_meta",
                     journal=self._journal,
                     meta=identifier,
-                    entities=entities,
+                    **among,
                 )
         if table.shape and table.shape.skip:
             return compose(
@@ -227,13 +228,15 @@ class PostgresSource:
                 "kept_with_marks",
                 marked=marked_source(table),
                 value=sql.Literal(table.shape.skip[1]),
-                entities=entities,
+                **among,
             )
-        return compose(_FILE, "kept", journal=self._journal, entities=entities)
+        return compose(_FILE, "kept", journal=self._journal, **among)
 
-    def _among(self, entities: Sequence[bytes]) -> sql.Composable:
+    def _among(self, entities: Sequence[bytes]) -> dict[str, sql.Composable]:
         ids = [text for pid in entities if (text := text_of(pid)) is not None and "\0" not in text]
-        return self._part("among", entities=sql.Literal(ids))
+        stand_ins = any(pid.startswith(STAND_IN_PREFIX) for pid in ids)
+        names = {"entities": "among", "stored": "among" if stand_ins else "among_stored"}
+        return {key: self._part(name, entities=sql.Literal(ids)) for key, name in names.items()}
 
     @staticmethod
     def _part(name: str, **values: sql.Composable) -> sql.Composable:

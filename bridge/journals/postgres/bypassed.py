@@ -3,11 +3,17 @@
 from psycopg import sql
 
 from bridge.journals.postgres.catalog import Connection
-from bridge.journals.postgres.source import journal_source
+from bridge.journals.postgres.source import journal_source, known_keys, stored_source
 from bridge.journals.postgres.statements import compose
 from bridge.journals.postgres.table import PURGED_TABLE, STATE_TABLE, JournalTable
 
-__all__ = ["bypassed_rows"]
+__all__ = [
+    "aged_rows",
+    "bypassed_query",
+    "bypassed_rows",
+    "missing_condition",
+    "rows_without_number",
+]
 
 
 def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
@@ -23,19 +29,46 @@ def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
     Returns:
         0 to `limit`; 0 where there is no trigger to pass by, or events have no numbers.
     """
-    if table.install is None:
+    if table.install is None or table.shape is None or table.shape.sequence_nr is None:
         return 0
-    read_table = sql.Identifier(table.schema, table.read_table)
-    purged = sql.Identifier(table.schema, PURGED_TABLE)
-    missing = compose("state", f"missing_in_{table.install}", read_table=read_table, purged=purged)
+    [(count,)] = conn.execute(bypassed_query(table, limit).encode()).fetchall()
+    return int(count)
+
+
+def rows_without_number(conn: Connection, table: JournalTable) -> int:
+    """Count the rows that a new reader of a journal without sequence numbers cannot publish.
+
+    Their copies were purged, and no note has their identity: the layout has none, format 1 kept
+    none, or the row has changed since.
+    """
     statement = compose(
         "state",
-        "bypassed",
-        state=sql.Identifier(table.schema, STATE_TABLE),
-        table_text=sql.Literal(table.table),
-        journal=journal_source(table, "xmin"),
-        missing=sql.SQL(missing),
-        limit=sql.Literal(limit),
+        "rows_without_number",
+        purged=sql.Identifier(table.schema, PURGED_TABLE),
+        stored=stored_source(table),
+        keys=known_keys(table),
     )
-    row = conn.execute(statement.encode()).fetchone()
-    return 0 if row is None else int(row[0])
+    [(count,)] = conn.execute(statement.encode()).fetchall()
+    return int(count)
+
+
+def bypassed_query(table: JournalTable, limit: int) -> str:
+    """Return the query of `bypassed_rows`."""
+    parts = {"aged": aged_rows(table), "missing": missing_condition(table)}
+    return compose("state", "bypassed", **parts, limit=sql.Literal(limit))
+
+
+def aged_rows(table: JournalTable) -> sql.Composable:
+    """Return the journal with the column `after_install`; needs an alias."""
+    source = stored_source if table.install == "outbox" else journal_source
+    state = sql.Identifier(table.schema, STATE_TABLE)
+    parts = {"journal": source(table, "xmin", "cmin"), "table_text": sql.Literal(table.table)}
+    return sql.SQL(compose("state", "aged_rows", state=state, **parts))
+
+
+def missing_condition(table: JournalTable) -> sql.Composable:
+    """Return the condition that the trigger has not seen the row named `j`."""
+    read_table = sql.Identifier(table.schema, table.read_table)
+    purged = sql.Identifier(table.schema, PURGED_TABLE)
+    name = f"missing_in_{table.install}"
+    return sql.SQL(compose("state", name, read_table=read_table, purged=purged))

@@ -104,7 +104,7 @@ def check_our_triggers(
 
 
 def _check_trigger(relation: str, name: str, trigger: Trigger | None) -> Iterator[Finding]:
-    lost = "rows written meanwhile are not relayed; bridge counts them as bypassed"
+    lost = "then `bridge cursors reanchor`, if the relay asks for it, publishes the missed rows"
     if trigger is None:
         yield error(f"trigger {name} is missing on {relation}", f"{_AGAIN}; {lost}")
     elif trigger.enabled != "A":
@@ -237,6 +237,7 @@ def check_copy(table: JournalTable) -> Iterator[Finding]:
     """What added columns break."""
     if table.install == "columns":
         yield warning(
-            f"COPY {table.shown} FROM without a column list fails: the table has two columns more",
-            "name the columns in COPY, or use install outbox",
+            f"COPY {table.shown} FROM without a column list fails, and so does a prepared "
+            "statement with SELECT * from before `bridge init`: the table has two columns more",
+            "name the columns, and let the application reconnect; or use install outbox",
         )

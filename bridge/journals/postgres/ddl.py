@@ -10,15 +10,20 @@ from collections.abc import Iterable, Sequence
 from psycopg import sql
 
 from bridge.journals.postgres.columns_index import index_steps
-from bridge.journals.postgres.source import inserted_row, waiting_source
+from bridge.journals.postgres.record import Damage, record_statement
+from bridge.journals.postgres.repair import begin_repair, copy_waiting, repairs
+from bridge.journals.postgres.source import stored_source
 from bridge.journals.postgres.steps import Names, Step, locked, on_member, transaction
 from bridge.journals.postgres.table import (
+    FUNCTIONS,
     INSERT_TRIGGER,
+    PURGED_TABLE,
     UPDATE_TRIGGER,
     JournalTable,
     Relation,
 )
-from bridge.layouts import TagTable
+from bridge.journals.postgres.triggers import TableTraits, columns_function, outbox_function
+from bridge.layouts import Layout, TagTable
 
 __all__ = [
     "installation",
@@ -27,17 +32,26 @@ __all__ = [
     "removal_plan",
 ]
 
+_USUAL = TableTraits()
+_TRIGGER_TYPES = {"AFTER INSERT": 5, "BEFORE INSERT": 7, "BEFORE UPDATE": 19}
+"""pg_trigger.tgtype of row triggers."""
+
 
 def plan(
-    table: JournalTable, relay_role: str | None = None, members: Sequence[Relation] = ()
+    table: JournalTable,
+    relay_role: str | None = None,
+    members: Sequence[Relation] = (),
+    traits: TableTraits = _USUAL,
+    damage: Damage = Damage.NONE,
 ) -> tuple[str, ...]:
     """The statements with which `install` prepares the database, in order.
 
     Args:
         relay_role: role that gets what the relay needs, if it is not the installing one.
         members: the partition tree as found (`catalog.members`); nothing for a plain table.
+        damage: the worst that is wrong with an existing installation.
     """
-    return _flat(installation(table, relay_role, members))
+    return _flat(installation(table, relay_role, members, traits, damage))
 
 
 def removal_plan(
@@ -57,28 +71,33 @@ def removal_plan(
 
 
 def installation(
-    table: JournalTable, relay_role: str | None, members: Sequence[Relation]
+    table: JournalTable,
+    relay_role: str | None,
+    members: Sequence[Relation],
+    traits: TableTraits = _USUAL,
+    damage: Damage = Damage.NONE,
 ) -> list[Step]:
     """The steps of `plan`."""
-    names = Names(table)
-    match table.install:
-        case None if table.untouched:
-            body = []
-        case None if table.shape:
-            body = [names.install("record")]
-        case None:
-            body = _events(names)
-        case "outbox":
-            body = _outbox(names)
-        case "columns":
-            body = _columns(names, members)
+    names, shape = Names(table), table.shape
+    if shape is None:
+        body = _events(names)
+    elif table.install == "outbox":
+        body = _outbox(names, shape, traits)
+    elif table.install == "columns":
+        body = _columns(names, shape, members)
+    else:
+        body = [] if table.untouched else [names.install("record")]
+    if table.reader is None:
+        body += [record_statement(table), *begin_repair(names, damage)]
     grants = [] if relay_role is None else _grants(names, relay_role)
     indexes = index_steps(names, members) if table.install == "columns" else []
-    renumbering = transaction([names.install("renumbering"), names.install("renumber")])
+    partitioned = any(not member.leaf for member in members)
+    last = [names.install("renumbering"), names.install("renumber")] if table.is_changed else []
+    last += repairs(names, traits, damage, partitioned=partitioned)
     return [
         transaction([names.install("create_state"), *body, *grants]),
         *indexes,
-        *([renumbering] if table.is_changed else []),
+        *([transaction(last)] if last else []),
     ]
 
 
@@ -122,79 +141,86 @@ def _events(names: Names) -> list[str]:
     ]
 
 
-def _outbox(names: Names) -> list[str]:
+def _outbox(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
+    """Writers lock the journal before the outbox, so an existing outbox is locked second here."""
+    source, trigger = stored_source(names.table), INSERT_TRIGGER["outbox"]
+    function = FUNCTIONS["outbox"][trigger]
+    kind, convert = ("bytea", "convert_to") if shape.binary else ("text", "convert_from")
+    payload = {
+        "payload_type": sql.SQL(kind),
+        "payload_type_name": sql.Literal(kind),
+        "converted": sql.SQL(f"{convert}(payload, 'UTF8')"),
+    }
     return [
         names.install("create_sequence"),
-        names.install("create_outbox"),
-        names.install("outbox_not_null"),
-        names.install("outbox_identity", index_name=sql.Identifier("bridge_outbox_identity")),
-        names.install("position_index", index_name=sql.Identifier("bridge_outbox_position")),
-        names.install("create_purged"),
-        names.install("purged_not_null"),
-        names.install("purged_identity", index_name=sql.Identifier("bridge_purged_identity")),
-        *_outbox_function(names),
+        names.install("create_outbox", source=source),
+        names.install("create_purged", source=source),
+        names.install("prepare_purged"),
+        *_identity(names, PURGED_TABLE, "purged", "purged_key" if shape.identity else None),
         *locked(names.install("lock_for_trigger")),
-        *_trigger(names, INSERT_TRIGGER["outbox"], "AFTER INSERT", "bridge_outbox_copy"),
-        *_waiting(names),
+        names.install("prepare_outbox", **payload),
+        *_identity(
+            names, names.table.read_table, "outbox", "event_key" if shape.identity else None
+        ),
+        names.install("position_index", index_name=sql.Identifier("bridge_outbox_position")),
+        outbox_function(names, function, shape, traits),
+        # Tags in a table of their own are written after the event: they are there at the commit.
+        *_trigger(names, trigger, "AFTER INSERT", deferred=isinstance(shape.tags, TagTable)),
+        *([] if shape.sequence_nr else [copy_waiting(names)]),
         names.install("record"),
         names.install("record_snapshot"),
     ]
 
 
-def _columns(names: Names, members: Sequence[Relation]) -> list[str]:
+def _identity(names: Names, table: str, kind: str, key_column: str | None) -> list[str]:
+    relation, index = names.function(table), sql.Identifier(f"{table}_identity")
+    text = sql.Literal(relation.as_string(None))
+    statements = [
+        names.install(f"{kind}_identity", index_name=index),
+        names.install("exact_identity", relation=relation, relation_name=text, index_name=index),
+    ]
+    if key_column is not None:
+        key = {"index_name": sql.Identifier(f"{table}_key"), "column": sql.Identifier(key_column)}
+        statements.append(names.install("key_index", relation=relation, **key))
+    return statements
+
+
+def _columns(names: Names, shape: Layout, members: Sequence[Relation]) -> list[str]:
     parents = [member for member in members if not member.leaf]
+    insert, functions = INSERT_TRIGGER["columns"], FUNCTIONS["columns"]
     return [
         names.install("create_sequence"),
-        *_function(names, "columns_insert_function", "bridge_columns_assign"),
-        *_function(names, "columns_update_function", "bridge_columns_keep"),
+        columns_function(names, functions[insert], shape, "columns_insert"),
+        columns_function(names, functions[UPDATE_TRIGGER], shape, "columns_update"),
         *locked(names.install("lock_for_columns")),
         names.install("add_columns"),
-        *_trigger(names, INSERT_TRIGGER["columns"], "BEFORE INSERT", "bridge_columns_assign"),
-        *_trigger(names, UPDATE_TRIGGER, "BEFORE UPDATE", "bridge_columns_keep"),
+        *_trigger(names, insert, "BEFORE INSERT"),
+        *_trigger(names, UPDATE_TRIGGER, "BEFORE UPDATE"),
         *(on_member(names, "columns_parent_index", member) for member in parents),
         names.install("record"),
         names.install("record_snapshot"),
     ]
 
 
-def _waiting(names: Names) -> list[str]:
-    if names.table.shape is None or names.table.shape.sequence_nr:
-        return []
-    return [names.install("copy_waiting", waiting=waiting_source(names.table))]
-
-
-def _outbox_function(names: Names) -> list[str]:
-    shape = names.table.shape
-    number = "sequence_nr" if shape and shape.sequence_nr else "place"
-    inserted = inserted_row(names.table)
-    more = {"number": sql.SQL(number), "inserted": inserted}
-    return _function(names, "outbox_function", "bridge_outbox_copy", **more)
-
-
-def _function(names: Names, statement: str, name: str, **more: sql.Composable) -> list[str]:
-    function = names.function(name)
-    return [
-        names.install(statement, function=function, **more),
-        names.install("revoke_execute", function=function),
-    ]
-
-
-def _trigger(names: Names, trigger: str, event: str, function: str) -> list[str]:
-    quoted = names.function(function)
-    shape = names.table.shape
-    # Tags in a table of their own are written after the event: they are there at the commit.
-    awaits_tags = event == "AFTER INSERT" and shape and isinstance(shape.tags, TagTable)
+def _trigger(names: Names, trigger: str, event: str, *, deferred: bool = False) -> list[str]:
+    function = names.function(FUNCTIONS[names.table.install][trigger])
     create = names.install(
         "create_trigger",
-        kind=sql.SQL("CONSTRAINT TRIGGER" if awaits_tags else "TRIGGER"),
-        deferral=sql.SQL("DEFERRABLE INITIALLY DEFERRED" if awaits_tags else ""),
+        kind=sql.SQL("CONSTRAINT TRIGGER" if deferred else "TRIGGER"),
+        deferral=sql.SQL("DEFERRABLE INITIALLY DEFERRED" if deferred else ""),
+        deferred=sql.Literal(deferred),
         trigger=sql.Identifier(trigger),
         trigger_name=sql.Literal(trigger),
+        trigger_type=sql.Literal(_TRIGGER_TYPES[event]),
         event=sql.SQL(event),
-        function=quoted,
-        function_name=sql.Literal(f"{quoted.as_string(None)}()"),
+        function=function,
+        function_name=sql.Literal(f"{function.as_string(None)}()"),
     )
-    return [create, names.install("enable_always", trigger=sql.Identifier(trigger))]
+    return [
+        names.install("revoke_execute", function=function),
+        create,
+        names.install("enable_always", trigger=sql.Identifier(trigger)),
+    ]
 
 
 def _grants(names: Names, relay_role: str) -> list[str]:

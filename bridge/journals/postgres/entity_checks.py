@@ -4,15 +4,33 @@ from collections.abc import Iterator
 
 from psycopg import sql
 
+from bridge.errors import shortened
 from bridge.journals.compaction import LOOKED_AT, compacted
 from bridge.journals.findings import Finding, warning
 from bridge.journals.postgres import catalog
 from bridge.journals.postgres.catalog import Connection, Found
 from bridge.journals.postgres.shape import wrong_columns
+from bridge.journals.postgres.source import usable_id
 from bridge.journals.postgres.statements import compose, load
 from bridge.journals.postgres.table import JournalTable
+from bridge.layouts import Layout
 
-__all__ = ["check_compaction", "check_key", "check_merged_ids"]
+__all__ = [
+    "KEY_HINT",
+    "check_compaction",
+    "check_key",
+    "check_lossy_columns",
+    "check_merged_ids",
+    "has_unique_key",
+]
+
+KEY_HINT = (
+    "name all columns that make up the id under `columns.persistence_id` (such as the tenant's), "
+    "or let the application add a unique index"
+)
+
+_JSONB_BY_DESIGN = ("marten", "message-db")
+"""These frameworks read their own events from jsonb, so it loses nothing that they would see."""
 
 
 def check_merged_ids(conn: Connection, table: JournalTable, journal: Found) -> Iterator[Finding]:
@@ -20,12 +38,48 @@ def check_merged_ids(conn: Connection, table: JournalTable, journal: Found) -> I
     ids = table.shape.persistence_id if table.shape else ("persistence_id",)
     params = {"oid": journal.oid, "ids": list(ids)}
     row = conn.execute(load("catalog")["merging_collation"], params).fetchone()
-    if row is not None:
+    columns = catalog.columns(conn, journal.oid)
+    citext = any(column.name in ids and column.type == "citext" for column in columns)
+    if row is not None or citext:
         yield warning(
-            f"{table.shown}: collation {row[0]} takes ids for equal that differ in case or accents "
-            "only: to the application they are one entity, to bridge they are two",
+            f"{table.shown}: {f'collation {row[0]}' if row else 'type citext'} takes ids for equal "
+            "that differ in case or accents only: to the application they are one entity, to "
+            "bridge they are two",
             "let the application use ids that differ otherwise",
         )
+
+
+def check_lossy_columns(conn: Connection, table: JournalTable, journal: Found) -> Iterator[Finding]:
+    """Warn of column types that change a value before bridge can read it."""
+    shape = table.shape
+    if shape is None:
+        return
+    types = {column.name: column.type for column in catalog.columns(conn, journal.oid)}
+    losses = [
+        (shape.payload, "character", "trailing spaces are lost", "text"),
+        (shape.timestamp, "real", "times are rounded by up to a minute", "timestamptz"),
+    ]
+    if table.layout not in _JSONB_BY_DESIGN:
+        loss = "key order, white space and repeated keys are not published as written"
+        losses.append((shape.payload, "jsonb", loss, "json or text"))
+    for column, kind, loss, better in losses:
+        if column is not None and types.get(column) == kind:
+            yield warning(
+                f"column {column} of {table.shown} has type {kind}: {loss}",
+                f"use {better} if consumers depend on that",
+            )
+
+
+def has_unique_key(conn: Connection, shape: Layout, journal: Found) -> bool:
+    """Return whether an index keeps two rows from being the same event, where that can be."""
+    number = shape.sequence_nr or shape.identity
+    return number is None or any(
+        index.unique
+        and index.columns
+        and not index.partial
+        and set(index.columns) <= {*shape.persistence_id, number}
+        for index in catalog.indexes(conn, journal.oid)
+    )
 
 
 def check_key(conn: Connection, table: JournalTable, journal: Found) -> Iterator[Finding]:
@@ -36,16 +90,15 @@ def check_key(conn: Connection, table: JournalTable, journal: Found) -> Iterator
     shape = table.shape
     if shape is None or shape.sequence_nr is None or journal.kind != "r":
         return
-    key = [*shape.persistence_id, shape.sequence_nr]
-    if not any(
-        index.unique and index.columns and not index.partial and set(index.columns) <= set(key)
-        for index in catalog.indexes(conn, journal.oid)
-    ):
+    if not has_unique_key(conn, shape, journal):
+        key = ", ".join([*shape.persistence_id, shape.sequence_nr])
+        fate = "dropped as a repetition"
+        if table.install == "outbox":
+            fate = f"parked, or {fate} once the first is purged"
         yield warning(
-            f"{table.shown} has no unique index on ({', '.join(key)}): of two events with one id "
-            "and number the second would be dropped as a repetition",
-            "name all columns that make up the id under `columns.persistence_id` (such as the "
-            "tenant's), or let the application add the index",
+            f"{table.shown} has no unique index on ({key}): of two events with one id and number "
+            f"the second would be {fate}",
+            KEY_HINT,
         )
 
 
@@ -81,9 +134,10 @@ def _cut_entity(conn: Connection, table: JournalTable) -> str | None:
         pid=sql.Identifier(pid),
         number=sql.Identifier(number),
         limit=sql.Literal(LOOKED_AT),
+        usable_id=sql.SQL(usable_id("id::text")),
     )
     row = conn.execute(statement.encode()).fetchone()
-    return None if row is None else f"entity {row[0]!r} begins with event {row[1]}"
+    return None if row is None else f"entity {shortened(repr(row[0]))} begins with event {row[1]}"
 
 
 def _meta_rows(conn: Connection, table: JournalTable) -> str | None:

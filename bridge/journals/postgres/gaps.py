@@ -10,20 +10,19 @@ from bridge.core.cursor import Cursor, JournalIdentity
 from bridge.core.id_ranges import IdRange, IdRanges
 from bridge.core.rows import JournalRow, RowKey
 from bridge.drivers.failures import not_connected
-from bridge.errors import SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.numbering import NOTE_KEY, NotedEvent
 from bridge.journals.postgres.barrier import Barrier
 from bridge.journals.postgres.catalog import relation
 from bridge.journals.postgres.fence import Allocation, SequenceFence, allocation
 from bridge.journals.postgres.identity import IdentityKeeper
-from bridge.journals.postgres.inspect import inspect
 from bridge.journals.postgres.queries import Query, ReadQueries
 from bridge.journals.postgres.rows import read_rows
 from bridge.journals.postgres.session import connect, database_errors, interrupt
 from bridge.journals.postgres.source import read_source, with_parameters
 from bridge.journals.postgres.statements import compose
 from bridge.journals.postgres.table import JournalTable
+from bridge.journals.postgres.watch import Watch
 from bridge.journals.witness import new_token
 
 __all__ = ["PostgresGaps"]
@@ -63,19 +62,17 @@ class PostgresGaps:
         self._barrier = Barrier(standbys)
         self._queries = ReadQueries(table, limits)
         self._conn: Connection[TupleRow] | None = None
+        self._watch: Watch | None = None
         self._sequence = 0
         self._full_page = 0
 
     def connect(self) -> None:
         """See the protocol."""
         self._conn = conn = connect(self._url, self._label)
+        self._queries = self._queries.on(conn)
         self._barrier.reset()
         with database_errors(f"attaching journal {self.shown}"):
-            errors = inspect(conn, self._table).errors
-            if errors:
-                raise SetupError(
-                    "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
-                )
+            self._watch = Watch(conn, self._table)
             sequence = relation(conn, self._table.schema, self._table.sequence)
             self._sequence = sequence.oid if sequence else 0
 
@@ -174,8 +171,11 @@ class PostgresGaps:
         self._conn = None
 
     def _rows(self, query: Query, limits: PageLimits) -> tuple[list[JournalRow], bool]:
+        conn = self._live()
+        if self._watch is None:
+            raise not_connected(self.shown)
         with database_errors(f"reading journal {self.shown}"):
-            return read_rows(self._live(), self._queries, limits, query)
+            return self._watch.guarded(lambda: read_rows(conn, self._queries, limits, query))
 
     def _allocation(self) -> Allocation:
         with database_errors(f"reading journal {self.shown}"):

@@ -20,13 +20,19 @@ from bridge.journals.postgres.claims import ClaimKeeper
 from bridge.journals.postgres.identity import IdentityKeeper
 from bridge.journals.postgres.queries import history_condition
 from bridge.journals.postgres.session import connect, database_errors
-from bridge.journals.postgres.source import journal_source, read_source, with_parameters
+from bridge.journals.postgres.source import (
+    invalid_text,
+    journal_source,
+    read_source,
+    with_parameters,
+)
 from bridge.journals.postgres.statements import compose, load, parameter_safe
 from bridge.journals.postgres.table import PURGED_TABLE, STATE_TABLE, JournalTable
 
 __all__ = ["PostgresHealth"]
 
 _FILE = "health"
+_MAX_TAG_BYTES = 32_768  # longer lists are left out of the sample, which bounds its size
 _Fragment = tuple[str, dict[str, Any]]
 
 
@@ -121,10 +127,16 @@ class PostgresHealth:
             by_order = "(SELECT 1)"  # such a journal does not say which are new
         newest_first = sql.SQL(by_order).format(**self._names)
         statement = compose(
-            _FILE, "tag_lists", tag_list=tag_list, newest_first=newest_first, **self._names
+            _FILE,
+            "tag_lists",
+            tag_list=tag_list,
+            newest_first=newest_first,
+            invalid=sql.SQL(invalid_text("tag_list")),
+            **self._names,
         )
         with self._session() as conn:
-            lists = conn.execute(statement.encode(), {"rows": row_limit}).fetchall()
+            params = {"rows": row_limit, "max_bytes": _MAX_TAG_BYTES}
+            lists = conn.execute(statement.encode(), params).fetchall()
         shape = self._table.shape
         found = chain.from_iterable(readable_tags(shape, text) for (text,) in lists if text)
         return sorted(islice(dict.fromkeys(found), tag_limit))

@@ -17,11 +17,18 @@ from bridge.journals.postgres.checks import (
     check_relation,
     check_sequence,
 )
-from bridge.journals.postgres.entity_checks import check_compaction, check_key, check_merged_ids
+from bridge.journals.postgres.entity_checks import (
+    check_compaction,
+    check_key,
+    check_lossy_columns,
+    check_merged_ids,
+)
 from bridge.journals.postgres.install import MIN_SERVER_VERSION, installed
+from bridge.journals.postgres.record import drift
 from bridge.journals.postgres.shape import wrong_columns, wrong_read_columns
 from bridge.journals.postgres.table import STATE_TABLE, JournalTable, Relation
 from bridge.journals.postgres.wal.checks import check_log
+from bridge.layouts import TagTable
 
 __all__ = ["inspect"]
 
@@ -46,12 +53,18 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
             "create it, or grant USAGE on it",
         )
         return
-    yield from _check_state(conn, table)
+    state = list(_check_state(conn, table))
+    yield from state
+    is_installed = not state
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None:
         yield error(f"table {table.shown} does not exist", _INIT)
         return
-    yield from _check_journal(conn, table, journal)
+    problems = list(_check_journal(conn, table, journal))
+    yield from problems
+    if is_installed and not any(problem.severity == "error" for problem in problems):
+        yield from (found.finding for found in drift(conn, table))
+    yield from check_lossy_columns(conn, table, journal)
     if table.reader is not None:
         yield from check_log(conn, table)
         yield from check_merged_ids(conn, table, journal)
@@ -113,12 +126,27 @@ def _check_journal(conn: Connection, table: JournalTable, journal: Found) -> Ite
         return
     yield from check_relation(conn, table.shown, journal, ["SELECT"])
     for problem in wrong_columns(table, catalog.columns(conn, journal.oid)):
-        yield error(f"{table.shown}: {problem}", "is this the right table and layout?")
+        yield error(
+            f"{table.shown}: {problem}",
+            "check `table` and `layout`; after a migration adjust `columns` and run `bridge init`",
+        )
+    yield from _check_tag_table(conn, table)
     members = catalog.members(conn, journal.oid)
     triggers = catalog.triggers(conn, [member.oid for member in members])
     yield from check_our_triggers(table, members, triggers)
     yield from check_foreign_triggers(table, triggers)
     yield from _check_partitions(conn, table, members)
+
+
+def _check_tag_table(conn: Connection, table: JournalTable) -> Iterator[Finding]:
+    if table.shape is None or not isinstance(table.shape.tags, TagTable):
+        return
+    shown = f"{table.schema}.{table.shape.tags.table}"
+    found = catalog.relation(conn, table.schema, table.shape.tags.table)
+    if found is None:
+        yield error(f"table {shown} does not exist", "is this the right schema and layout?")
+    else:
+        yield from check_relation(conn, shown, found, ["SELECT"])
 
 
 def _check_partitions(

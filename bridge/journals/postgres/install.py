@@ -1,21 +1,29 @@
 """Preparing a database for the relay, and taking everything away again."""
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 
 import psycopg
+import structlog
 from psycopg import errors, sql
 
-from bridge.errors import SetupError
+from bridge.errors import SetupError, shortened
+from bridge.journals.findings import Finding, warning
 from bridge.journals.outbox import MAX_UNNUMBERED
 from bridge.journals.patience import Patience
 from bridge.journals.postgres import catalog, ddl
 from bridge.journals.postgres.catalog import Connection
+from bridge.journals.postgres.checks import check_copy, check_our_triggers
+from bridge.journals.postgres.entity_checks import KEY_HINT, check_key, has_unique_key
 from bridge.journals.postgres.patience import execute
-from bridge.journals.postgres.shape import wrong_columns
+from bridge.journals.postgres.record import Damage, drift
+from bridge.journals.postgres.shape import has_formatted_headers, wrong_columns
+from bridge.journals.postgres.source import stored_source
 from bridge.journals.postgres.statements import compose
 from bridge.journals.postgres.steps import Step
 from bridge.journals.postgres.table import INSERT_TRIGGER, STATE_TABLE, JournalTable, Relation
+from bridge.journals.postgres.triggers import TableTraits
 
 __all__ = ["MIN_SERVER_VERSION", "install", "installed", "plan_for", "uninstall"]
 
@@ -23,6 +31,17 @@ MIN_SERVER_VERSION = 130000
 """BEFORE row triggers on partitioned tables and the 64-bit xid8 came with PostgreSQL 13."""
 
 _HOLDS_ROWS = "BRG01"
+
+_log = structlog.get_logger("bridge.journals")
+
+
+@dataclass(frozen=True)
+class _Survey:
+    """What an installation finds before it changes anything."""
+
+    members: Sequence[Relation] = ()
+    traits: TableTraits = field(default_factory=TableTraits)
+    damage: Damage = Damage.NONE
 
 
 def plan_for(
@@ -33,7 +52,8 @@ def plan_for(
     Raises:
         SetupError: see `install`.
     """
-    return ddl.plan(table, relay_role, _precheck(conn, table))
+    found = _precheck(conn, table)
+    return ddl.plan(table, relay_role, found.members, found.traits, found.damage)
 
 
 def install(
@@ -60,8 +80,9 @@ def install(
             another journal has been installed in the schema, or a lock could not be had.
     """
     _require_autocommit(conn)
-    members = _precheck(conn, table)
-    _execute(conn, table, ddl.installation(table, relay_role, members), Patience(pause, limit_s))
+    found = _precheck(conn, table)
+    steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
+    _execute(conn, table, steps, Patience(pause, limit_s))
 
 
 def uninstall(
@@ -127,22 +148,23 @@ def _require_autocommit(conn: Connection) -> None:
         raise ValueError("installing needs an autocommit connection: it sends BEGIN itself")
 
 
-def _precheck(conn: Connection, table: JournalTable) -> list[Relation]:
-    """Refuse what cannot work before anything is touched; the partition tree is the result."""
+def _precheck(conn: Connection, table: JournalTable) -> _Survey:
+    """Refuse what cannot work, and log what is risky, before anything is touched."""
     _require_server(conn)
     _require_schema(conn, table)
     _require_alone(conn, table)
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None:
         if table.shape is None:
-            return []
+            return _Survey(damage=_damage(conn, table, []))
         raise SetupError(
             f"table {table.shown} does not exist",
             "let the application create it",
             code="journal-unfit",
         )
     _require_usable(table, journal)
-    problems = wrong_columns(table, catalog.columns(conn, journal.oid))
+    columns = catalog.columns(conn, journal.oid)
+    problems = wrong_columns(table, columns)
     if problems:
         raise SetupError(
             f"{table.shown} is not a journal of layout {table.layout}: {problems[0]}",
@@ -152,7 +174,67 @@ def _precheck(conn: Connection, table: JournalTable) -> list[Relation]:
     members = catalog.members(conn, journal.oid)
     if table.install == "columns":
         _require_last_trigger(conn, table, members)
-    return members
+    damage, shape = _damage(conn, table, members), table.shape
+    if shape is None:
+        return _Survey(members, damage=damage)
+    traits = TableTraits(
+        unique_key=has_unique_key(conn, shape, journal),
+        binary_payload=any(column.name == shape.binary_payload for column in columns),
+        formatted_headers=has_formatted_headers(shape, columns),
+    )
+    risks = [*check_key(conn, table, journal), *_missed_rows(table, damage)]
+    if not table.untouched and table.table not in installed(conn, table):
+        if shape.sequence_nr and not traits.unique_key:
+            _require_distinct_keys(conn, table)
+        risks += [*check_copy(table), *_uncertain_order(conn, table)]
+    for risk in risks:
+        _log.warning("install_warning", what=risk.what, hint=risk.hint)
+    return _Survey(members, traits, damage)
+
+
+def _damage(conn: Connection, table: JournalTable, members: list[Relation]) -> Damage:
+    if table.table not in installed(conn, table):
+        return Damage.NONE
+    found = [difference.damage for difference in drift(conn, table)]
+    triggers = catalog.triggers(conn, [member.oid for member in members])
+    if any(check_our_triggers(table, members, triggers)):
+        found.append(Damage.MISSED)
+    return max(found, default=Damage.NONE)
+
+
+def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
+    if damage < Damage.MISSED or table.shape is None:
+        return
+    if table.shape.sequence_nr:
+        hint = "if the table holds any, relays stop until `bridge cursors reanchor` publishes them"
+    elif table.shape.identity:
+        hint = "those that the table still holds are copied now"
+    else:
+        hint = "without `columns.event_id` they cannot be found: write them again"
+    yield warning(f"rows may have been written to {table.shown} that no relay has seen", hint)
+
+
+def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
+    statement = compose("state", "repeated_key", journal=stored_source(table))
+    if found := conn.execute(statement.encode()).fetchone():
+        raise SetupError(
+            f"{table.shown} holds several events {shortened(repr(found[0]))}/{found[1]}, of which "
+            "only one would be published",
+            KEY_HINT,
+            code="install-conflict",
+        )
+
+
+def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]:
+    if table.shape is None or table.shape.sequence_nr or table.shape.id or table.shape.timestamp:
+        return
+    statement = compose("state", "entity_with_several_rows", journal=stored_source(table))
+    if found := conn.execute(statement.encode()).fetchone():
+        yield warning(
+            f"{table.shown} holds several events of {shortened(repr(found[0]))}: they are "
+            "published in the order of their transaction ids, which an UPDATE changes",
+            "if the application updates these rows, name a rising column: `columns: {id: …}`",
+        )
 
 
 def _require_server(conn: Connection) -> None:

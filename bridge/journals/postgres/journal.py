@@ -7,6 +7,7 @@ cause: what saw A's commit was inserted later or became visible later.
 
 from collections.abc import Callable
 
+import structlog
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
@@ -16,13 +17,13 @@ from bridge.core.positions import HistoryPosition, Position, WindowPosition
 from bridge.core.rows import JournalRow, Page, RowKey
 from bridge.core.snapshot import GENESIS, PgSnapshot
 from bridge.drivers.failures import not_connected
-from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.errors import OperatorError, UnavailableError
 from bridge.journals.base import RECENT_EVENTS, PageLimits
 from bridge.journals.orderings import other_ordering
 from bridge.journals.postgres.barrier import Barrier, lsn
+from bridge.journals.postgres.bypassed import rows_without_number
 from bridge.journals.postgres.claims import ClaimKeeper
 from bridge.journals.postgres.identity import IdentityKeeper
-from bridge.journals.postgres.inspect import inspect
 from bridge.journals.postgres.pages import PageReader, read_history
 from bridge.journals.postgres.purged import PostgresPurgedEvents
 from bridge.journals.postgres.queries import ReadQueries
@@ -30,10 +31,13 @@ from bridge.journals.postgres.rows import read_rows
 from bridge.journals.postgres.session import connect, database_errors, interrupt
 from bridge.journals.postgres.statements import load
 from bridge.journals.postgres.table import JournalTable
+from bridge.journals.postgres.watch import Watch
 from bridge.journals.repetitions import Repetitions
 from bridge.journals.witness import REANCHOR, new_token
 
 __all__ = ["PostgresJournal"]
+
+_log = structlog.get_logger("bridge.journals")
 
 
 class PostgresJournal:
@@ -76,6 +80,7 @@ class PostgresJournal:
         self._conn: Connection[TupleRow] | None = None
         self._catch_up: Connection[TupleRow] | None = None
         self._pages: PageReader | None = None
+        self._watch: Watch | None = None
         self._repetitions: Repetitions | None = None
         self._own_window: WindowPosition | None = None
         self._window_lsn = 0
@@ -87,7 +92,8 @@ class PostgresJournal:
         self._catch_up = catch_up = connect(self._url, f"{self._label} catch-up")
         with database_errors(f"attaching journal {self._table.shown}"):
             identity = self._identity.establish(conn, cursor.identity if cursor else None)
-            self._require_sound(conn)
+            self._watch = Watch(conn, self._table)
+            self._queries = self._queries.on(conn)
             if self._table.install == "outbox":
                 if self._claims is not None:
                     self._claims.enter(conn, identity.system, cursor)
@@ -101,15 +107,16 @@ class PostgresJournal:
 
     def read(self, position: Position, *, settle: bool) -> Page:
         """See :meth:`bridge.journals.base.Journal.read`."""
-        conn, pages = self._live()
+        conn, pages, watch = self._live()
         with database_errors(f"reading journal {self._table.shown}"):
             match position:
                 case HistoryPosition():
-                    return read_history(
-                        conn, pages, self._barrier, position, WindowPosition(GENESIS)
+                    then = WindowPosition(GENESIS)
+                    return watch.guarded(
+                        lambda: read_history(conn, pages, self._barrier, position, then)
                     )
                 case WindowPosition():
-                    return self._read_window(conn, pages, position, settle)
+                    return self._read_window(position, settle)
                 case _:
                     raise other_ordering(self._table.shown, position)
 
@@ -117,14 +124,14 @@ class PostgresJournal:
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
         """See :meth:`bridge.journals.base.Journal.read_entity`."""
-        conn, _ = self._live()
+        conn, _, watch = self._live()
         with database_errors(f"reading journal {self._table.shown}"):
             query = self._queries.entity(persistence_id, first, last)
-            return read_rows(conn, self._queries, self._limits, query)
+            return watch.guarded(lambda: read_rows(conn, self._queries, self._limits, query))
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See :meth:`bridge.journals.base.Journal.renew_witness`."""
-        conn, _ = self._live()
+        conn, *_ = self._live()
         with database_errors("writing the witness"):
             return self._identity.renew(conn, committed)
 
@@ -141,12 +148,10 @@ class PostgresJournal:
 
     # --- attaching -------------------------------------------------------------------------
 
-    def _require_sound(self, conn: Connection[TupleRow]) -> None:
-        errors = inspect(conn, self._table).errors
-        if errors:
-            raise SetupError(
-                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
-            )
+    def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
+        shape = self._table.shape
+        if shape and not shape.sequence_nr and (rows := rows_without_number(conn, self._table)):
+            _log.warning("purged_rows_left_out", table=self._table.shown, rows=rows)
 
     def _first_position(self, conn: Connection[TupleRow]) -> Position:
         if self._start == "now":
@@ -155,6 +160,7 @@ class PostgresJournal:
             return WindowPosition(snapshot)
         if not self._queries.has_history:
             return WindowPosition(GENESIS)
+        self._warn_of_lost_numbers(conn)
         query = self._queries.times_go_back()
         row = conn.execute(query.text, query.params).fetchone()
         return HistoryPosition(by_entity=bool(row and row[0]))
@@ -171,25 +177,20 @@ class PostgresJournal:
 
     # --- reading ---------------------------------------------------------------------------
 
-    def _read_window(
-        self,
-        conn: Connection[TupleRow],
-        pages: PageReader,
-        position: WindowPosition,
-        settle: bool,
-    ) -> Page:
+    def _read_window(self, position: WindowPosition, settle: bool) -> Page:
+        conn, pages, watch = self._live()
         window = position if position.new else self._next_window(conn, position)
         if window is None:
             if settle:
                 self._barrier.pass_(conn, self._window_lsn)
             return Page((), position, position, drained=True)
-        rows, more = pages.read(window)
+        rows, last = watch.guarded(lambda: pages.read(window))
         if rows or settle:
             self._barrier.pass_(conn, self._window_lsn)
-        end = window.behind(rows[-1].place) if more else WindowPosition(window.new or window.old)
+        end = WindowPosition(window.new or window.old) if last is None else window.behind(last)
         own = self._own_window is not None and self._own_window.new == window.new
         found = self._repetitions.without(rows) if self._repetitions else rows
-        return Page(found, window, end, drained=own and not more)
+        return Page(found, window, end, drained=own and last is None)
 
     def _next_window(
         self, conn: Connection[TupleRow], position: WindowPosition
@@ -218,7 +219,7 @@ class PostgresJournal:
         self._barrier.note_flushed(lsn(flushed))
         return PgSnapshot.parse(snapshot), lsn(inserted)
 
-    def _live(self) -> tuple[Connection[TupleRow], PageReader]:
-        if self._conn is None or self._pages is None or self._conn.closed:
+    def _live(self) -> tuple[Connection[TupleRow], PageReader, Watch]:
+        if self._conn is None or self._pages is None or self._watch is None or self._conn.closed:
             raise not_connected(self._table.shown)
-        return self._conn, self._pages
+        return self._conn, self._pages, self._watch

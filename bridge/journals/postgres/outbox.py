@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from psycopg import Connection
+from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.cursor import Cursor
@@ -87,6 +87,7 @@ class PostgresOutbox:
     def purge(self) -> bool:
         """See the port."""
         with self._session() as conn, conn.transaction():
+            conn.execute(self._sql("settings").encode())
             self._claims.lock(conn)
             walk = self._next_walk(conn)
             if walk is None:
@@ -99,7 +100,7 @@ class PostgresOutbox:
                 **dict(zip(("pids", "firsts", "lasts"), map(list, waiting), strict=True)),
                 "limit": PURGE_ROWS,
             }
-            row = conn.execute(self._sql("purge"), params).fetchone()
+            row = conn.execute(self._purge_statement(conn), params).fetchone()
             txid, ordering, rows = row or (*walk.last, 0)
         walk.after = (txid, ordering)
         return bool(rows == PURGE_ROWS)
@@ -128,13 +129,29 @@ class PostgresOutbox:
             self._walk = _Walk(released, waiting, (last[0], last[1]), after)
         return self._walk
 
-    def _sql(self, name: str) -> str:
+    def _purge_statement(self, conn: Connection[TupleRow]) -> str:
+        if self._notes_keys(conn):
+            key, note = "event_key", self._sql("note_keys")
+        else:
+            runs = sql.SQL(self._sql("runs", events=sql.Identifier("gone")))
+            key, note = "NULL", self._sql("note_runs", runs=runs)
+        return self._sql("purge", event_key=sql.SQL(key), note=sql.SQL(note))
+
+    def _notes_keys(self, conn: Connection[TupleRow]) -> bool:
+        """Checked for each purge, because `bridge init` may upgrade the tables at any time."""
+        if self._table.shape is None or self._table.shape.identity is None:
+            return False
+        purged = sql.Identifier(self._table.schema, PURGED_TABLE).as_string(None)
+        return conn.execute(self._sql("has_keys"), {"purged": purged}).fetchone() == (True,)
+
+    def _sql(self, name: str, **more: sql.Composable) -> str:
         schema = self._table.schema
         return compose(
             "outbox",
             name,
             outbox=parameter_safe(schema, self._table.read_table),
             purged=parameter_safe(schema, PURGED_TABLE),
+            **more,
         )
 
     @contextmanager
@@ -142,7 +159,6 @@ class PostgresOutbox:
         with database_errors(f"purging the outbox of journal {self._table.shown}"):
             if self._conn is None:
                 self._conn = connect(self._url, self._label)
-                self._conn.execute(self._sql("settings").encode())
             yield self._conn
 
 

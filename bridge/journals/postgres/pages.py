@@ -6,23 +6,19 @@ keyset, so that it never holds back the server's vacuum for long.
 """
 
 import time
-from collections import deque
 
-import structlog
 from psycopg import Connection, ServerCursor
 from psycopg.rows import TupleRow
 
-from bridge.core.positions import HistoryPosition, Position, WindowPosition
+from bridge.core.positions import HistoryPosition, Place, Position, WindowPosition
 from bridge.core.rows import JournalRow, Page
-from bridge.errors import OperatorError
 from bridge.journals.base import PageLimits
 from bridge.journals.layouts import RawRow
 from bridge.journals.postgres.barrier import Barrier
 from bridge.journals.postgres.queries import Query, ReadQueries
+from bridge.journals.postgres.rows import fetch_all, take_rows
 
 __all__ = ["PageReader", "read_history"]
-
-_log = structlog.get_logger("bridge.journals")
 
 CURSOR_LIFE_S = 20.0
 """How long one transaction of the catch-up may stay open."""
@@ -33,8 +29,7 @@ SORT_WORTH = 10
 IDLE_LIMIT_S = 60
 """How long that transaction may wait for the next page."""
 
-_SIZE = 3
-_PAYLOAD = 2
+_PLACE = 9  # index of the first column of a raw row's sort key
 
 Bounded = WindowPosition | HistoryPosition
 
@@ -56,87 +51,49 @@ class PageReader:
     ) -> None:
         self._conn = conn
         self._catch_up = catch_up
-        self._queries = queries
+        self._queries = queries.on(conn)
         self._limits = limits
-        self._make = queries.row_maker
         self._at: Bounded | None = None
-        self._buffer: deque[RawRow] = deque()
+        self._buffer: list[RawRow] = []
         self._more = False
         self._cursor: ServerCursor[TupleRow] | None = None
         self._cursor_until = 0.0
 
-    def read(self, position: Bounded) -> tuple[list[JournalRow], bool]:
-        """Rows behind `position` and whether the window holds more behind them."""
+    def read(self, position: Bounded) -> tuple[list[JournalRow], Place | None]:
+        """Return the rows after `position`, and the sort key to resume from; None at the end."""
         if self._at != position:
             self._open(position)
-        rows = self._take(position)
-        more = bool(self._buffer) or self._more
-        self._at = position.behind(rows[-1].place) if rows and more else None
-        return rows, more
+        self._at = None
+        self._refill(position)
+        rows, used = take_rows(self._conn, self._queries, self._limits, self._buffer)
+        if used == len(self._buffer):
+            self._buffer = []
+            return rows, None
+        last = self._buffer[used - 1][_PLACE:]
+        del self._buffer[:used]
+        self._at = position.behind(last)
+        return rows, last
 
     def _open(self, position: Bounded) -> None:
         self._close_cursor()
-        query = self._queries.page(position)
         limit = self._limits.max_rows + 1  # one more tells whether the window is larger than a page
-        with self._conn.cursor(binary=True) as cursor:
-            cursor.execute(f"{query.text}\nLIMIT {limit}", query.params)
-            self._buffer = deque(cursor.fetchall())
+        self._buffer = fetch_all(self._conn, self._queries.page(position), limit)
         self._more = len(self._buffer) == limit
 
-    def _take(self, position: Bounded) -> list[JournalRow]:
-        rows: list[JournalRow] = []
-        room = self._limits.max_bytes
-        while len(rows) < self._limits.max_rows:
-            if not self._buffer and not self._refill(position, rows):
-                break
-            raw = self._buffer[0]
-            room -= raw[_SIZE] or 0
-            if rows and room < 0:
-                break
-            self._buffer.popleft()
-            payload = raw[_PAYLOAD]
-            if payload is None and raw[_SIZE] is not None:
-                payload = self._fetch(position, raw)
-                if payload is None:
-                    _log.warning("event_deleted_while_read", persistence_id=raw[0], seq=raw[1])
-                    continue
-            try:
-                rows.append(self._make(raw, payload))
-            except ValueError as e:
-                if rows:  # everything before it is delivered first
-                    self._buffer.appendleft(raw)
-                    break
-                raise OperatorError(
-                    f"journal event {raw[0]!r}/{raw[1]} cannot be read: {e}",
-                    "correct the row; nothing was skipped, everything before it is published",
-                    code="event-unreadable",
-                ) from None
-        return rows
-
-    def _fetch(self, position: Bounded, raw: RawRow) -> bytes | None:
-        """A payload that was withheld for its size."""
-        history = isinstance(position, HistoryPosition)
-        text = self._queries.history_payload if history else self._queries.payload
-        with self._conn.cursor(binary=True) as cursor:
-            found = cursor.execute(text, {"pid": raw[0], "seq": raw[1]}).fetchone()
-        return None if found is None else bytes(found[0])
-
-    def _refill(self, position: Bounded, rows: list[JournalRow]) -> bool:
-        if not self._more:
-            return False
+    def _refill(self, position: Bounded) -> None:
+        """Buffer more than a page, unless the window ends before that."""
+        if not self._more or len(self._buffer) > self._limits.max_rows:
+            return
         if self._cursor is not None and time.monotonic() > self._cursor_until:
             self._close_cursor()
         if self._cursor is None:
-            place = rows[-1].place if rows else position.after
-            here = position if place is None else position.behind(place)
-            self._open_cursor(self._queries.page(here))
-        self._buffer.extend(self._fetch_block())
-        return bool(self._buffer)
+            self._open_cursor(self._queries.page(position.behind(self._buffer[-1][_PLACE:])))
+        self._buffer += self._fetch_block()
 
     def _open_cursor(self, query: Query) -> None:
-        # If publishing stands still the server ends the transaction, and the relay attaches anew.
-        self._catch_up.execute(f"SET idle_in_transaction_session_timeout = '{IDLE_LIMIT_S}s'")
         self._catch_up.execute("BEGIN READ ONLY")
+        # If publishing stands still the server ends the transaction, and the relay attaches anew.
+        self._catch_up.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{IDLE_LIMIT_S}s'")
         self._cursor = ServerCursor(self._catch_up, "bridge_catch_up")
         self._cursor.execute(query.text, query.params, binary=True)
         self._cursor_until = 0.0
@@ -170,8 +127,8 @@ def read_history(
     then: Position,
 ) -> Page:
     """A page of the history; `then`: where to go on behind its last one."""
-    rows, more = pages.read(position)
+    rows, last = pages.read(position)
     if rows:
         barrier.pass_now(conn)
-    end: Position = position.behind(rows[-1].place) if more else then
+    end: Position = then if last is None else position.behind(last)
     return Page(rows, position, end, drained=False)

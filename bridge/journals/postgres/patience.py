@@ -5,7 +5,8 @@ A DDL statement that waits for its lock makes every later writer queue behind it
 again, until a limit.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from psycopg import errors
@@ -14,6 +15,7 @@ from psycopg.rows import class_row
 from bridge.errors import SetupError
 from bridge.journals.patience import Patience
 from bridge.journals.postgres.catalog import Connection, relation_oids
+from bridge.journals.postgres.session import is_pooled
 from bridge.journals.postgres.statements import load
 from bridge.journals.postgres.steps import Step
 from bridge.journals.postgres.table import STATE_TABLE, JournalTable
@@ -89,20 +91,29 @@ def _lasting(before: list[_Holder], now: list[_Holder]) -> list[_Holder]:
 
 def _concurrently(conn: Connection, table: JournalTable, step: Step, patience: Patience) -> None:
     """Waiting holds up nobody here, so it may take the whole limit; building may take longer."""
-    previous = conn.execute("SELECT current_setting('lock_timeout')").fetchone()
-    _set_lock_timeout(conn, f"{max(1, round(patience.limit_s * 1000))}ms")
+    limits = {
+        "lock_timeout": f"{max(1, round(patience.limit_s * 1000))}ms",
+        "statement_timeout": "0",
+    }
     try:
-        for statement in step.statements:
-            conn.execute(statement.encode())
+        with _session_settings(conn, limits):
+            for statement in step.statements:
+                conn.execute(statement.encode())
     except errors.LockNotAvailable:
         raise _gave_up(table, patience, _holders(conn, "snapshot_holders", [])) from None
+
+
+@contextmanager
+def _session_settings(conn: Connection, settings: Mapping[str, str]) -> Iterator[None]:
+    """Apply settings outside a transaction, unless a pooler shares the session."""
+    names = [] if is_pooled(conn) else list(settings)
+    for name in names:
+        conn.execute("SELECT set_config(%s, %s, false)", (name, settings[name]))
+    try:
+        yield
     finally:
-        if previous is not None and not conn.broken:
-            _set_lock_timeout(conn, str(previous[0]))
-
-
-def _set_lock_timeout(conn: Connection, value: str) -> None:
-    conn.execute("SELECT set_config('lock_timeout', %s, false)", (value,))
+        for name in () if conn.broken else names:
+            conn.execute(f"RESET {name}".encode())
 
 
 def _holders(conn: Connection, statement: str, oids: list[int]) -> list[_Holder]:

@@ -1,15 +1,19 @@
 """The reading statements of one journal table, with the parameters of a position."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from psycopg import sql
+from psycopg import Connection, sql
 
 from bridge.core.id_ranges import IdRanges
+from bridge.core.limits import STAND_IN_PREFIX
 from bridge.core.positions import HistoryPosition, Place, WindowPosition
 from bridge.core.snapshot import PgSnapshot
 from bridge.journals.base import PageLimits
-from bridge.journals.layouts import RowMaker, row_maker
+from bridge.journals.layouts import RawRow, row_maker
+from bridge.journals.postgres.content import ContentColumns
+from bridge.journals.postgres.encoding import client_codec, decoding
 from bridge.journals.postgres.source import journal_source, read_source, with_parameters
 from bridge.journals.postgres.statements import compose, load, parameter_safe
 from bridge.journals.postgres.table import BEFORE_TABLE, PURGED_TABLE, JournalTable
@@ -37,32 +41,48 @@ class ReadQueries:
             pages and fetched one by one, so that a page of unexpectedly large events cannot fill
             the memory.
         all_is_history: whether the installation is left out of account.
+        codec: see `client_codec`.
+
+    Attributes:
+        inline_bytes: rows up to this size come whole with a page.
+        row_maker: converts the raw rows of these statements.
     """
 
     def __init__(
-        self, table: JournalTable, limits: PageLimits, *, all_is_history: bool = False
+        self,
+        table: JournalTable,
+        limits: PageLimits,
+        *,
+        all_is_history: bool = False,
+        codec: str | None = None,
     ) -> None:
         self._table = table
+        self._limits = limits
         self._all_is_history = all_is_history
-        self._inline = {"inline_bytes": max(1024, 4 * limits.max_bytes // limits.max_rows)}
-        shape = table.shape
-        binary = shape is None or shape.binary
-        payload = sql.SQL(compose(_FILE, "payload_bytes" if binary else "payload_text"))
-        columns = "columns_bridge" if shape is None else "columns_foreign"
-        self._columns = sql.SQL(compose(_FILE, columns, payload=payload))
+        self._codec = codec
+        fitting = max(1024, 4 * limits.max_bytes // limits.max_rows)
+        self.inline_bytes = min(fitting, limits.event.payload_bytes, limits.event.metadata_bytes)
+        self._inline = {"inline_bytes": self.inline_bytes}
+        self.row_maker = row_maker(table.shape)
+        if codec is not None:
+            text_payload = table.shape is not None and not table.shape.binary
+            self.row_maker = decoding(self.row_maker, codec, text_payload=text_payload)
+        self._content = ContentColumns(table.shape, as_bytes=codec is not None)
+        self._selected = {"columns": self._content.raw_row, "content": self._content.join}
         self._journal = with_parameters(journal_source(table))
         self._names = {
             "table": with_parameters(read_source(table)),
             "txid": sql.Identifier(table.txid_column),
             "ordering": sql.Identifier(table.ordering_column),
         }
-        self.payload = compose(_FILE, "payload", payload=payload, table=self._names["table"])
-        self.history_payload = compose(_FILE, "payload", payload=payload, table=self._journal)
 
-    @property
-    def row_maker(self) -> RowMaker:
-        """How raw rows of these statements become journal rows."""
-        return row_maker(self._table.shape)
+    def on(self, conn: Connection[Any]) -> "ReadQueries":
+        """Return the same statements for the encoding of this connection's database."""
+        codec = client_codec(conn)
+        if codec == self._codec:
+            return self
+        history = self._all_is_history
+        return ReadQueries(self._table, self._limits, all_is_history=history, codec=codec)
 
     @property
     def has_history(self) -> bool:
@@ -72,7 +92,7 @@ class ReadQueries:
     @property
     def columns(self) -> sql.Composable:
         """The columns of a raw row but its place, in a statement with parameters."""
-        return self._columns
+        return self._content.raw_row_without_join
 
     @property
     def is_history(self) -> sql.Composable:
@@ -87,7 +107,7 @@ class ReadQueries:
         text = compose(
             _FILE,
             f"history_{order}",
-            columns=self._columns,
+            **self._selected,
             table=self._journal,
             is_history=self.is_history,
             keyset=self._keyset(f"history_{order}_keyset", position.after),
@@ -97,7 +117,7 @@ class ReadQueries:
     def entity(self, persistence_id: str, first: int, last: int) -> Query:
         """Events of one entity with numbers from `first` to `last`."""
         params = {**self._inline, "pid": persistence_id, "first": first, "last": last}
-        names = {"columns": self._columns, "table": self._names["table"]}
+        names = {**self._selected, "table": self._names["table"], "entity": _entity(persistence_id)}
         if self._table.install != "outbox":
             return Query(compose(_FILE, "entity", **names), params)
         names |= {
@@ -107,13 +127,32 @@ class ReadQueries:
         }
         return Query(compose(_FILE, "entity_outbox", **names), params)
 
+    def content(self, raw: RawRow) -> Iterator[Query]:
+        """Yield queries for the `Content` of a large row, to be tried in this order.
+
+        An update or a rewrite of the table moves the row, and then only its key finds it.
+        """
+        pid, number, location = raw[0], raw[1], raw[7]
+        params = {
+            "pid": pid,
+            "first": number,
+            "last": number,
+            "location": location if self._codec is None else location.decode(),
+            "max_payload": self._limits.event.payload_bytes,
+            "max_metadata": self._limits.event.metadata_bytes,
+        }
+        originals = [self._journal] if self._table.install == "outbox" else []
+        for found in (sql.SQL(load(_FILE)["at_location"]), _entity(pid)):
+            for table in (self._names["table"], *originals):
+                yield Query(self._content.large_row(table, found), params)
+
     def by_id(self, above: int, missing: IdRanges, limit: int) -> Query:
         """Rows with an id above one or in some ranges, in the order of their ids.
 
         Args:
             limit: at most as many of either kind are of use.
         """
-        names = {"columns": self._columns, **self._names, "limit": sql.Literal(limit)}
+        names = {**self._selected, **self._names, "limit": sql.Literal(limit)}
         text = compose(_FILE, "above_id", **names)
         if missing:
             text = f"({text})\nUNION ALL\n({compose(_FILE, 'among_ids', **names)})"
@@ -144,7 +183,7 @@ class ReadQueries:
         text = compose(
             _FILE,
             "window",
-            columns=self._columns,
+            **self._selected,
             keyset=self._keyset("window_keyset", position.after),
             **self._names,
         )
@@ -170,6 +209,11 @@ def history_condition(table: JournalTable) -> sql.Composable:
         txid=sql.Identifier(table.txid_column),
         once=_once(table),
     )
+
+
+def _entity(persistence_id: str) -> sql.Composable:
+    name = "of_stand_in" if persistence_id.startswith(STAND_IN_PREFIX) else "of_entity"
+    return sql.SQL(load(_FILE)[name])
 
 
 def _once(table: JournalTable) -> sql.Composable:

@@ -1,64 +1,59 @@
-"""Rows of one statement, a page at most."""
+"""Turn the raw rows of a query into a page, fetching large rows one by one."""
 
+from collections.abc import Sequence
+from functools import partial
+
+import structlog
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
 from bridge.core.rows import JournalRow
-from bridge.errors import OperatorError, UnavailableError
+from bridge.errors import shortened
 from bridge.journals.base import PageLimits
 from bridge.journals.layouts import RawRow
+from bridge.journals.paging import Content, take_page
 from bridge.journals.postgres.queries import Query, ReadQueries
 
-__all__ = ["read_rows"]
+__all__ = ["fetch_all", "read_rows", "take_rows"]
 
-_PAYLOAD = 2
+_log = structlog.get_logger("bridge.journals")
+
 _SIZE = 3
 
 
 def read_rows(
     conn: Connection[TupleRow], queries: ReadQueries, limits: PageLimits, query: Query
 ) -> tuple[list[JournalRow], bool]:
-    """Rows of a query in its order, and whether there are more behind them.
+    """Return a page of a query's rows in its order, and whether more follow.
 
-    Raises:
-        OperatorError: the first row cannot be read; a later one ends the page before it.
+    Args:
+        queries: built `query`; see `ReadQueries.on`.
     """
+    while True:
+        found = fetch_all(conn, query, limits.max_rows + 1)  # one more shows whether more follow
+        rows, used = take_rows(conn, queries, limits, found)
+        if rows or not found:  # otherwise all that fitted were deleted meanwhile
+            return rows, used < len(found)
+
+
+def fetch_all(conn: Connection[TupleRow], query: Query, limit: int) -> list[RawRow]:
+    """Return the first rows of a query."""
     with conn.cursor(binary=True) as cursor:
-        # One more than a page tells whether there are more.
-        cursor.execute(f"{query.text}\nLIMIT {limits.max_rows + 1}", query.params)
-        found = cursor.fetchall()
-    make, room = queries.row_maker, limits.max_bytes
-    rows: list[JournalRow] = []
-    for raw in found:
-        room -= raw[_SIZE] or 0
-        if rows and (room < 0 or len(rows) == limits.max_rows):
-            return rows, True
-        try:
-            rows.append(make(raw, _payload(conn, queries, raw)))
-        except ValueError as e:
-            if rows:
-                return rows, True
-            raise OperatorError(
-                f"journal event {raw[0]!r}/{raw[1]} cannot be read: {e}",
-                "correct the row",
-                code="event-unreadable",
-            ) from None
-    return rows, False
+        return cursor.execute(f"{query.text}\nLIMIT {limit}", query.params).fetchall()
 
 
-def _payload(conn: Connection[TupleRow], queries: ReadQueries, raw: RawRow) -> bytes | None:
-    """The payload, asked for alone where it was withheld for its size."""
-    if raw[_PAYLOAD] is not None or raw[_SIZE] is None:
-        payload: bytes | None = raw[_PAYLOAD]
-        return payload
-    params = {"pid": raw[0], "seq": raw[1]}
-    for text in (queries.payload, queries.history_payload):
-        with conn.cursor(binary=True) as cursor:
-            row = cursor.execute(text, params).fetchone()
-        if row is not None and row[0] is not None:
-            return bytes(row[0])
-    raise UnavailableError(
-        f"journal event {raw[0]!r}/{raw[1]} was deleted while it was read",
-        "a new attempt reads the journal again",
-        code="database-unavailable",
-    )
+def take_rows(
+    conn: Connection[TupleRow], queries: ReadQueries, limits: PageLimits, found: Sequence[RawRow]
+) -> tuple[list[JournalRow], int]:
+    """Return a page from the start of `found`, and how many raw rows it used up."""
+    return take_page(found, queries.row_maker, partial(_content, conn, queries), limits)
+
+
+def _content(conn: Connection[TupleRow], queries: ReadQueries, raw: RawRow) -> Content | None:
+    if raw[_SIZE] <= queries.inline_bytes:  # nothing was withheld: the payload is NULL
+        return Content(0, 0, None, raw[4], *raw[6:9])
+    for query in queries.content(raw):
+        if found := fetch_all(conn, query, 1):
+            return Content(*found[0])
+    _log.warning("event_deleted_while_read", persistence_id=shortened(raw[0]), seq=raw[1])
+    return None

@@ -6,15 +6,15 @@ from bridge.journals.postgres.catalog import Column
 from bridge.journals.postgres.table import JournalTable
 from bridge.layouts import Layout, TagColumn
 
-__all__ = ["wrong_columns", "wrong_read_columns"]
+__all__ = ["has_formatted_headers", "wrong_columns", "wrong_read_columns"]
 
-_WORDS = ("text", "character varying", "character")
-_TEXTS = (*_WORDS, "uuid")
+_WORDS = ("text", "character varying", "character", "citext", "enum")
+_COUNT = ("bigint", "integer", "smallint")
+_TEXTS = (*_WORDS, "uuid", *_COUNT)
 _JSON = (*_WORDS, "json", "jsonb")
-_COUNT = ("bigint", "integer")
 _TIMES = {
     "ms": _COUNT,
-    "s": (*_COUNT, "numeric", "double precision"),
+    "s": (*_COUNT, "numeric", "double precision", "real"),
     "time": ("timestamp with time zone", "timestamp without time zone"),
 }
 _TAGS = {
@@ -49,7 +49,18 @@ _COPIES: Mapping[str, Sequence[str]] = {
 
 def wrong_columns(table: JournalTable, found: Iterable[Column]) -> list[str]:
     """What the journal itself lacks, each naming column, what was found and what is expected."""
-    return _differences(_EVENTS if table.shape is None else _foreign(table.shape), found)
+    if table.shape is None:
+        return _differences(_EVENTS, found)
+    columns, wanted = list(found), _foreign(table.shape)
+    optional = {column.name for column in columns} & {table.shape.binary_payload}
+    return _differences(wanted | {name: ("bytea",) for name in optional if name}, columns)
+
+
+def has_formatted_headers(shape: Layout, found: Iterable[Column]) -> bool:
+    """Return whether a session's settings could change how a header or event id is printed."""
+    plain = (*_TEXTS, *_JSON, "boolean", "numeric")
+    printed = (*shape.headers, shape.identity)
+    return any(column.name in printed and column.type not in plain for column in found)
 
 
 def wrong_read_columns(table: JournalTable, found: Iterable[Column]) -> list[str]:
@@ -80,7 +91,7 @@ def _foreign(shape: Layout) -> dict[str, Sequence[str]]:
         wanted.setdefault(shape.metadata, _JSON)
     if shape.id:
         wanted.setdefault(shape.id, _COUNT)
-    for name in (*shape.headers, *([shape.skip[0]] if shape.skip else [])):
+    for name in shape.names:
         wanted.setdefault(name, ())
     return wanted
 

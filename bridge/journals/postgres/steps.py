@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from psycopg import sql
 
-from bridge.journals.postgres.source import journal_source
 from bridge.journals.postgres.statements import compose
 from bridge.journals.postgres.table import PURGED_TABLE, STATE_TABLE, JournalTable, Relation
 
@@ -30,16 +29,16 @@ class Names:
         sequence = sql.Identifier(table.schema, table.sequence)
         state = sql.Identifier(table.schema, STATE_TABLE)
         txid = sql.Identifier(table.txid_column)
-        shape = table.shape
-        key = [*shape.persistence_id, shape.sequence_nr or ""] if shape else []
+        read_table = sql.Identifier(table.schema, table.read_table)
+        purged = sql.Identifier(table.schema, PURGED_TABLE)
         self._values: dict[str, sql.Composable] = {
             "schema": sql.Identifier(table.schema),
             "journal": journal,
             "journal_name": _text(journal),
-            "read_table": sql.Identifier(table.schema, table.read_table),
-            "source": journal_source(table),
-            "key": sql.SQL(", ").join(sql.SQL("NEW.") + sql.Identifier(name) for name in key),
-            "purged": sql.Identifier(table.schema, PURGED_TABLE),
+            "read_table": read_table,
+            "read_table_name": _text(read_table),
+            "purged": purged,
+            "purged_name": _text(purged),
             "relation": journal,
             "state": state,
             "state_name": _text(state),
@@ -51,11 +50,15 @@ class Names:
             "foreign_id": sql.SQL(compose("state", "foreign_id", txid=txid)),
         }
 
+    def fill(self, file: str, name: str, **more: sql.Composable) -> str:
+        """Return a statement of any file with these names filled in."""
+        return compose(file, name, **{**self._values, **more})
+
     def install(self, name: str, **more: sql.Composable) -> str:
-        return compose("install", name, **{**self._values, **more})
+        return self.fill("install", name, **more)
 
     def remove(self, name: str, **more: sql.Composable) -> str:
-        return compose("uninstall", name, **{**self._values, **more})
+        return self.fill("uninstall", name, **more)
 
     def function(self, name: str) -> sql.Identifier:
         return sql.Identifier(self.table.schema, name)

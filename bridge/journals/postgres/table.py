@@ -1,5 +1,6 @@
 """What is installed for which table, and what the objects of an installation are called."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
@@ -9,6 +10,7 @@ from bridge.layouts import FOREIGN, Layout
 __all__ = [
     "BEFORE_TABLE",
     "COLUMNS_INDEX",
+    "FUNCTIONS",
     "INSERT_TRIGGER",
     "PURGED_TABLE",
     "STATE_TABLE",
@@ -29,6 +31,15 @@ INSERT_TRIGGER = {"outbox": "bridge_outbox_copy", "columns": "zzzz_bridge_column
 """Trigger that sees each insert; the BEFORE trigger of `columns` must be the last by name."""
 UPDATE_TRIGGER = "zzzz_bridge_moving"
 """Trigger of `columns` that recognises a row which is moved between partitions."""
+FUNCTIONS: Mapping[Install | None, Mapping[str, str]] = {
+    None: {},
+    "outbox": {INSERT_TRIGGER["outbox"]: "bridge_outbox_copy"},
+    "columns": {
+        INSERT_TRIGGER["columns"]: "bridge_columns_assign",
+        UPDATE_TRIGGER: "bridge_columns_keep",
+    },
+}
+"""For each install, its triggers and their functions."""
 COLUMNS_INDEX = "bridge_columns_position"
 
 _MAX_NAME_BYTES = 63

@@ -7,6 +7,7 @@ import psycopg
 import pytest
 from psycopg import sql
 
+from tests.journals.postgres.application import Application, MakeApplication
 from tests.journals.postgres.foreign import ForeignJournal
 from tests.services import PostgresServer
 
@@ -40,3 +41,17 @@ def whole_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     """Readers of the log do not cut a page short because the server has to wait for its turn."""
     for limit in ("HELD_S", "READ_S"):
         monkeypatch.setattr(f"bridge.journals.postgres.wal.reader.{limit}", 60.0)
+
+
+@pytest.fixture
+def application(database_url: str) -> Iterator[MakeApplication]:
+    """Creates an application's table, and closes all its connections afterwards."""
+    made: list[Application] = []
+
+    def make(*arguments: str, url: str = database_url, **columns: object) -> Application:
+        made.append(Application(url, *arguments, **columns))
+        return made[-1]
+
+    yield make
+    for one in made:
+        one.close()

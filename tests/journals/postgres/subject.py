@@ -76,7 +76,7 @@ class PostgresSubject(ForeignSubject):
 
     def restore_copy(self) -> None:
         """A restored volume is the same server; what differs is what was written since."""
-        with psycopg.connect(self.url) as conn:
+        with psycopg.connect(self.url, prepare_threshold=None) as conn:
             conn.execute("DELETE FROM bridge_state")
             conn.cursor().executemany(
                 "INSERT INTO bridge_state VALUES (%s, %s, %s, %s)", self._copy

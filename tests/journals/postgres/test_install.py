@@ -167,7 +167,7 @@ def test_rows_past_a_disabled_trigger_are_counted(foreign: ForeignJournal, how: 
     assert all("is disabled" in finding.what for finding in found)
     foreign.install(how)
     assert inspect(owner, foreign.table(how)).errors == ()
-    assert bypassed_rows(owner, foreign.table(how), 10) == 3
+    assert bypassed_rows(owner, foreign.table(how), 10) == 0, "they are left to a re-anchor"
 
 
 def test_writer_needs_and_has_no_rights_of_ours(foreign: ForeignJournal, how: Install) -> None:

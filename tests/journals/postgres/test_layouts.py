@@ -94,9 +94,11 @@ def test_a_journal_arrives_whole(subject: _Subject) -> None:
         (pid.decode(), nr, set(tags), state, gone)
         for pid, nr, tags, state, gone in subject.source(reading.cursor).rows()
     ]
+    noted = 2 if layout.shape.updates_rows and subject.table.install == "outbox" else 0
+    states = [RowState.PURGED] * noted + [RowState.EXPECTED] * (len(found) - noted)
     assert sorted(verified) == sorted(
-        (row.persistence_id, row.sequence_nr, set(row.tags), RowState.EXPECTED, not layout.numbered)
-        for row in found
+        (row.persistence_id, row.sequence_nr, set(row.tags), state, not layout.numbered)
+        for row, state in zip(found, states, strict=True)
     )
 
     if subject.table.reader is None:
@@ -119,6 +121,7 @@ def test_ids_that_are_only_unique_for_each_tenant_are_warned_of(database_url: st
         subject.table,
         columns=replace(marten.shape, persistence_id=("tenant_id", "stream_id")),
     )
+    subject.installer().install(None)
     assert subject.installer().inspect().findings == ()
     subject.conn.close()
 

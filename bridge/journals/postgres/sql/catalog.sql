@@ -14,7 +14,16 @@ FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamesp
 WHERE n.nspname = %(schema)s AND c.relname = %(table)s
 
 -- name: columns
-SELECT a.attname AS name, pg_catalog.format_type(a.atttypid, NULL) AS type,
+-- `type` is what the values are: the base type of a domain, and `enum` for all enums.
+SELECT a.attname AS name,
+       (WITH RECURSIVE chain AS (
+          SELECT oid, typname, typtype, typbasetype FROM pg_catalog.pg_type WHERE oid = a.atttypid
+          UNION ALL
+          SELECT t.oid, t.typname, t.typtype, t.typbasetype
+          FROM chain JOIN pg_catalog.pg_type t ON t.oid = chain.typbasetype)
+        SELECT CASE WHEN typtype = 'e' THEN 'enum' WHEN typname = 'citext' THEN 'citext'
+                    ELSE pg_catalog.format_type(oid, NULL) END
+        FROM chain WHERE typtype <> 'd') AS type,
        a.attnotnull AS not_null, a.attgenerated::text <> '' AS generated,
        a.attidentity::text <> '' AS identity,
        pg_catalog.pg_get_expr(d.adbin, d.adrelid) AS default

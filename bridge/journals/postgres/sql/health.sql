@@ -60,9 +60,10 @@ SELECT (SELECT count(*) FROM (SELECT FROM {table} AS source LIMIT %(limit)s) AS 
 
 -- name: tag_lists
 -- Some rows of the journal as they lie, for its history, and the newest ones in reading order.
-SELECT DISTINCT {tag_list} FROM (
-  (SELECT tags FROM {journal} AS source LIMIT %(rows)s)
+SELECT DISTINCT tag_list FROM (
+  (SELECT {tag_list} AS tag_list FROM {journal} AS source LIMIT %(rows)s)
   UNION ALL
-  (SELECT tags FROM {table} AS source
+  (SELECT {tag_list} FROM {table} AS source
    ORDER BY {newest_first} LIMIT %(rows)s)
 ) AS chosen
+WHERE octet_length(tag_list) <= %(max_bytes)s AND ({invalid}) IS NOT TRUE

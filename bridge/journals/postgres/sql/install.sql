@@ -75,10 +75,56 @@ SELECT persistence_id, sequence_nr, payload, tags, "timestamp", event_type, meta
 FROM {source} AS source
 WITH NO DATA
 
--- name: outbox_not_null
-ALTER TABLE {read_table}
-  ALTER persistence_id SET NOT NULL, ALTER sequence_nr SET NOT NULL,
-  ALTER txid SET NOT NULL, ALTER ordering SET NOT NULL
+-- Brings a new outbox, or one of format 1, into shape. ALTER TABLE takes the strongest lock even if
+-- it changes nothing, hence the conditions.
+-- name: prepare_outbox
+DO $bridge$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_attribute
+                 WHERE attrelid = {read_table_name}::regclass AND attname = 'event_key') THEN
+    ALTER TABLE {read_table}
+      ADD event_key bytea, ADD binary_payload bytea,
+      ALTER persistence_id SET NOT NULL, ALTER sequence_nr SET NOT NULL,
+      ALTER txid SET NOT NULL, ALTER ordering SET NOT NULL;
+  END IF;
+  IF (SELECT atttypid <> {payload_type_name}::regtype FROM pg_attribute
+      WHERE attrelid = {read_table_name}::regclass AND attname = 'payload') THEN
+    ALTER TABLE {read_table} ALTER payload TYPE {payload_type} USING {converted};
+  END IF;
+END
+$bridge$
+
+-- name: prepare_purged
+DO $bridge$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_attribute
+                 WHERE attrelid = {purged_name}::regclass AND attname = 'purged_key') THEN
+    ALTER TABLE {purged}
+      ADD purged_key bytea,
+      ALTER persistence_id SET NOT NULL, ALTER first_nr SET NOT NULL, ALTER last_nr SET NOT NULL;
+  END IF;
+END
+$bridge$
+
+-- Ids that differ in case must stay apart. And a table without a replica identity refuses UPDATE and
+-- DELETE under a publication FOR ALL TABLES.
+-- name: exact_identity
+DO $bridge$
+BEGIN
+  IF EXISTS (SELECT FROM pg_attribute JOIN pg_collation AS c ON c.oid = attcollation
+             WHERE attrelid = {relation_name}::regclass AND attname = 'persistence_id'
+               AND NOT collisdeterministic) THEN
+    ALTER TABLE {relation} ALTER persistence_id TYPE text COLLATE "default";
+  END IF;
+  IF NOT EXISTS (SELECT FROM pg_index
+                 WHERE indrelid = {relation_name}::regclass AND indisreplident) THEN
+    ALTER TABLE {relation} REPLICA IDENTITY USING INDEX {index_name};
+  END IF;
+END
+$bridge$
+
+-- name: key_index
+CREATE UNIQUE INDEX IF NOT EXISTS {index_name} ON {relation} ({column}) WHERE {column} IS NOT NULL
 
 -- name: outbox_identity
 CREATE UNIQUE INDEX IF NOT EXISTS {index_name} ON {read_table} (persistence_id, sequence_nr)
@@ -91,10 +137,6 @@ SELECT persistence_id, sequence_nr AS first_nr, sequence_nr AS last_nr
 FROM {source} AS source
 WITH NO DATA
 
--- name: purged_not_null
-ALTER TABLE {purged}
-  ALTER persistence_id SET NOT NULL, ALTER first_nr SET NOT NULL, ALTER last_nr SET NOT NULL
-
 -- name: purged_identity
 CREATE UNIQUE INDEX IF NOT EXISTS {index_name} ON {purged} (persistence_id, first_nr)
 
@@ -105,75 +147,11 @@ CREATE INDEX IF NOT EXISTS {index_name} ON {read_table} (txid, ordering)
 -- name: id_index
 CREATE UNIQUE INDEX IF NOT EXISTS bridge_events_ordering ON {read_table} (ordering)
 
--- A row moved between partitions, or deleted and inserted again, stays one event.
--- name: outbox_function
-CREATE OR REPLACE FUNCTION {function}() RETURNS trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $bridge$
-BEGIN
-  INSERT INTO {read_table}
-    (persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata, txid, ordering)
-  SELECT persistence_id, {number}, payload, tags, "timestamp", event_type, metadata,
-         pg_current_xact_id(), place
-  FROM {inserted} AS inserted, nextval({sequence_name}::regclass) AS place
-  ON CONFLICT (persistence_id, sequence_nr) DO NOTHING;
-  RETURN NULL;
-END
-$bridge$
-
--- Events without numbers get them from the outbox. So those that are in the journal already have to be
--- in it before any that the trigger copies; once only, which the record below tells.
--- name: copy_waiting
-WITH waiting AS MATERIALIZED (
-  SELECT found.*, nextval({sequence_name}::regclass) AS place
-  FROM (SELECT * FROM {waiting} AS source ORDER BY moment, ctid) AS found
-  WHERE NOT EXISTS (SELECT FROM {state}
-                    WHERE app = '' AND journal = {table_text} AND key = 'install')
-)
-INSERT INTO {read_table}
-  (persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata, txid, ordering)
-SELECT persistence_id, place, payload, tags, "timestamp", event_type, metadata,
-       pg_current_xact_id(), place
-FROM waiting
-
 -- Added bare: a volatile default would rewrite the table.
 -- name: add_columns
 ALTER TABLE {journal}
   ADD COLUMN IF NOT EXISTS bridge_txid xid8,
   ADD COLUMN IF NOT EXISTS bridge_ordering bigint
-
--- What the writer sent is overridden, unless the row is only being moved between partitions: then
--- the update trigger has run just before, for this very row, and the row keeps its place (also the
--- empty place of a row from before the install).
--- name: columns_insert_function
-CREATE OR REPLACE FUNCTION {function}() RETURNS trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $bridge$
-DECLARE
-  moving text := current_setting('bridge.moving', true);
-BEGIN
-  IF moving <> '' AND moving = jsonb_build_array(
-       {key}, NEW.bridge_txid::text, NEW.bridge_ordering)::text THEN
-    PERFORM set_config('bridge.moving', '', true);
-  ELSE
-    NEW.bridge_txid := pg_current_xact_id();
-    NEW.bridge_ordering := nextval({sequence_name}::regclass);
-  END IF;
-  RETURN NEW;
-END
-$bridge$
-
--- name: columns_update_function
-CREATE OR REPLACE FUNCTION {function}() RETURNS trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $bridge$
-BEGIN
-  IF current_setting('bridge.renumbering', true) IS DISTINCT FROM 'on' THEN
-    NEW.bridge_txid := OLD.bridge_txid;
-    NEW.bridge_ordering := OLD.bridge_ordering;
-  END IF;
-  PERFORM set_config('bridge.moving', jsonb_build_array(
-    {key}, NEW.bridge_txid::text, NEW.bridge_ordering)::text, true);
-  RETURN NEW;
-END
-$bridge$
 
 -- Only CREATE TRIGGER asks for EXECUTE; firing does not.
 -- name: revoke_execute
@@ -185,8 +163,13 @@ DO $bridge$
 BEGIN
   IF NOT EXISTS (
     SELECT FROM pg_trigger WHERE tgrelid = {journal_name}::regclass AND tgname = {trigger_name}
-      AND tgfoid = {function_name}::regprocedure
+      AND tgfoid = {function_name}::regprocedure AND tginitdeferred = {deferred}
+      AND tgtype = {trigger_type} AND tgqual IS NULL
   ) THEN
+    IF EXISTS (SELECT FROM pg_trigger
+               WHERE tgrelid = {journal_name}::regclass AND tgname = {trigger_name}) THEN
+      DROP TRIGGER {trigger} ON {journal};
+    END IF;
     CREATE {kind} {trigger} {event} ON {journal} {deferral}
       FOR EACH ROW EXECUTE FUNCTION {function}();
   END IF;
@@ -240,8 +223,13 @@ SET LOCAL bridge.renumbering = 'on'
 -- Rows of a dump carry the transaction ids of the server that it was taken from. Those that this one
 -- has not given out yet would become visible to the relay when it does: they get the id of now. What
 -- cursors say of such a database means nothing, so their witnesses go, too.
+-- Even an UPDATE of no row fails on a published table without a replica identity, hence the test.
 -- name: renumber
-WITH renumbered AS (
-  UPDATE {read_table} SET {txid} = pg_current_xact_id() WHERE {foreign_id} RETURNING 1
-)
-DELETE FROM {state} WHERE starts_with(key, 'witness') AND EXISTS (SELECT FROM renumbered)
+DO $bridge$
+BEGIN
+  IF EXISTS (SELECT FROM {read_table} WHERE {foreign_id}) THEN
+    UPDATE {read_table} SET {txid} = pg_current_xact_id() WHERE {foreign_id};
+    DELETE FROM {state} WHERE starts_with(key, 'witness');
+  END IF;
+END
+$bridge$

@@ -2,8 +2,8 @@
 
 -- name: settings
 -- A process that is frozen in the middle of a purge must not keep its lock.
-SELECT set_config('synchronous_commit', 'off', false),
-       set_config('idle_in_transaction_session_timeout', '10s', false)
+SELECT set_config('synchronous_commit', 'off', true),
+       set_config('idle_in_transaction_session_timeout', '10s', true)
 
 -- name: lock
 -- A reader that begins must not meet a purge that has not heard of it.
@@ -45,8 +45,6 @@ ORDER BY copied.txid DESC, ordering DESC OFFSET %(kept)s LIMIT 1
 -- event of its entity. It has to go along with that one, or whoever begins anew would read the later one
 -- first, as history. So where numbers are missing between what is purged and what is in the page, they
 -- are looked for. OFFSET makes that a look into the index for each such entity.
--- Each deleted event joins the run of numbers that ends before it; one that was purged before is in a
--- run already.
 WITH page AS MATERIALIZED (
   SELECT ctid AS place, txid, ordering, persistence_id, sequence_nr FROM {outbox}
   WHERE (txid, ordering) > (%(after_txid)s::xid8, %(after_ordering)s)
@@ -66,7 +64,7 @@ WITH page AS MATERIALIZED (
     WHERE copied.persistence_id = entities.persistence_id
       AND copied.sequence_nr > entities.purged_nr AND copied.sequence_nr < entities.last_nr
       AND pg_visible_in_snapshot(copied.txid, %(released)s::pg_snapshot) OFFSET 0
-  ) AS missing WHERE entities.last_nr - entities.purged_nr <> entities.events
+  ) AS missing WHERE entities.last_nr::numeric - entities.purged_nr <> entities.events
 ), gone AS (
   DELETE FROM {outbox} WHERE ctid = ANY (ARRAY(
     SELECT place FROM released WHERE NOT EXISTS (
@@ -74,28 +72,46 @@ WITH page AS MATERIALIZED (
         AS parked (pid, first_nr, last_nr)
       WHERE parked.pid = released.persistence_id::text
         AND released.sequence_nr BETWEEN parked.first_nr AND parked.last_nr)))
-  RETURNING persistence_id, sequence_nr
-), numbered AS (
-  SELECT persistence_id, sequence_nr,
-         sequence_nr - row_number() OVER (PARTITION BY persistence_id ORDER BY sequence_nr) AS run
-  FROM gone
-), runs AS (
-  SELECT persistence_id, min(sequence_nr) AS first_nr, max(sequence_nr) AS last_nr
-  FROM numbered GROUP BY persistence_id, run
+  RETURNING persistence_id, sequence_nr, {event_key} AS event_key
 ), noted AS (
-  INSERT INTO {purged} AS noted_before (persistence_id, first_nr, last_nr)
-  SELECT persistence_id,
-         coalesce((SELECT min(earlier.first_nr) FROM {purged} AS earlier
-                   WHERE earlier.persistence_id = runs.persistence_id
-                     AND earlier.first_nr < runs.first_nr
-                     AND earlier.last_nr = runs.first_nr - 1), runs.first_nr),
-         last_nr
-  FROM runs
-  WHERE NOT EXISTS (SELECT FROM {purged} AS noted
-                    WHERE noted.persistence_id = runs.persistence_id
-                      AND noted.first_nr <= runs.first_nr AND noted.last_nr >= runs.last_nr)
-  ON CONFLICT (persistence_id, first_nr)
-    DO UPDATE SET last_nr = greatest(noted_before.last_nr, excluded.last_nr)
+  {note}
 )
 SELECT txid::text::bigint, ordering, (SELECT count(*) FROM page)
 FROM page ORDER BY page.txid DESC, ordering DESC LIMIT 1
+
+-- name: runs
+-- Runs of consecutive numbers among {events}. numeric: the difference may not fit a bigint.
+(SELECT persistence_id, min(sequence_nr) AS first_nr, max(sequence_nr) AS last_nr
+ FROM (SELECT persistence_id, sequence_nr,
+              sequence_nr::numeric
+              - dense_rank() OVER (PARTITION BY persistence_id ORDER BY sequence_nr) AS run
+       FROM {events} AS events) AS numbered
+ GROUP BY persistence_id, run)
+
+-- name: note_runs
+-- Each deleted event joins the run that ends before it; one that was purged before is in a run
+-- already.
+INSERT INTO {purged} AS noted_before (persistence_id, first_nr, last_nr)
+SELECT persistence_id,
+       coalesce((SELECT min(earlier.first_nr) FROM {purged} AS earlier
+                 WHERE earlier.persistence_id = runs.persistence_id
+                   AND earlier.first_nr < runs.first_nr
+                   AND earlier.last_nr = greatest(runs.first_nr, -9223372036854775807) - 1),
+                runs.first_nr),
+       last_nr
+FROM {runs} AS runs
+WHERE NOT EXISTS (SELECT FROM {purged} AS noted
+                  WHERE noted.persistence_id = runs.persistence_id
+                    AND noted.first_nr <= runs.first_nr AND noted.last_nr >= runs.last_nr)
+ON CONFLICT (persistence_id, first_nr)
+  DO UPDATE SET last_nr = greatest(noted_before.last_nr, excluded.last_nr)
+
+-- name: note_keys
+-- An event without a sequence number of its own keeps the number of its first copy.
+INSERT INTO {purged} (persistence_id, first_nr, last_nr, purged_key)
+SELECT persistence_id, sequence_nr, sequence_nr, event_key FROM gone
+ON CONFLICT DO NOTHING
+
+-- name: has_keys
+SELECT EXISTS (SELECT FROM pg_catalog.pg_attribute
+               WHERE attrelid = %(purged)s::regclass AND attname = 'purged_key')

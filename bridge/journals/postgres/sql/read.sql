@@ -1,42 +1,67 @@
 -- Statements of the reading side. {table}, {outbox}, {txid}, {ordering} are quoted identifiers,
 -- {columns} and {keyset} further fragments of this file's statements.
 
--- name: columns_bridge
+-- name: content
+-- Joined to a source, so that each value is converted once, however often a statement names it.
+LATERAL (SELECT {payload} AS payload_value, {tags} AS tags_value, {event_type} AS type_value,
+                {content_type} AS media_value, {metadata} AS metadata_value,
+                {id_size} AS id_size OFFSET 0) AS content
+
+-- name: payload_size
+coalesce(octet_length({payload}), 0)::bigint
+
+-- name: metadata_size
+(coalesce(octet_length({tags}), 0)::bigint + coalesce(octet_length({event_type}), 0)
+ + coalesce(octet_length({content_type}), 0) + coalesce(octet_length({metadata}), 0))
+
+-- name: size
+({payload_size} + {metadata_size} + {id_size})
+
+-- name: raw_row
+-- A large row has its location in place of the content type, for the query that fetches it.
 persistence_id, sequence_nr,
-CASE WHEN octet_length(payload) <= %(inline_bytes)s THEN payload END,
-octet_length(payload),
-array_to_json(tags)::text, timestamp_ms, event_type, content_type,
-nullif(metadata::text, '{{}}')
+CASE WHEN {size} <= %(inline_bytes)s THEN {payload_bytes} END,
+{size},
+CASE WHEN {metadata_size} <= %(inline_bytes)s THEN {tags} END,
+{time},
+CASE WHEN {metadata_size} <= %(inline_bytes)s THEN {event_type} END,
+CASE WHEN {size} <= %(inline_bytes)s THEN {content_type} ELSE {location} END,
+CASE WHEN {metadata_size} <= %(inline_bytes)s THEN {metadata} END
 
--- name: columns_foreign
-persistence_id::text, sequence_nr,
-CASE WHEN octet_length(payload) <= %(inline_bytes)s THEN {payload} END,
-octet_length(payload),
-tags::text, "timestamp", event_type, NULL,
-metadata
+-- name: large_row
+SELECT {payload_size}, {metadata_size},
+       CASE WHEN {payload_size} <= %(max_payload)s THEN {payload_bytes} END,
+       CASE WHEN {metadata_size} <= %(max_metadata)s THEN {tags} END,
+       CASE WHEN {metadata_size} <= %(max_metadata)s THEN {event_type} END,
+       CASE WHEN {metadata_size} <= %(max_metadata)s THEN {content_type} END,
+       CASE WHEN {metadata_size} <= %(max_metadata)s THEN {metadata} END
+FROM {table} AS source, {content}
+WHERE {found}
 
--- name: payload_bytes
-payload
+-- name: at_location
+-- Needs no index, and tells two rows with one key apart.
+location = %(location)s::tid AND persistence_id COLLATE "C" = %(pid)s AND sequence_nr = %(first)s
 
--- name: payload_text
-convert_to(payload, 'UTF8')
+-- name: of_entity
+-- The column's own collation finds the index, "C" leaves out ids that differ in case.
+stored_id = %(pid)s AND persistence_id COLLATE "C" = %(pid)s
+AND stored_nr BETWEEN %(first)s AND %(last)s
 
--- name: payload
-SELECT {payload} FROM {table} AS source
-WHERE persistence_id = %(pid)s AND sequence_nr = %(seq)s
+-- name: of_stand_in
+persistence_id COLLATE "C" = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
 
 -- name: entity
-SELECT {columns}, sequence_nr FROM {table} AS source
-WHERE persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
-ORDER BY sequence_nr
+SELECT {columns}, sequence_nr FROM {table} AS source, {content}
+WHERE {entity}
+ORDER BY stored_nr
 
 -- name: entity_outbox
 -- Rows from before the installation are in the journal only.
-SELECT {columns}, sequence_nr FROM {table} AS copied
-WHERE persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s {once}
+SELECT {columns}, sequence_nr FROM {table} AS copied, {content}
+WHERE {entity} {once}
 UNION ALL
-SELECT {columns}, sequence_nr FROM {journal} AS journal
-WHERE persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s AND {is_history}
+SELECT {columns}, sequence_nr FROM {journal} AS journal, {content}
+WHERE {entity} AND {is_history}
 ORDER BY 2
 
 -- name: now
@@ -48,7 +73,7 @@ SELECT pg_current_snapshot()::text,
 -- name: window
 -- What the new snapshot sees and the old one did not.
 SELECT {columns}, {ordering}, persistence_id::text, sequence_nr
-FROM {table} AS source
+FROM {table} AS source, {content}
 WHERE ({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))
   AND {txid} < %(new_xmax)s::xid8
   AND pg_visible_in_snapshot({txid}, %(new)s::pg_snapshot)
@@ -69,14 +94,14 @@ ORDER BY {ordering} DESC LIMIT %(limit)s
 
 -- name: above_id
 SELECT * FROM (
-  SELECT {columns}, {ordering} AS id FROM {table} AS source
+  SELECT {columns}, {ordering} AS id FROM {table} AS source, {content}
   WHERE {ordering} > %(above)s ORDER BY {ordering} LIMIT {limit}) AS above
 
 -- name: among_ids
 -- One look into the index for each range: as a plain join the table might be scanned.
 SELECT found.* FROM unnest(%(firsts)s::bigint[], %(lasts)s::bigint[]) AS missing(first, last),
 LATERAL (
-  SELECT {columns}, {ordering} AS id FROM {table} AS source
+  SELECT {columns}, {ordering} AS id FROM {table} AS source, {content}
   WHERE {ordering} BETWEEN missing.first AND missing.last ORDER BY {ordering} LIMIT {limit}) AS found
 ORDER BY id LIMIT {limit}
 
@@ -87,22 +112,25 @@ WHERE {txid} < %(old_xmax)s::xid8 AND pg_visible_in_snapshot({txid}, %(old)s::pg
 ORDER BY {txid} DESC, {ordering} DESC LIMIT %(limit)s
 
 -- name: history_by_time
+-- The last sort key separates ids that their collation takes for equal.
 SELECT {columns}, moment, persistence_id::text, sequence_nr
-FROM {table} AS journal
+FROM {table} AS journal, {content}
 WHERE {is_history} {keyset}
-ORDER BY moment, persistence_id, sequence_nr
+ORDER BY moment, persistence_id, sequence_nr, persistence_id COLLATE "C"
 
 -- name: history_by_time_keyset
-AND (moment, persistence_id, sequence_nr) > (%(after_0)s, %(after_1)s, %(after_2)s)
+AND (moment, persistence_id, sequence_nr, persistence_id COLLATE "C")
+    > (%(after_0)s, %(after_1)s, %(after_2)s, %(after_1)s)
 
 -- name: history_by_entity
 SELECT {columns}, persistence_id::text, sequence_nr
-FROM {table} AS journal
+FROM {table} AS journal, {content}
 WHERE {is_history} {keyset}
-ORDER BY persistence_id, sequence_nr
+ORDER BY persistence_id, sequence_nr, persistence_id COLLATE "C"
 
 -- name: history_by_entity_keyset
-AND (persistence_id, sequence_nr) > (%(after_0)s, %(after_1)s)
+AND (persistence_id, sequence_nr, persistence_id COLLATE "C")
+    > (%(after_0)s, %(after_1)s, %(after_0)s)
 
 -- name: once_outbox
 -- An event that had a copy before, which was purged, is no new one: its row was moved or inserted
@@ -128,6 +156,7 @@ WHERE EXISTS (SELECT FROM {purged} AS noted
 -- Purged events are among them: whoever begins anew wants those, too.
 NOT EXISTS (SELECT FROM {outbox} AS copied
             WHERE copied.persistence_id = journal.persistence_id
+              AND copied.persistence_id = journal.persistence_id COLLATE "C"
               AND copied.sequence_nr = journal.sequence_nr {once})
 
 -- name: is_history_columns
@@ -140,9 +169,11 @@ EXISTS (SELECT FROM {before} AS noted
           AND journal.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
 
 -- name: times_go_back
+-- A row without a moment would have no sort key.
 SELECT EXISTS (
   SELECT FROM (
-    SELECT moment < lag(moment) OVER (PARTITION BY persistence_id ORDER BY sequence_nr)
+    SELECT moment IS NULL
+           OR moment < lag(moment) OVER (PARTITION BY persistence_id COLLATE "C" ORDER BY sequence_nr)
            AS back
     FROM {table} AS journal WHERE {is_history}
   ) AS steps WHERE back)

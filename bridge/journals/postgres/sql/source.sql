@@ -1,27 +1,80 @@
--- A journal that somebody else writes, under names of our own. {raw} is its table; the server takes
--- the expressions into the statement around them.
+-- A journal's columns under names of our own. The server inlines these expressions into the
+-- statement around them. None of them can fail, whatever value a column holds.
 
 -- name: source
 (SELECT {columns} FROM {raw} AS raw WHERE {wanted})
 
--- name: id
-{column}::text
+-- name: optional
+-- An unqualified name means the column of the table in {source} if it has one, and NULL otherwise.
+(SELECT present.* FROM (SELECT {nulls}) AS absent, LATERAL {source} AS present)
 
 -- name: own_source
-(SELECT *, ordering AS moment FROM {journal})
+(SELECT {usable_id} AS persistence_id, persistence_id AS stored_id,
+        sequence_nr, sequence_nr AS stored_nr, event_type, content_type, payload, tags, metadata,
+        timestamp_ms, txid, ordering, ordering AS moment, ctid AS location
+ FROM {journal} AS raw)
+
+-- name: outbox_source
+(SELECT {usable_id} AS persistence_id, persistence_id AS stored_id,
+        sequence_nr, sequence_nr AS stored_nr, payload, {binary_payload} AS binary_payload, tags,
+        "timestamp", event_type, metadata, txid, ordering, ctid AS location
+ FROM {outbox} AS raw WHERE {wanted})
+
+-- name: first_copy
+-- A second copy of an event gets a second number. It becomes visible after the note that the first
+-- was purged, because its insert waited for that commit. OFFSET keeps this an index lookup.
+NOT EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
+
+-- name: purged_keys
+(SELECT first_nr, purged_key FROM {purged})
+
+-- name: known_keys
+(SELECT event_key FROM {outbox} UNION ALL SELECT purged_key FROM {purged})
+
+-- name: numbered_source
+-- Rows of a journal without sequence numbers, with the numbers that their purged copies had.
+(SELECT persistence_id, stored_id, first_nr AS sequence_nr, first_nr AS stored_nr, payload,
+        binary_payload, tags, "timestamp", event_type, metadata, first_nr AS moment, location
+ FROM {source} AS unnumbered JOIN {keys} AS noted ON purged_key = event_key)
 
 -- name: logged_rows
 unnest(%(rows)b::text[]::{row_type}[]) WITH ORDINALITY
 
+-- name: stored_bytes
+convert_to({text}, getdatabaseencoding())
+
+-- name: stand_in
+{prefix} || encode(sha256({bytes}), 'hex')
+
+-- name: usable_id
+CASE WHEN octet_length({id}) > {max_bytes} OR {invalid} THEN {stand_in} ELSE {id} END
+
+-- name: usable_key
+CASE WHEN {missing} THEN {stand_in} ELSE {usable_id} END
+
+-- name: invalid_text
+-- NULL in an encoding that has no pattern, such as UTF8.
+({text}) COLLATE "C" !~ ({patterns}::jsonb ->> getdatabaseencoding()::text)
+
+-- name: row_digest
+sha256(convert_to(json_build_array({values})::text, getdatabaseencoding()) || coalesce({payload}, ''))
+
+-- name: event_key
+CASE WHEN {event_id} IS NOT NULL THEN substring({digest} FOR 16) END
+
+-- name: id
+{column}::text
+
 -- name: id_part
--- Escaped as in a JSON pointer, so that no two ids become one.
-replace(replace({column}::text, '~', '~0'), '/', '~1')
+-- Escaped as in a JSON pointer, so that no two ids become one. A nondeterministic collation would
+-- refuse the search.
+replace(replace({column}::text COLLATE "default", '~', '~0'), '/', '~1')
 
 -- name: join
 || '/' ||
 
 -- name: joined
-{parts}
+({parts})
 
 -- name: number
 {column}::bigint
@@ -29,26 +82,27 @@ replace(replace({column}::text, '~', '~0'), '/', '~1')
 -- name: text
 {column}::text
 
--- name: header
-{column}::text
-
 -- name: payload_text
 {column}::text
 
 -- name: payload_bytes
-{column}
+{column}::bytea
 
 -- name: time_ms
 coalesce({column}::bigint, 0)
 
 -- name: time_s
-coalesce(({column} * 1000)::bigint, 0)
+-- NaN is above every number. Adding 0 widens `real`, whose own cast keeps six digits.
+CASE WHEN {column} IS NULL THEN 0
+     WHEN {column} BETWEEN -9e15 AND 9e15 THEN floor(({column} + 0)::numeric * 1000)::bigint END
 
 -- name: time_time
-coalesce(round(extract(epoch FROM date_trunc('milliseconds', {column})) * 1000)::bigint, 0)
+CASE WHEN {column} IS NULL THEN 0
+     WHEN isfinite({column})
+     THEN round(extract(epoch FROM date_trunc('milliseconds', {column})) * 1000)::bigint END
 
 -- name: time_none
-(extract(epoch FROM now()) * 1000)::bigint
+floor(extract(epoch FROM now()) * 1000)::bigint
 
 -- name: tags_fixed
 to_jsonb({tags}::text[])::text
@@ -57,22 +111,36 @@ to_jsonb({tags}::text[])::text
 {column}::text
 
 -- name: tags_value
-to_jsonb({column})::text
+to_json({column})::text
 
 -- name: tags_json
-{column}::jsonb::text
+{column}::text
 
 -- name: tags_path
-jsonb_path_query_first({column}::jsonb, {path})::text
+-- Only jsonb is known to parse. The relay follows the path in any other type.
+CASE WHEN pg_typeof({column}) = 'jsonb'::regtype
+     THEN jsonb_path_query_first(to_jsonb({column}), {path}, silent => true)::text
+     ELSE 'raw:' || {column}::text END
 
 -- name: tags_category
-to_jsonb(split_part({column}::text, '-', 1))::text
+to_json(split_part({column}::text COLLATE "default", '-', 1))::text
 
 -- name: tags_table
-(SELECT jsonb_agg(tag.{column})::text FROM {table} AS tag WHERE {keys})
+(SELECT json_agg(tag.{column})::text FROM {table} AS tag
+ WHERE {keys} AND tag.{column} IS NOT NULL)
 
--- name: metadata
-(coalesce({object}::jsonb, '{{}}') || jsonb_strip_nulls(jsonb_build_object({headers})))::text
+-- name: headers
+jsonb_strip_nulls(jsonb_build_object({pairs}))
+
+-- name: headers_and_metadata
+-- Merged here where that cannot fail, which is faster and what older relays expect.
+coalesce(
+  CASE WHEN {column} IS NULL THEN {headers}::text
+       WHEN pg_typeof({column}) = 'jsonb'::regtype
+       THEN CASE jsonb_typeof(to_jsonb({column}))
+                 WHEN 'object' THEN (to_jsonb({column}) || {headers})::text
+                 WHEN 'null' THEN {headers}::text END END,
+  'raw:' || {headers}::text || {column}::text)
 
 -- name: every
 true

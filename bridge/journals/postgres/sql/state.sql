@@ -19,33 +19,49 @@ WITH RECURSIVE heads AS (
     SELECT {pid}, {number} FROM {journal} WHERE {pid} > heads.id
     ORDER BY {pid}, {number} LIMIT 1) AS following
 )
-SELECT id::text, number FROM (SELECT * FROM heads LIMIT {limit}) AS looked_at
-WHERE number > 1 LIMIT 1
+SELECT {usable_id}, number FROM (SELECT * FROM heads LIMIT {limit}) AS looked_at
+WHERE number > 1 AND id IS NOT NULL LIMIT 1
 
 -- age() counts modulo 2^32 from the next transaction id; taken against the age of the snapshot's
 -- own xmax it gives the distance, and so the 64-bit id. A row older than 2^31 transactions would
 -- come out younger than everything: greatest() and the comparison below leave it out.
+-- name: aged_rows
+(SELECT j.*, x.id >= pg_snapshot_xmin(f.installed)::text::bigint AND x.id <= f.next_xid
+             AND NOT pg_visible_in_snapshot(greatest(x.id, 3)::text::xid8, f.installed)
+             AS after_install
+ FROM {journal} AS j,
+      (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint AS next_xid,
+              value::pg_snapshot AS installed
+       FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'installed_snapshot'
+       OFFSET 0) AS f,
+      LATERAL (SELECT f.next_xid - (age(j.xmin) - age((f.next_xid & 4294967295)::text::xid)) AS id)
+        AS x)
+
 -- name: bypassed
-WITH found AS MATERIALIZED (
-  SELECT pg_snapshot_xmax(now)::text::bigint AS next_xid, installed
-  FROM (SELECT pg_current_snapshot() AS now, value::pg_snapshot AS installed
-        FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'installed_snapshot') s
-)
-SELECT count(*) FROM (
-  SELECT FROM {journal} AS j CROSS JOIN found AS f,
-  LATERAL (SELECT f.next_xid - (age(j.xmin) - age((f.next_xid & 4294967295)::text::xid)) AS id) AS x
-  WHERE x.id >= pg_snapshot_xmin(f.installed)::text::bigint AND x.id <= f.next_xid
-    AND NOT pg_visible_in_snapshot(greatest(x.id, 3)::text::xid8, f.installed)
-    AND {missing}
-  LIMIT {limit}
-) AS bypassed
+SELECT count(*) FROM (SELECT FROM {aged} AS j WHERE after_install AND {missing} LIMIT {limit}) AS found
 
 -- name: missing_in_outbox
 NOT EXISTS (SELECT FROM {read_table} AS o
-            WHERE o.persistence_id = j.persistence_id AND o.sequence_nr = j.sequence_nr)
+            WHERE o.persistence_id = j.persistence_id AND o.sequence_nr = j.sequence_nr
+              AND o.persistence_id = j.persistence_id COLLATE "C")
 AND NOT EXISTS (SELECT FROM {purged} AS noted
                 WHERE noted.persistence_id = j.persistence_id
+                  AND noted.persistence_id = j.persistence_id COLLATE "C"
                   AND j.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
+
+-- name: repeated_key
+SELECT persistence_id COLLATE "C", sequence_nr FROM {journal} AS j
+GROUP BY 1, 2 HAVING count(*) > 1 LIMIT 1
+
+-- name: entity_with_several_rows
+SELECT persistence_id COLLATE "C" FROM {journal} AS j GROUP BY 1 HAVING count(*) > 1 LIMIT 1
+
+-- name: rows_without_number
+-- Rows of a journal without sequence numbers that are neither in the outbox nor in its backfill.
+SELECT CASE WHEN EXISTS (SELECT FROM {purged})
+            THEN (SELECT count(*) FROM {stored} AS j
+                  WHERE NOT EXISTS (SELECT FROM {keys} AS known WHERE known.event_key = j.event_key))
+            ELSE 0 END
 
 -- name: missing_in_columns
 j.bridge_txid IS NULL

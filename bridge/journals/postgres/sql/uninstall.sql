@@ -23,8 +23,9 @@ $bridge$
 -- name: drop_trigger
 DROP TRIGGER IF EXISTS {trigger} ON {journal}
 
+-- CASCADE: a table that was swapped out has kept its trigger.
 -- name: drop_function
-DROP FUNCTION IF EXISTS {function}()
+DROP FUNCTION IF EXISTS {function}() CASCADE
 
 -- Takes the index along.
 -- name: drop_columns

@@ -1,16 +1,16 @@
 -- The journal's side of `bridge verify`. Nothing here is shared with the reading side, so that a
 -- fault there cannot hide itself. States: 0 expected, 1 pending, 2 before the start, 3 purged.
--- {entities} and {since} narrow the rows down, or are `true`.
+-- {entities}, {stored} and {since} narrow the rows down, or are `true`.
 
 -- name: rows_bridge
 SELECT persistence_id::text, sequence_nr, array_to_json(tags)::text, {state}, false
 FROM {journal} AS placed
-WHERE {entities} AND {since}
+WHERE {stored} AND {since}
 
 -- name: rows_columns
 SELECT persistence_id::text, sequence_nr, tags::text, {state}, false
 FROM {journal} AS placed
-WHERE {entities} AND {since}
+WHERE {stored} AND {since}
 
 -- name: rows_outbox
 -- A copy without its row was committed, too: its owner deleted it, perhaps before it was relayed.
@@ -18,8 +18,8 @@ SELECT coalesce(journal.persistence_id, placed.persistence_id)::text,
        coalesce(journal.sequence_nr, placed.sequence_nr),
        CASE WHEN journal.persistence_id IS NULL THEN placed.tags ELSE journal.tags END::text,
        {state}, journal.persistence_id IS NULL
-FROM (SELECT * FROM {journal} AS source WHERE {entities}) AS journal
-FULL JOIN (SELECT * FROM {outbox} WHERE {entities}) AS placed
+FROM (SELECT * FROM {journal} AS source WHERE {stored}) AS journal
+FULL JOIN (SELECT * FROM {outbox} AS source WHERE {stored}) AS placed
   ON placed.persistence_id = journal.persistence_id AND placed.sequence_nr = journal.sequence_nr
 WHERE {since}
 
@@ -63,6 +63,10 @@ placed.{ordering} IN (
 -- name: among
 persistence_id = ANY ({entities}::text[])
 
+-- name: among_stored
+-- The same for a source, by the column that has an index.
+stored_id = ANY ({entities}::text[]) AND persistence_id = ANY ({entities}::text[])
+
 -- name: entities
 SELECT DISTINCT persistence_id::text FROM {table} AS source
 
@@ -80,7 +84,7 @@ SELECT persistence_id::text, first_nr, last_nr FROM {purged} WHERE {entities}
 -- Purged events without a row: between two rows of their entity, behind its last one, or all of it.
 -- What lies before its first row is told by `kept`.
 WITH noted AS (SELECT * FROM {purged} WHERE {entities}),
-     rows AS (SELECT persistence_id, sequence_nr FROM {journal} AS source WHERE {entities}),
+     rows AS (SELECT persistence_id, sequence_nr FROM {journal} AS source WHERE {stored}),
      gaps AS (
   SELECT persistence_id, sequence_nr + 1 AS first_nr,
          coalesce(lead(sequence_nr) OVER (PARTITION BY persistence_id ORDER BY sequence_nr) - 1,
@@ -97,19 +101,19 @@ SELECT persistence_id::text, first_nr, last_nr FROM noted
 WHERE NOT EXISTS (SELECT FROM rows WHERE rows.persistence_id = noted.persistence_id)
 
 -- name: kept
-SELECT persistence_id::text, min(sequence_nr) FROM {journal} AS source WHERE {entities}
+SELECT persistence_id::text, min(sequence_nr) FROM {journal} AS source WHERE {stored}
 GROUP BY persistence_id
 
 -- name: kept_with_marks
 -- An entity of which only marks are left has lost everything up to the highest of them.
 SELECT persistence_id::text,
        coalesce(min(sequence_nr) FILTER (WHERE mark IS DISTINCT FROM {value}), max(sequence_nr) + 1)
-FROM {marked} AS source WHERE {entities} GROUP BY persistence_id
+FROM {marked} AS source WHERE {stored} GROUP BY persistence_id
 
 -- name: kept_with_meta
 SELECT coalesce(kept.persistence_id, meta.persistence_id)::text,
        greatest(kept.first, meta.deleted_to + 1)
-FROM (SELECT persistence_id, min(sequence_nr) AS first FROM {journal} AS source WHERE {entities}
+FROM (SELECT persistence_id, min(sequence_nr) AS first FROM {journal} AS source WHERE {stored}
       GROUP BY persistence_id) AS kept
 FULL JOIN (SELECT * FROM {meta} WHERE {entities}) AS meta
   ON meta.persistence_id = kept.persistence_id

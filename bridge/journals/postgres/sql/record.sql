@@ -1,0 +1,63 @@
+-- What `bridge init` records of an installation, and how changes to it are detected.
+
+-- name: objects
+-- The xmin of a catalog row changes with each change of the object, also one that was undone. A
+-- partition's trigger is `untouched` if nothing changed it since it was cloned from its parent's.
+-- Oids and xmins mean nothing after a restore from a dump or pg_upgrade, which change `origin`.
+(WITH ours AS (
+   SELECT oid, xmin, tgparentid FROM pg_catalog.pg_trigger
+   WHERE tgname = ANY ({trigger_names}::name[]) AND tgrelid IN (
+     SELECT to_regclass({journal_name})
+     UNION SELECT relid FROM pg_catalog.pg_partition_tree(to_regclass({journal_name}))))
+ SELECT json_build_object(
+   'origin', (SELECT system_identifier FROM pg_catalog.pg_control_system())
+             || ':' || {state_name}::regclass::oid,
+   'table', to_regclass({journal_name})::oid,
+   'types', (SELECT json_object_agg(attname, typname)
+             FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type AS t ON t.oid = atttypid
+             WHERE attrelid = to_regclass({journal_name}) AND attname = ANY ({column_names}::name[])),
+   'functions', (SELECT json_object_agg(proname, encode(sha256(convert_to(
+                          concat(prosrc, proconfig), getdatabaseencoding())), 'hex'))
+                 FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid = pronamespace
+                 WHERE nspname = {schema_text} AND proname = ANY ({function_names}::name[])),
+   'triggers', (SELECT json_object_agg(oid, xmin::text) FROM ours),
+   'untouched', (SELECT json_agg(ours.oid) FROM ours WHERE tgparentid <> 0 AND EXISTS (
+                   SELECT FROM pg_catalog.pg_depend AS d
+                   WHERE classid = 'pg_catalog.pg_trigger'::regclass AND objid = ours.oid
+                     AND d.xmin = ours.xmin))))
+
+-- name: write
+INSERT INTO {state} (app, journal, key, value)
+VALUES ('', {table_text}, 'format', json_build_object(
+  'version', {version}, 'mapping', {mapping}::text, 'objects', {objects})::text)
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
+
+-- name: read
+SELECT (SELECT json_object_agg(key, value) FROM {state} WHERE app = '' AND journal = {table_text}),
+       {objects}
+
+-- name: function_source
+SELECT prosrc FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid = pronamespace
+WHERE nspname = {schema_text} AND proname = ANY ({function_names}::name[])
+
+-- name: version
+-- Runs after each page: only index lookups in the catalog, and no lock on the journal. {oids} are the
+-- journal and its partitions. The first column changes with everything that an inspection looks at.
+SELECT ARRAY(
+  SELECT concat_ws(':', oid, xmin, row_security_active(oid)) FROM pg_catalog.pg_class
+  WHERE oid = ANY (ARRAY[{relations}]::oid[] || {oids}::oid[])
+  UNION ALL
+  SELECT concat_ws(':', attnum, xmin) FROM pg_catalog.pg_attribute
+  WHERE attrelid = {oid}::oid AND attnum > 0
+  UNION ALL
+  SELECT inhrelid::text FROM pg_catalog.pg_inherits WHERE inhparent = ANY ({oids}::oid[])
+  UNION ALL
+  SELECT concat_ws(':', oid, xmin, (SELECT xmin FROM pg_catalog.pg_proc AS p WHERE p.oid = tgfoid))
+  FROM pg_catalog.pg_trigger WHERE tgrelid = ANY ({oids}::oid[])
+  UNION ALL
+  SELECT xmin::text FROM pg_catalog.pg_sequence WHERE seqrelid = to_regclass({sequence_name})
+  UNION ALL
+  SELECT xmin::text FROM {state} WHERE app = '' AND journal = {table_text}
+  ORDER BY 1)::text,
+  to_regclass({journal_name})::oid,
+  (SELECT value FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'reanchor')

@@ -1,0 +1,96 @@
+-- What `bridge init` does about rows that were written while the installation was not in order.
+
+-- name: begin_repair
+-- Relays refuse to run while this row exists.
+INSERT INTO {state} (app, journal, key, value) VALUES ('', {table_text}, 'repair', {damage})
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
+
+-- name: end_repair
+DELETE FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'repair'
+
+-- name: copy_rows
+-- {rows} has the columns of a source, the number of each copy as `nr` and its order as `place`.
+INSERT INTO {read_table} ({copy_columns})
+SELECT persistence_id, nr, payload, tags, "timestamp", event_type, metadata, event_key,
+       binary_payload, pg_current_xact_id(), place
+FROM {rows} AS found
+ON CONFLICT DO NOTHING
+
+-- name: in_written_order
+-- Without a rising column or a time, transaction and command ids give the order.
+(SELECT *, place AS nr FROM (
+   SELECT *, nextval({sequence_name}::regclass) AS place
+   FROM (SELECT * FROM {source} AS j WHERE {wanted}
+         ORDER BY moment, age(xmin) DESC, cmin::text::bigint, location) AS sorted) AS numbered)
+
+-- name: not_installed
+NOT EXISTS (SELECT FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'install')
+
+-- name: has_no_number
+event_key IS NOT NULL
+AND NOT EXISTS (SELECT FROM {read_table} AS copied WHERE copied.event_key = j.event_key)
+AND NOT EXISTS (SELECT FROM {purged} WHERE purged_key = j.event_key)
+
+-- name: copy_again
+-- Replaces what the trigger's exception handler kept by proper copies, in the same order. What the
+-- table no longer holds at that location stays, and is parked.
+WITH kept AS MATERIALIZED (
+  SELECT ctid AS kept_at, ordering AS place, string_to_array(persistence_id, ' ') AS parts
+  FROM {read_table} WHERE starts_with(persistence_id, {uncopied})
+), located AS MATERIALIZED (
+  SELECT kept_at, place, parts[2]::oid AS relation, parts[3]::tid AS row_at
+  FROM kept WHERE EXISTS (SELECT FROM {journal} WHERE tableoid = parts[2]::oid
+                          AND ctid = parts[3]::tid AND xmin = parts[4]::xid OFFSET 0)
+), gone AS (
+  DELETE FROM {read_table} WHERE ctid = ANY (ARRAY(SELECT kept_at FROM located))
+)
+{copy}
+
+-- name: located_rows
+(SELECT source.*, place, {number} AS nr FROM located,
+ LATERAL (SELECT * FROM {source} AS source
+          WHERE tableoid = relation AND location = row_at OFFSET 0) AS source)
+
+-- name: add_binary_payloads
+-- To copies that were made before the trigger knew the column.
+UPDATE {read_table} AS copied SET binary_payload = source.binary_payload FROM {source} AS source
+WHERE copied.binary_payload IS NULL AND source.binary_payload IS NOT NULL
+  AND copied.persistence_id = source.persistence_id COLLATE "C"
+  AND copied.sequence_nr = source.sequence_nr
+
+-- name: add_event_keys
+-- To copies of format 1, which have the event's id among their headers.
+UPDATE {read_table} AS copied SET event_key = keyed.event_key
+FROM (SELECT DISTINCT ON (1) {event_key} AS event_key, ctid AS copy_at
+      FROM {read_table},
+           nullif(split_part(split_part(metadata COLLATE "C", {header}, 2), '"', 1), '') AS event_id
+      WHERE event_key IS NULL ORDER BY 1, ordering) AS keyed
+WHERE copied.ctid = keyed.copy_at AND keyed.event_key IS NOT NULL
+  AND NOT EXISTS (SELECT FROM {read_table} AS other WHERE other.event_key = keyed.event_key)
+
+-- name: require_reanchor
+-- Without their witnesses, cursors are refused until `bridge cursors reanchor` has published what
+-- the topics lack. That reads the rows without a copy as a backfill, so they are bypassed no longer.
+WITH missed AS MATERIALIZED (SELECT WHERE {missed}),
+forgotten AS (
+  DELETE FROM {state} WHERE EXISTS (SELECT FROM missed)
+    AND (starts_with(key, 'witness') OR (app, journal, key) = ('', {table_text}, 'backfill_noted'))
+)
+INSERT INTO {state} (app, journal, key, value)
+SELECT '', {table_text}, key, pg_current_snapshot()::text
+FROM missed, unnest(ARRAY['reanchor', 'installed_snapshot']) AS key
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
+
+-- name: note_backfill
+-- Rows from before the installation count as purged, so that one which is moved between partitions
+-- or updated is neither a new event nor a bypassed row. Done once, because it reads the journal.
+WITH first_time AS (
+  INSERT INTO {state} (app, journal, key, value) VALUES ('', {table_text}, 'backfill_noted', '')
+  ON CONFLICT DO NOTHING RETURNING 1
+)
+INSERT INTO {purged} (persistence_id, first_nr, last_nr)
+SELECT * FROM {runs} AS runs WHERE EXISTS (SELECT FROM first_time)
+ON CONFLICT DO NOTHING
+
+-- name: backfill_rows
+(SELECT persistence_id, sequence_nr FROM {aged} AS j WHERE NOT after_install AND {missing})

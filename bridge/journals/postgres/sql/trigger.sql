@@ -1,0 +1,115 @@
+-- The trigger functions. They run in the application's transaction and must never fail it.
+-- A block with an EXCEPTION clause that writes nothing takes no transaction id.
+
+-- name: function
+CREATE OR REPLACE FUNCTION {function}() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp{settings} AS {body}
+
+-- name: outbox
+-- The exception handler runs when a column was renamed, dropped or retyped. It keeps the whole row
+-- and its location, so that `bridge init` can copy it properly.
+-- Copies under a stand-in id have no time and no metadata that a relay of format 1 could read, so
+-- that it stops instead of publishing them.
+DECLARE
+  copy_id text; copy_nr bigint; copy_payload {payload_type}; copy_tags text; copy_time bigint;
+  copy_type text; copy_metadata text; copy_key bytea; copy_binary bytea; copy_place bigint;
+BEGIN
+  BEGIN
+    IF NOT ({wanted}) THEN
+      RETURN NULL;
+    END IF;
+    {assignments}
+    IF {missing} OR octet_length(copy_id) > {max_bytes} OR getdatabaseencoding() <> 'UTF8' THEN
+      copy_id := {usable_id};
+      copy_nr := coalesce(copy_nr, 0);
+      IF starts_with(copy_id, {prefix}) THEN
+        copy_time := NULL;
+      END IF;
+    END IF;
+  EXCEPTION WHEN OTHERS THEN
+    INSERT INTO {read_table}
+      (persistence_id, sequence_nr, payload, event_type, metadata, txid, ordering)
+    SELECT concat_ws(' ', {uncopied}, TG_RELID, NEW.ctid, NEW.xmin), place, {whole_row}, SQLERRM,
+           'raw:', pg_current_xact_id(), place
+    FROM nextval({sequence_name}::regclass) AS place;
+    RETURN NULL;
+  END;
+  copy_place := nextval({sequence_name}::regclass);
+  {insert};
+  INSERT INTO {read_table} ({copy_columns})
+  VALUES (concat_ws(' ', {duplicate}, copy_place, left(copy_id, 200)), {number}, copy_payload,
+          copy_tags, NULL, copy_type, copy_metadata, NULL, copy_binary, pg_current_xact_id(),
+          copy_place);
+  RETURN NULL;
+END
+
+-- name: copy_columns
+persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata, event_key,
+binary_payload, txid, ordering
+
+-- name: insert
+-- Returns unless another event has the same key. A row that is moved between partitions, or deleted
+-- and inserted again, stays one event.
+INSERT INTO {read_table} ({copy_columns})
+  VALUES (copy_id, {number}, copy_payload, copy_tags, copy_time, copy_type, copy_metadata, copy_key,
+          copy_binary, pg_current_xact_id(), copy_place)
+  ON CONFLICT DO NOTHING;
+  IF FOUND THEN
+    RETURN NULL;
+  END IF;
+  PERFORM FROM {read_table} WHERE persistence_id = copy_id AND sequence_nr = {number}
+    AND ({compared}) IS DISTINCT FROM ({compared_with});
+  IF NOT FOUND THEN
+    RETURN NULL;
+  END IF;
+
+-- name: insert_without_unique_key
+-- Above READ COMMITTED, a conflict with a copy that the snapshot does not see is an error. Catching
+-- it costs a subtransaction, so that is done only where the application's own keys allow it.
+IF current_setting('transaction_isolation') = 'read committed' THEN
+  {insert};
+  ELSE BEGIN
+  {insert};
+  EXCEPTION WHEN serialization_failure THEN
+    NULL;
+  END; END IF;
+
+-- name: columns_insert
+-- What the writer sent is overridden, unless the row is only being moved between partitions: then
+-- the update trigger has run just before, for this very row, and the row keeps its place (also the
+-- empty place of a row from before the install).
+DECLARE
+  moving text := current_setting('bridge.moving', true);
+BEGIN
+  IF moving <> '' THEN
+    BEGIN
+      IF moving = json_build_array({key}, NEW.bridge_txid::text, NEW.bridge_ordering)::text THEN
+        PERFORM set_config('bridge.moving', '', true);
+        RETURN NEW;
+      END IF;
+    EXCEPTION WHEN OTHERS THEN
+      NULL;
+    END;
+  END IF;
+  NEW.bridge_txid := pg_current_xact_id();
+  NEW.bridge_ordering := nextval({sequence_name}::regclass);
+  RETURN NEW;
+END
+
+-- name: columns_update
+-- After a key column was renamed or retyped, a moved row looks new. Relays stop until `bridge init`.
+DECLARE
+  moving text;
+BEGIN
+  IF current_setting('bridge.renumbering', true) IS DISTINCT FROM 'on' THEN
+    NEW.bridge_txid := OLD.bridge_txid;
+    NEW.bridge_ordering := OLD.bridge_ordering;
+  END IF;
+  BEGIN
+    moving := json_build_array({key}, NEW.bridge_txid::text, NEW.bridge_ordering)::text;
+  EXCEPTION WHEN OTHERS THEN
+    moving := '';
+  END;
+  PERFORM set_config('bridge.moving', moving, true);
+  RETURN NEW;
+END
