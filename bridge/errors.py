@@ -78,6 +78,7 @@ ErrorCode = Literal[
     "state-unreadable",
     "topic-changed",
     "topic-collision",
+    "routing-changed",
     "shards-mismatch",
     "change-unfinished",
     "reanchor-refused",

@@ -7,6 +7,7 @@ import click
 from bridge.cli.forgetting import forget_missing
 from bridge.cli.options import journal_option, journals_option, json_option
 from bridge.cli.reanchor import reanchor
+from bridge.cli.routing import accept_routing
 from bridge.cli.state import State, pass_state
 
 __all__ = ["cursors"]
@@ -69,5 +70,6 @@ def reshard(state: State, journal: str | None, shards: int, dry_run: bool) -> No
     click.echo(f"  done: set relay.shards={shards} and start the relays")
 
 
+cursors.add_command(accept_routing)
 cursors.add_command(forget_missing)
 cursors.add_command(reanchor)

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated, Final, Literal
+from typing import Annotated, Final, Literal, Self
 from urllib.parse import quote
 
 from pydantic import (
@@ -181,6 +181,63 @@ class Watermark(Section):
         return self
 
 
+class TopicRouting(Section):
+    """Which topics the tags of a journal go to.
+
+    Attributes:
+        name: template with ``{tag}``, possibly ``{app}`` and ``{journal}``.
+        include: globs of the tags that are relayed.
+        exclude: globs of the tags that are not; stronger than `include`.
+        map: tag → topic name, stronger than `name`.
+        all: topic that gets every row, or None.
+    """
+
+    name: str = "{app}.{tag}"
+    include: Texts = ("*",)
+    exclude: Texts = ()
+    map: Mapping[str, str] = {}
+    all: str | None = None
+
+    @field_validator("name")
+    @classmethod
+    def _template_is_legal(cls, template: str) -> str:
+        refuse(topic_rules.template_problems(template))
+        return template
+
+    @field_validator("map")
+    @classmethod
+    def _mapped_names_are_legal(cls, mapping: Mapping[str, str]) -> Mapping[str, str]:
+        refuse(topic_rules.map_problems(mapping))
+        return mapping
+
+    @field_validator("all")
+    @classmethod
+    def _complete_topic_is_legal(cls, topic: str | None) -> str | None:
+        if topic is not None:
+            refuse(topic_rules.name_problems(topic))
+        return topic
+
+    @model_validator(mode="after")
+    def _complete_topic_is_its_own(self) -> Self:
+        if self.all is not None and self.all in self.map.values():
+            refuse([(("all",), topic_rules.ALL_IS_MAPPED)])
+        return self
+
+
+class Topics(TopicRouting):
+    """Which topics there are and how they are created.
+
+    Attributes:
+        partitions: number of partitions of a topic that is created.
+        replication_factor: of a topic that is created; -1 is the broker's default.
+        max_topics: how many tag topics the relay may create.
+    """
+
+    partitions: Partitions = 6
+    replication_factor: ReplicationFactor = -1
+    max_topics: TopicCount = 500
+
+
 class Journal(Section):
     """One journal to relay.
 
@@ -204,6 +261,7 @@ class Journal(Section):
         kept_log_max_bytes: how much of its log the server may keep for relays before `status` and
             `check` call it too much; it stops nothing.
         source: ``ce_source`` of the records.
+        topics: keys that replace those of the top-level ``topics`` for this journal.
     """
 
     url: SecretStr | None = None
@@ -247,6 +305,7 @@ class Journal(Section):
     watermark: Watermark = Watermark()
     kept_log_max_bytes: LogBytes = 10_737_418_240
     source: SourceUri
+    topics: TopicRouting | None = None
 
     @model_validator(mode="before")
     @classmethod
@@ -312,56 +371,6 @@ class Journal(Section):
             ConfigError: the file cannot be read.
         """
         return journal_rules.read_url(self)
-
-
-class Topics(Section):
-    """Which topics there are and how they are created.
-
-    Attributes:
-        name: template with ``{tag}``, possibly ``{app}`` and ``{journal}``.
-        include: globs of the tags that are relayed.
-        exclude: globs of the tags that are not; stronger than `include`.
-        map: tag → topic name, stronger than `name`.
-        all: topic that gets every row, or None.
-        partitions: number of partitions of a topic that is created.
-        replication_factor: of a topic that is created; -1 is the broker's default.
-        max_topics: how many tag topics the relay may create.
-    """
-
-    name: str = "{app}.{tag}"
-    include: Texts = ("*",)
-    exclude: Texts = ()
-    map: Mapping[str, str] = {}
-    all: str | None = None
-    partitions: Partitions = 6
-    replication_factor: ReplicationFactor = -1
-    max_topics: TopicCount = 500
-
-    @field_validator("name")
-    @classmethod
-    def _template_is_legal(cls, template: str) -> str:
-        refuse(topic_rules.template_problems(template))
-        return template
-
-    @field_validator("map")
-    @classmethod
-    def _mapped_names_are_legal(cls, mapping: Mapping[str, str]) -> Mapping[str, str]:
-        refuse(topic_rules.map_problems(mapping))
-        return mapping
-
-    @field_validator("all")
-    @classmethod
-    def _complete_topic_is_legal(cls, topic: str | None) -> str | None:
-        if topic is not None:
-            refuse(topic_rules.name_problems(topic))
-        return topic
-
-    @model_validator(mode="after")
-    def _complete_topic_is_its_own(self) -> "Topics":
-        if self.all is not None and self.all in self.map.values():
-            what = "is also a topic of topics.map: rows of that tag would be there twice"
-            refuse([(("all",), what)])
-        return self
 
 
 class Relay(Section):
@@ -471,9 +480,17 @@ class Config(Section):
 
     @model_validator(mode="after")
     def _topics_fit_journals(self) -> "Config":
-        found = topic_rules.shared_problems(self.topics, self.app, tuple(self.journals))
-        refuse((("topics", *path), what) for path, what in found)
+        refuse(topic_rules.journal_problems(self))
         return self
+
+    def topics_of(self, journal: str) -> Topics:
+        """Return the top-level `topics` with the keys that the journal sets itself."""
+        own = self.journals[journal].topics
+        if own is None:
+            return self.topics
+        return self.topics.model_copy(
+            update={key: getattr(own, key) for key in own.model_fields_set}
+        )
 
     @property
     def origins(self) -> Mapping[KeyPath, str]:

@@ -3,10 +3,20 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import reduce
+from typing import NamedTuple
 
 from bridge.core.positions import GapsPosition, Position, all_gaps, progress
 
-__all__ = ["Cursor", "JournalIdentity", "Resharding", "TopicIdentity", "furthest_behind"]
+__all__ = [
+    "Cursor",
+    "EventDigest",
+    "JournalIdentity",
+    "LastEvents",
+    "Resharding",
+    "Routing",
+    "TopicIdentity",
+    "furthest_behind",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +61,43 @@ class Resharding:
 
 
 @dataclass(frozen=True, slots=True)
+class Routing:
+    """The part of the configuration that decides an event's topics and key.
+
+    Attributes:
+        template: topic name in which only ``{tag}`` is left to fill in.
+        mapping: (tag, topic), sorted.
+        everything: the topic that gets every event, if there is one.
+        columns: where persistence id, sequence number and tags come from, as people read it.
+    """
+
+    template: str
+    mapping: tuple[tuple[str, str], ...]
+    everything: str | None
+    columns: str
+
+
+class EventDigest(NamedTuple):
+    """Key and checksum of an event; `digest` is None for one that was parked."""
+
+    persistence_id: str
+    sequence_nr: int
+    digest: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class LastEvents:
+    """The events that a shard took last, oldest first; see `bridge.core.last_events`.
+
+    Attributes:
+        witness: named by the cursor that was committed with the newest of them.
+    """
+
+    witness: str | None
+    events: tuple[EventDigest, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Cursor:
     """Where one shard of one journal stands. Committed in the transaction of its records.
 
@@ -64,6 +111,7 @@ class Cursor:
         committed_at_ms: the relay's clock when it wrote the cursor; for people only.
         resharding: all cursors of the journal are being changed, and no relay may run; None: they
             are not.
+        routing, last_events: None in cursors of schemas before the fifth.
     """
 
     app: str
@@ -78,6 +126,8 @@ class Cursor:
     rows: int
     committed_at_ms: int
     resharding: "Resharding | None" = None
+    routing: Routing | None = None
+    last_events: LastEvents | None = None
 
     @property
     def in_use(self) -> bool:

@@ -112,6 +112,7 @@ def marked(
         position=place,
         topics=tuple(topics),
         resharding=Resharding(cursor.shards, cursor.shards),
+        last_events=None,
     )
 
 

@@ -70,7 +70,9 @@ def cursor_to_claim(settings: RelaySettings, found: Cursor | None, attached: Att
         found: committed last by whatever relay; None when there was none.
     """
     if found is not None:
-        return replace(found, owner=settings.owner, identity=attached.identity)
+        return replace(
+            found, owner=settings.owner, identity=attached.identity, routing=settings.routing
+        )
     return Cursor(
         app=settings.app,
         journal=settings.journal,
@@ -84,6 +86,7 @@ def cursor_to_claim(settings: RelaySettings, found: Cursor | None, attached: Att
         rows=0,
         committed_at_ms=0,
         resharding=settings.resharding,
+        routing=settings.routing,
     )
 
 

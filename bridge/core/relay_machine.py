@@ -40,6 +40,7 @@ from bridge.core.effects import (
     WitnessRenewed,
 )
 from bridge.core.intake import Intake
+from bridge.core.last_events import is_witnessed
 from bridge.core.lot import RowMarker
 from bridge.core.positions import Position
 from bridge.core.relay_beginning import beginning, cursor_to_claim, refusal, taken_over
@@ -92,6 +93,7 @@ class RelayMachine(Generic[R]):
         self._drained = False
         self._opened_bytes = batch_bytes
         self._claimed = self._owned = False
+        self._witness_unnamed = False
         self._suspect: BridgeError | None = None
         self._end: BridgeError | None = None
         self._failures = 0
@@ -198,7 +200,10 @@ class RelayMachine(Generic[R]):
         return self._batch_bytes < self._opened_bytes
 
     def _is_idle(self, now_ms: float) -> bool:
-        return now_ms - self._committed_at_ms >= self._settings.idle_commit_ms
+        """Whether a cursor is to be committed even if no rows come."""
+        return (
+            self._witness_unnamed or now_ms - self._committed_at_ms >= self._settings.idle_commit_ms
+        )
 
     def _begin(self, effect: JournalEffect) -> JournalEffect:
         if isinstance(effect, CheckTopics):
@@ -255,8 +260,7 @@ class RelayMachine(Generic[R]):
             case ReadParked(), ParkedRead():
                 self._parked_read(effect, outcome)
             case RenewWitness(), WitnessRenewed():
-                self.cursor = replace(self._held_cursor(), identity=outcome.identity)
-                self._upkeep.witness_renewed(now_ms)
+                self._witness_renewed(outcome, now_ms)
             case Publish(), Published():
                 self._published(effect, outcome, now_ms)
             case ConfirmFencing(), Superseded():
@@ -297,6 +301,12 @@ class RelayMachine(Generic[R]):
             self._releases.answered(request)
         if self.phase is Phase.COMPARING:
             self.phase = Phase.CLAIMING
+
+    def _witness_renewed(self, outcome: WitnessRenewed, now_ms: float) -> None:
+        # Until a committed cursor names it, only digests vouch for the last events.
+        self._witness_unnamed |= not is_witnessed(self._held_cursor())
+        self.cursor = replace(self._held_cursor(), identity=outcome.identity)
+        self._upkeep.witness_renewed(now_ms)
 
     def _page_read(self, effect: ReadPage, page: PageRead[R], now_ms: float) -> None:
         if self._takes_less(page):
@@ -343,6 +353,7 @@ class RelayMachine(Generic[R]):
         self.stats.committed(rows)
         self._upkeep.committed(rows, effect.cursor.identity, identity)
         self._committed_at_ms = now_ms
+        self._witness_unnamed = outcome.cursor.identity != identity
         if self._claimed:  # a claim always succeeds where only a tag topic refuses
             self._failures = 0
         self._deadline_ms = None
@@ -384,6 +395,7 @@ class RelayMachine(Generic[R]):
         elif isinstance(effect, ReadPage | ReadParked | RenewWitness | AttachJournal):
             self._start_over(Phase.ATTACHING)  # the producer and its cursor stay valid
         elif isinstance(effect, OpenPublisher | Publish) or outcome.verdict is Verdict.NEW_PRODUCER:
+            self._suspect = None  # it may have come from a stale cursor; if not, it comes again
             self._start_over(Phase.OPENING)
         # Reading the cursor, comparing topics and judging a fence are simply tried again.
 

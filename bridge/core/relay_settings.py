@@ -6,7 +6,7 @@ from typing import Literal
 
 from bridge.core.backoff import Backoff
 from bridge.core.batching import BatchLimits
-from bridge.core.cursor import Resharding
+from bridge.core.cursor import Resharding, Routing
 from bridge.errors import BridgeError
 
 __all__ = ["Phase", "RelaySettings", "RelayStats"]
@@ -32,8 +32,7 @@ class RelaySettings:
     Attributes:
         owner: id of this process among all that may run this shard.
         start_limit_ms: how long a server may be out of reach before the first success.
-        witness_period_ms: age at which the witness is renewed while rows flow; it bounds what a
-            restored database can hide.
+        witness_period_ms: age at which the witness is renewed while rows flow.
         topics_period_ms: how often topic ids are compared.
         idle_commit_ms: a relay idle for this long commits a cursor, so that Kafka does not forget
             the transactional id (7 days by default) and with it the fence.
@@ -42,6 +41,7 @@ class RelaySettings:
             bounds what a restart reads again.
         max_heads: entities in the inversion guard.
         max_parked: entities that may be parked at a time; one more stops the relay.
+        routing: as configured; the relay's cursors carry it.
     """
 
     app: str
@@ -63,6 +63,7 @@ class RelaySettings:
     max_heads: int = 20_000
     max_parked: int = 10_000
     retry: Backoff = field(default_factory=lambda: Backoff(100, 5_000))
+    routing: Routing | None = None
 
 
 @dataclass(slots=True)

@@ -150,6 +150,7 @@ def final_cursor(
         position=place,
         rows=plan.old[shard].rows if shard in plan.old else 0,
         resharding=None,
+        last_events=None,
     )
 
 

@@ -33,9 +33,8 @@ class RowContents:
             _, _, headers, _ = self._headers.envelope(row)
         except (UnicodeEncodeError, ReservedHeaderError):
             return None
-        found = dict(headers)
-        time = found.get("ce_time") or found["bridge_timestamp_ms"]
-        return _digest(row.payload, found["ce_type"].encode(), time.encode())
+        found = {name: v if isinstance(v, bytes) else v.encode() for name, v in headers}
+        return content_of(row.payload, found)
 
 
 def _digest(payload: bytes, event_type: bytes, time: bytes) -> int:

@@ -4,7 +4,15 @@ from collections import Counter
 from dataclasses import asdict, fields
 from typing import Any
 
-from bridge.core.cursor import Cursor, JournalIdentity, Resharding, TopicIdentity
+from bridge.core.cursor import (
+    Cursor,
+    EventDigest,
+    JournalIdentity,
+    LastEvents,
+    Resharding,
+    Routing,
+    TopicIdentity,
+)
 from bridge.core.gtids import GtidState
 from bridge.core.id_ranges import IdRanges
 from bridge.core.lateness import Lateness
@@ -22,10 +30,13 @@ from bridge.core.positions import (
 from bridge.core.snapshot import PgSnapshot
 from bridge.core.tally import FoundBy, Tally
 from bridge.envelope.avro_object import AvroObject, Record
+from bridge.envelope.parked_codec import persistence_id_bytes
 
 __all__ = ["decode_cursor", "encode_cursor"]
 
-_AVRO = AvroObject("cursor", "cursor-4.avsc", "cursor-3.avsc", "cursor-2.avsc", "cursor.avsc")
+_AVRO = AvroObject(
+    "cursor", "cursor-5.avsc", "cursor-4.avsc", "cursor-3.avsc", "cursor-2.avsc", "cursor.avsc"
+)
 
 
 def encode_cursor(cursor: Cursor) -> bytes:
@@ -64,7 +75,40 @@ def _to_record(cursor: Cursor) -> Record:
         "rows": cursor.rows,
         "committed_at_ms": cursor.committed_at_ms,
         "resharding": None if cursor.resharding is None else asdict(cursor.resharding),
+        "routing": cursor.routing and _routing_record(cursor.routing),
+        "last_events": cursor.last_events and _last_events_record(cursor.last_events),
     }
+
+
+def _routing_record(routing: Routing) -> Record:
+    return {
+        "template": routing.template,
+        "mapping": dict(routing.mapping),
+        "everything": routing.everything,
+        "columns": routing.columns,
+    }
+
+
+def _routing(record: Record) -> Routing:
+    return Routing(**{**record, "mapping": tuple(sorted(record["mapping"].items()))})
+
+
+def _last_events_record(last: LastEvents) -> Record:
+    events = [
+        {"persistence_id": persistence_id_bytes(pid), "sequence_nr": number, "digest": digest}
+        for pid, number, digest in last.events
+    ]
+    return {"witness": last.witness, "events": events}
+
+
+def _last_events(record: Record) -> LastEvents:
+    events = (
+        EventDigest(
+            e["persistence_id"].decode("utf-8", "surrogatepass"), e["sequence_nr"], e["digest"]
+        )
+        for e in record["events"]
+    )
+    return LastEvents(record["witness"], tuple(events))
 
 
 def _position_record(position: Position) -> tuple[str, Record]:
@@ -116,8 +160,10 @@ def _from_record(record: Any) -> Cursor:
         topics=tuple(TopicIdentity(**topic) for topic in record["topics"]),
         rows=record["rows"],
         committed_at_ms=record["committed_at_ms"],
-        # The first schema does not know it.
+        # Earlier schemas lack these.
         resharding=Resharding(**found) if (found := record.get("resharding")) else None,
+        routing=_routing(found) if (found := record.get("routing")) else None,
+        last_events=_last_events(found) if (found := record.get("last_events")) else None,
     )
 
 

@@ -19,21 +19,24 @@ __all__ = [
     "Envelope",
     "Header",
     "HeaderFactory",
+    "HeaderNameError",
     "ReservedHeaderError",
     "foreign_metadata",
+    "untruncated",
 ]
 
 K = TypeVar("K")
 V = TypeVar("V")
 
-Header = tuple[str, str]
+Header = tuple[str, str | bytes]
+"""Name and value. A value is bytes only if it holds U+0000: see `untruncated`."""
 
 Envelope = tuple[bytes, int, list[Header], int]
 """What a row's records share in each of its topics: key (UTF-8 of the persistence id), Kafka's hash
 of the key (non-negative), headers, and a bound of the headers' bytes with the lengths that frame
 them."""
 
-LATE_HEADER: Header = ("bridge_late", "true")
+LATE_HEADER = ("bridge_late", "true")
 """Marks a record that breaks the order of its entity: see the delivery guarantees."""
 
 DEFAULT_EVENT_TYPE = "bridge.event"
@@ -56,6 +59,7 @@ _MAX_ENTITIES = 50_000
 """Entities whose key and hash are kept: a hash costs as much as the rest of the envelope."""
 
 _MAX_KINDS = 10_000
+_MAX_KIND_BYTES = 2_000
 _OWN_PREFIXES = ("ce_", "bridge_")
 _DAY_MS = 86_400_000
 _EPOCH_ORDINAL = date(1970, 1, 1).toordinal()
@@ -65,6 +69,10 @@ _MAX_MS = (date.max.toordinal() - _EPOCH_ORDINAL + 1) * _DAY_MS
 
 class ReservedHeaderError(ValueError):
     """Metadata of an event has the name of a header that bridge sets itself."""
+
+
+class HeaderNameError(ReservedHeaderError):
+    """Metadata of an event has a name with U+0000, which the Kafka client cannot send."""
 
 
 class _Entity(NamedTuple):
@@ -79,6 +87,7 @@ class _Entity(NamedTuple):
     hash: int
     subject: Header
     partition_key: Header
+    has_nul: bool
 
 
 class _Kind(NamedTuple):
@@ -87,13 +96,14 @@ class _Kind(NamedTuple):
     type: Header
     rest: tuple[Header, ...]
     size: int
+    has_nul: bool
 
 
 class HeaderFactory:
     """Makes the headers of rows of one journal; repeated parts are computed once."""
 
     def __init__(self, source: str) -> None:
-        self._source: Header = ("ce_source", source)
+        self._source = ("ce_source", source)
         self._entities: dict[str, _Entity] = {}
         self._kinds: dict[tuple[str | None, str | None, tuple[str, ...]], _Kind] = {}
         self._seconds: dict[int, str] = {}
@@ -103,9 +113,9 @@ class HeaderFactory:
         # Unpacked once: this runs for every event, and each attribute costs.
         persistence_id, number, _, tags, timestamp_ms, event_type, content_type, metadata, _ = row
         entity = self._entities.get(persistence_id) or self._entity(persistence_id)
-        key, key_hash, subject, partition_key = entity
+        key, key_hash, subject, partition_key, nul_in_id = entity
         kind_key = (event_type, content_type, tags)
-        type_header, rest, size = self._kinds.get(kind_key) or self._kind(kind_key)
+        type_header, rest, size, has_nul = self._kinds.get(kind_key) or self._kind(kind_key)
         headers = [
             _SPEC_VERSION,
             ("ce_id", f"{persistence_id}/{number}"),
@@ -121,24 +131,30 @@ class HeaderFactory:
         if metadata:
             _require_foreign(metadata)
             headers += metadata
-            size += _framed_size(metadata)
+            text = "".join([name + value for name, value in metadata]).encode()
+            size += len(text) + HEADER_FRAME * len(metadata)
+            has_nul = has_nul or 0 in text
+        if has_nul or nul_in_id:
+            headers = untruncated(headers)
         return key, key_hash, headers, size
 
     def _entity(self, persistence_id: str) -> "_Entity":
         key = persistence_id.encode()
         subject, partition_key = ("ce_subject", persistence_id), ("ce_partitionkey", persistence_id)
-        made = _Entity(key, murmur2(key) & 0x7FFFFFFF, subject, partition_key)
+        made = _Entity(key, murmur2(key) & 0x7FFFFFFF, subject, partition_key, 0 in key)
         return _remember(self._entities, persistence_id, made, _MAX_ENTITIES)
 
     def _kind(self, key: tuple[str | None, str | None, tuple[str, ...]]) -> _Kind:
         event_type, content_type, tags = key
-        type_header: Header = ("ce_type", event_type or DEFAULT_EVENT_TYPE)
-        rest: tuple[Header, ...] = (("ce_tags", json.dumps(tags, ensure_ascii=False)),)
+        type_header = ("ce_type", event_type or DEFAULT_EVENT_TYPE)
+        rest: tuple[tuple[str, str], ...] = (("ce_tags", json.dumps(tags, ensure_ascii=False)),)
         if content_type:
             rest = (*rest, ("content-type", content_type))
         fixed = _framed_size([_SPEC_VERSION, self._source, type_header, *rest])
-        made = _Kind(type_header, rest, fixed + _VARIABLE_SIZE)
-        return _remember(self._kinds, key, made, _MAX_KINDS)
+        made = _Kind(
+            type_header, rest, fixed + _VARIABLE_SIZE, "\0" in f"{event_type}{content_type}"
+        )
+        return made if fixed > _MAX_KIND_BYTES else _remember(self._kinds, key, made, _MAX_KINDS)
 
     def _time(self, timestamp_ms: int) -> Header:
         second, ms = divmod(timestamp_ms, 1000)
@@ -151,7 +167,17 @@ class HeaderFactory:
         return ("ce_time", text + _MILLISECONDS[ms])
 
 
-def foreign_metadata(metadata: Iterable[Header]) -> list[Header]:
+def untruncated(headers: Iterable[Header]) -> list[Header]:
+    """Encode the values that hold U+0000: confluent-kafka truncates a string there, not bytes."""
+    found: list[Header] = []
+    for name, value in headers:
+        if "\0" in name:
+            raise HeaderNameError(repr(name))
+        found.append((name, value.encode() if isinstance(value, str) and "\0" in value else value))
+    return found
+
+
+def foreign_metadata(metadata: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Metadata without what poses as a header of bridge's own."""
     return [(name, value) for name, value in metadata if not _is_reserved(name)]
 
@@ -175,7 +201,7 @@ def _second_text(second: int) -> str:
     return f"{date_text}T{hour:02d}:{minute:02d}:{second:02d}"
 
 
-def _framed_size(headers: Iterable[Header]) -> int:
+def _framed_size(headers: Iterable[tuple[str, str]]) -> int:
     text = [f"{name}{value}" for name, value in headers]
     return sum(len(part.encode()) + HEADER_FRAME for part in text)
 
@@ -188,7 +214,7 @@ def _remember(known: dict[K, V], key: K, value: V, limit: int) -> V:
     return value
 
 
-_SPEC_VERSION: Header = ("ce_specversion", "1.0")
+_SPEC_VERSION = ("ce_specversion", "1.0")
 
 _MILLISECONDS = tuple(f".{ms:03d}Z" for ms in range(1000))
 

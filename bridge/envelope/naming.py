@@ -6,6 +6,7 @@ cannot be taken for the beginning of an escape, so that a name can be read back 
 
 import hashlib
 import re
+from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
 __all__ = ["TopicNames", "broker_form", "escape_tag"]
@@ -14,6 +15,7 @@ MAX_NAME_LENGTH = 249
 """Longest topic name a broker accepts, in characters."""
 
 _LEGAL = frozenset(b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
+_MAX_CACHED_LENGTH = 2_000
 _DASH = ord("-")
 _HASH_MARK = "--x"  # not the beginning of an escape: x is no hexadecimal digit
 
@@ -57,6 +59,7 @@ class TopicNames:
         exclude: globs of tags that do not, stronger than `include`.
         mapping: tag → topic name, stronger than the template.
         everything: name of a topic that gets every row, or None.
+        others: the names of the app's other journals, which may lie among this one's.
 
     Attributes:
         app, journal: whose topics they are.
@@ -72,7 +75,9 @@ class TopicNames:
         exclude: tuple[str, ...] = (),
         mapping: dict[str, str] | None = None,
         everything: str | None = None,
+        others: Sequence["TopicNames"] = (),
     ) -> None:
+        self._others = others
         self.app, self.journal = app, journal
         self._before, _, self._after = (
             template.replace("{app}", app).replace("{journal}", journal).partition("{tag}")
@@ -88,7 +93,9 @@ class TopicNames:
         if names is None:
             if len(self._cache) >= 10_000:  # tags may be without bound; the cache may not
                 self._cache.clear()
-            names = self._cache[tags] = self._resolve(tags)
+            names = self._resolve(tags)
+            if sum(map(len, tags)) <= _MAX_CACHED_LENGTH:
+                self._cache[tags] = names
         return names
 
     def routes(self, tags: tuple[str, ...]) -> bool:
@@ -112,10 +119,27 @@ class TopicNames:
 
     def may_be_tag_topic(self, name: str) -> bool:
         """True when a topic of this name is, or could be, written by this journal's relay."""
+        return self._claim(name) >= 0 and self.taken_by(name) is None
+
+    def routes_to(self, name: str) -> bool:
+        """True when some tag goes to this topic, as far as its name tells."""
+        if not self.may_be_tag_topic(name):
+            return False
+        unknown_tag = name == self._everything or _HASH_MARK in name
+        return unknown_tag or name in self._mapping.values() or self.tag_of(name) is not None
+
+    def taken_by(self, name: str) -> str | None:
+        """Return the other journal that owns a topic name, because it names it more exactly."""
+        own = self._claim(name)
+        return next((other.journal for other in self._others if other._claim(name) > own), None)
+
+    def _claim(self, name: str) -> int:
+        """How many characters of a topic name the configuration fixes; -1 if it does not match."""
         if name in self._mapping.values() or name == self._everything:
-            return True
-        inner = len(name) >= len(self._before) + len(self._after)
-        return inner and name.startswith(self._before) and name.endswith(self._after)
+            return MAX_NAME_LENGTH + 1
+        fixed = len(self._before) + len(self._after)
+        matches = name.startswith(self._before) and name.endswith(self._after)
+        return fixed if matches and len(name) >= fixed else -1
 
     def _resolve(self, tags: tuple[str, ...]) -> tuple[str, ...]:
         names = {name: None for tag in tags if (name := self.of_tag(tag)) is not None}

@@ -7,7 +7,7 @@ from bridge.core.cursor import TopicIdentity
 from bridge.core.murmur2 import partition_of
 from bridge.core.parking import ParkingChange
 from bridge.core.rows import JournalRow, UnreadableRow
-from bridge.envelope.headers import LATER_BYTES, Header, HeaderFactory, foreign_metadata
+from bridge.envelope.headers import LATER_BYTES, HeaderFactory, foreign_metadata
 from bridge.envelope.parked_codec import (
     discarded_key,
     encode_entity,
@@ -61,6 +61,11 @@ class ParkingRecords:
     def batch_bytes(self) -> int:
         """Most bytes of a record batch that both topics take."""
         return min(self._dead_letters.max_message_bytes, self._parked.max_message_bytes)
+
+    @property
+    def state_topic(self) -> TopicIdentity:
+        """The compacted topic that says which entities are parked."""
+        return TopicIdentity(self._parked.name, self._parked.topic_id, self._parked.partitions)
 
     def learn(self, found: Mapping[str, TopicFacts]) -> None:
         """Take the topics' facts anew: their limits may have changed."""
@@ -126,7 +131,7 @@ class ParkingRecords:
         ):
             _, _, headers, _ = self._headers.envelope(event)
             about = [
-                (REASON_HEADER, sendable(reason)),
+                (REASON_HEADER, _text(sendable(reason))),
                 (SIZE_HEADER, str(size)),
                 (PAYLOAD_HEADER, how),
             ]
@@ -159,7 +164,7 @@ def _too_long(row: Row, topic: TopicFacts) -> str:
 
 def _readable(row: JournalRow) -> JournalRow:
     """The row with headers that can be sent: no text but Unicode, nothing that poses as ours."""
-    kept: list[Header] = [(_text(n), _text(v)) for n, v in foreign_metadata(row.metadata)]
+    kept = [(_text(n), _text(v)) for n, v in foreign_metadata(row.metadata)]
     return row._replace(
         persistence_id=_text(row.persistence_id),
         tags=tuple(_text(tag) for tag in row.tags),
@@ -170,4 +175,4 @@ def _readable(row: JournalRow) -> JournalRow:
 
 
 def _text(text: str) -> str:
-    return text.encode("utf-8", "backslashreplace").decode()
+    return text.encode("utf-8", "backslashreplace").decode().replace("\0", "\\x00")

@@ -13,6 +13,7 @@ from bridge.envelope.headers import (
     LATER_BYTES,
     Header,
     HeaderFactory,
+    HeaderNameError,
     ReservedHeaderError,
 )
 from bridge.envelope.naming import TopicNames
@@ -52,6 +53,7 @@ class TopicFacts:
         timestamp_before_max_ms, timestamp_after_max_ms: how far a record's time may lie from the
             broker's clock.
         append_time: the broker overwrites record times; then no limit on them applies.
+        cleanup_policy: ``delete``, ``compact`` or both.
     """
 
     name: str
@@ -62,6 +64,7 @@ class TopicFacts:
     timestamp_before_max_ms: int
     timestamp_after_max_ms: int
     append_time: bool
+    cleanup_policy: str = "delete"
 
     @property
     def limits_time(self) -> bool:
@@ -210,6 +213,9 @@ class RowEncoder:
             key, key_hash, headers, headers_size = self._headers.envelope(row)
         except UnicodeEncodeError as e:
             return self._unsendable(row, len(payload), f"it holds text that is not Unicode ({e})")
+        except HeaderNameError as e:
+            why = f"its metadata has the name {shortened(str(e))}, which holds U+0000"
+            return self._unsendable(row, len(payload), why)
         except ReservedHeaderError as e:
             why = f"its metadata has the reserved name {shortened(str(e))}"
             return self._unsendable(row, len(payload), why)
@@ -251,7 +257,7 @@ def exact_size(record: OutboundRecord) -> int:
     """Bytes of an uncompressed batch with just this record (Kafka message format 2)."""
     fields = [record.key, record.value or b""]
     for name, value in record.headers:
-        fields += [name.encode(), value.encode()]
+        fields += [name.encode(), value if isinstance(value, bytes) else value.encode()]
     body = 3 + _varint_length(len(record.headers))
     body += sum(_varint_length(len(field)) + len(field) for field in fields)
     return _BATCH_OVERHEAD + _varint_length(body) + body

@@ -29,7 +29,7 @@ class Subscription:
         for journal, names in journals.items():
             for tag in sorted(self._tags):
                 topic = names.of_tag(tag)
-                if topic is None:
+                if topic is None or names.taken_by(topic):
                     self.without_topic.append(tag)
                 else:
                     self._routes[topic] = _Route(journal, names)

@@ -31,7 +31,7 @@ def transaction_header(id_: TransactionId) -> Header:
 def transaction_of(headers: Iterable[Header]) -> TransactionId | None:
     """The transaction that begins with a record of these headers; None: none does."""
     for name, value in headers:
-        if name == TRANSACTION_HEADER and (found := _VALUE.fullmatch(value)):
+        if name == TRANSACTION_HEADER and (found := _VALUE.fullmatch(str(value))):
             return TransactionId(int(found[1]), int(found[2]))
     return None
 

@@ -81,7 +81,7 @@ def internal_topics(config: Config, journal: str) -> list[Resource]:
 
 def tag_topics(config: Config, journal: str) -> list[Resource]:
     """Return patterns that cover every topic to which a journal's events may go."""
-    topics, names = config.topics, topic_names(config, journal)
+    topics, names = config.topics_of(journal), topic_names(config, journal)
     literal_tags = tuple(tag for tag in topics.include if not set(tag) & set("*?["))
     known = names.of_tags((*literal_tags, *topics.map))
     if len(literal_tags) == len(topics.include):

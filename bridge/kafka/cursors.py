@@ -9,6 +9,7 @@ from bridge.core.cursor import Cursor
 from bridge.envelope.cursor_codec import decode_cursor
 from bridge.errors import OperatorError
 from bridge.kafka.faults import error_of
+from bridge.kafka.offsets import Place
 from bridge.kafka.partition_log import PartitionLog
 from bridge.kafka.settings import KafkaSettings
 
@@ -61,6 +62,9 @@ class KafkaCursorStore:
         topic: the cursor topic.
         partition: the shard's partition.
         wait_s: how long to wait for a foreign open transaction at the partition's end.
+
+    Attributes:
+        read_ends: the end offset up to which the last call has read.
     """
 
     def __init__(
@@ -68,6 +72,8 @@ class KafkaCursorStore:
     ) -> None:
         self._log = PartitionLog(settings, topic, partition, wait_s)
         self._shown = self._log.shown
+        self._place = (topic, partition)
+        self.read_ends: dict[Place, int] = {}
 
     def latest(self) -> Cursor | None:
         """The last committed cursor; None only if none was ever committed.
@@ -91,6 +97,7 @@ class KafkaCursorStore:
 
     def _latest(self) -> CommittedCursor | None:
         begin, end = self._log.span()
+        self.read_ends = {self._place: end}
         if end == 0:
             return None
         with self._log.reader() as committed:

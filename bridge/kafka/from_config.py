@@ -1,8 +1,11 @@
 """Configuration → the Kafka side's parts; nothing is connected yet."""
 
+import json
+from collections.abc import Sequence
 from functools import partial
 
 from bridge.config import Config
+from bridge.core.cursor import Routing
 from bridge.envelope.naming import TopicNames
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
@@ -19,6 +22,7 @@ from bridge.kafka.topics import (
     heads_topic_name,
     parked_topic_name,
 )
+from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 
 __all__ = [
     "cursor_store",
@@ -28,6 +32,7 @@ __all__ = [
     "published_heads",
     "read_parked",
     "relay_group",
+    "routing_of",
     "topic_names",
 ]
 
@@ -127,7 +132,12 @@ def relay_group(config: Config, journal: str) -> RelayGroup:
 
 def topic_names(config: Config, journal: str) -> TopicNames:
     """Which topics a journal's tags go to."""
-    topics = config.topics
+    others = [_own_names(config, name) for name in config.journals if name != journal]
+    return _own_names(config, journal, others)
+
+
+def _own_names(config: Config, journal: str, others: Sequence[TopicNames] = ()) -> TopicNames:
+    topics = config.topics_of(journal)
     return TopicNames(
         app=config.app,
         journal=journal,
@@ -136,4 +146,27 @@ def topic_names(config: Config, journal: str) -> TopicNames:
         exclude=topics.exclude,
         mapping=dict(topics.map),
         everything=topics.all,
+        others=others,
     )
+
+
+def routing_of(config: Config, journal: str) -> Routing:
+    """Return a journal's routing as cursors store it."""
+    topics = config.topics_of(journal)
+    template = topics.name.replace("{app}", config.app).replace("{journal}", journal)
+    columns = _routing_columns(config.journals[journal].shape)
+    return Routing(template, tuple(sorted(topics.map.items())), topics.all, columns)
+
+
+def _routing_columns(shape: Layout | None) -> str:
+    """Describe the columns that route. Cursors hold this string, so its wording must not change."""
+    if shape is None:
+        return "layout bridge"
+    match shape.tags:
+        case FixedTags(fixed):
+            tags = json.dumps(sorted(fixed))
+        case TagTable(table, column, _):
+            tags = f"{table}.{column}"
+        case TagColumn(column, kind, path):
+            tags = f"{column} {path or kind}"
+    return f"id {'/'.join(shape.persistence_id)}, number {shape.sequence_nr or '-'}, tags {tags}"

@@ -17,6 +17,7 @@ from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, UnavailableError
 from bridge.kafka.faults import error_of
 from bridge.kafka.heads_cache import HeadsCache, ReadUpTo
+from bridge.kafka.offsets import Place
 from bridge.kafka.partition_log import LogRecord, PartitionLog
 from bridge.kafka.partition_logs import PartitionLogs
 from bridge.kafka.settings import KafkaSettings
@@ -62,6 +63,7 @@ class KafkaHeads:
         self._cache: HeadsCache | None = None
         self._tailing = threading.Lock()
         self._in_use = False
+        self._recalled_ends: dict[Place, int] = {}
 
     def tail(self) -> None:
         """Take what another relay has committed so far, so that `recall` has little left to read.
@@ -76,6 +78,15 @@ class KafkaHeads:
         """See the protocol."""
         self._end_tailing()
         self._catch_up(stable=False)
+        cache, topic = self._recalled()
+        with _usable():
+            read = cache.read_up_to()
+        self._recalled_ends = {(topic.name, p): one.next_offset for p, one in read.items()}
+
+    def take_recalled_ends(self) -> Mapping[Place, int]:
+        """Return, once, the end offsets up to which the last `recall` has read."""
+        ends, self._recalled_ends = self._recalled_ends, {}
+        return ends
 
     def _end_tailing(self) -> None:
         with self._tailing:

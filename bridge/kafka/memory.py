@@ -1,6 +1,7 @@
 """Publisher, cursor store and topic administration of a broker in memory, behind the same ports."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from math import inf
 
 from bridge.core.cursor import Cursor
 from bridge.core.effects import Failed
@@ -13,6 +14,8 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, TopicFacts
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.kafka.memory_broker import BrokerError, MemoryBroker, Session
+from bridge.kafka.offsets import Place
+from bridge.kafka.publisher import OffsetCheck
 from bridge.kafka.topics import TAG_TOPIC_CONFIG
 from bridge.kafka.triage import triage
 
@@ -44,6 +47,7 @@ class MemoryPublisher:
         self._id = transactional_id
         self._cursor = (cursor_topic, cursor_partition, cursor_key)
         self._session: Session | None = None
+        self._first_offsets: dict[Place, int] = {}
 
     def open(self, batch_bytes: int) -> Failed | None:  # noqa: ARG002
         """Fence every earlier producer with this transactional id."""
@@ -57,6 +61,7 @@ class MemoryPublisher:
     def begin(self) -> Failed | None:
         """Begin a transaction."""
         self._broker.begin(self._live())
+        self._first_offsets = {}
         return None
 
     def send(self, records: Iterable[OutboundRecord]) -> Failed | None:
@@ -64,19 +69,24 @@ class MemoryPublisher:
         session = self._live()
         try:
             for record in records:
-                self._broker.produce(session, record)
+                self._produce(session, record)
         except BrokerError as fault:
             return self._give_up(fault, "producing")
         return None
 
-    def commit(self, cursor: bytes, headers: Sequence[Header] = ()) -> Failed | None:
+    def commit(
+        self, cursor: bytes, headers: Sequence[Header] = (), check: OffsetCheck | None = None
+    ) -> Failed | None:
         """Append the cursor and commit; after a failure the outcome is not known."""
         session = self._live()
         record = OutboundRecord(*self._cursor, cursor, 1, list(headers))
         try:
-            self._broker.produce(session, record)
+            self._produce(session, record)
         except BrokerError as fault:
             return self._give_up(fault, "sending the cursor")
+        if check is not None and (failure := check(self._first_offsets)):
+            self.close()
+            return failure
         try:
             self._broker.commit(session)
         except BrokerError as fault:
@@ -84,9 +94,13 @@ class MemoryPublisher:
             return _failed(fault, "committing a transaction")
         return None
 
-    def abort_with(self, records: Iterable[OutboundRecord]) -> Failed | None:
+    def abort_with(
+        self, records: Iterable[OutboundRecord], check: OffsetCheck | None = None
+    ) -> Failed | None:
         """Append records only to abort them, and drop the producer."""
         failure = self.begin() or self.send(records)
+        if failure is None and check is not None:
+            failure = check(self._first_offsets)
         self.close()
         return failure
 
@@ -95,6 +109,10 @@ class MemoryPublisher:
         session, self._session = self._session, None
         if session is not None:
             self._broker.abort(session)
+
+    def _produce(self, session: Session, record: OutboundRecord) -> None:
+        offset = self._broker.produce(session, record)
+        self._first_offsets.setdefault((record.topic, record.partition), offset)
 
     def _give_up(self, fault: BrokerError, doing: str) -> Failed:
         self.close()
@@ -115,6 +133,7 @@ class MemoryCursorStore:
     def __init__(self, broker: MemoryBroker, topic: str, partition: int) -> None:
         self._broker = broker
         self._where = (topic, partition)
+        self.read_ends: dict[Place, int] = {}
 
     def latest(self) -> Cursor | None:
         """The last committed cursor; None only if none was ever committed.
@@ -128,7 +147,8 @@ class MemoryCursorStore:
             records = self._broker.committed(*self._where)
         except BrokerError as fault:
             raise _error(fault, "reading the cursor") from fault
-        values = [record.value for record in records if record.value is not None]
+        values = [r.value for r in records if r.value is not None and r.offset < end]
+        self.read_ends = {self._where: end}
         if end == 0:
             return None
         if stable < end:
@@ -162,6 +182,7 @@ class MemoryParkedStore:
     def __init__(self, broker: MemoryBroker, topic: str, partition: int) -> None:
         self._broker = broker
         self._where = (topic, partition)
+        self.read_ends: dict[Place, int] = {}
 
     def read(self) -> ParkedLedger:
         """Everything that is committed.
@@ -180,17 +201,22 @@ class MemoryParkedStore:
                 "it ends by its time-out or an abort",
                 code="kafka-open-transaction",
             )
-        return self.follow()
+        self.read_ends = {self._where: end}
+        return self._ledger(end)
 
     def follow(self) -> ParkedLedger:
         """What is visible by now. Raises as `read` does, but for open transactions."""
+        return self._ledger(inf)
+
+    def _ledger(self, end: float) -> ParkedLedger:
         ledger = ParkedLedger()
         try:
             records = self._broker.committed(*self._where)
         except BrokerError as fault:
             raise _error(fault, "reading the parked entities") from fault
         for record in records:
-            ledger.apply(record.key, record.value)
+            if record.offset < end:
+                ledger.apply(record.key, record.value)
         return ledger
 
 
@@ -204,25 +230,38 @@ class MemoryHeads:
         self._broker = broker
         self._places = [(topic, partition) for partition in partitions]
         self._heads: dict[str, PublishedHead] = {}
+        self._recalled_ends: dict[Place, int] = {}
 
     def recall(self) -> None:
         """See :class:`bridge.journals.watermark.store.HeadsView`."""
         try:
-            hidden = [p for p in self._places if self._broker.stable(*p) < self._broker.end(*p)]
+            found = {p: (self._broker.stable(*p), self._broker.end(*p)) for p in self._places}
         except BrokerError as fault:
             raise _error(fault, "reading the published heads") from fault
-        if hidden:
+        if hidden := [place for place, (stable, end) in found.items() if stable < end]:
             raise UnavailableError(
                 f"{hidden}: an open transaction hides the end", code="kafka-open-transaction"
             )
-        self.follow()
+        ends = {place: end for place, (_, end) in found.items()}
+        self._read(ends)
+        self._recalled_ends = ends
+
+    def take_recalled_ends(self) -> Mapping[Place, int]:
+        """Return, once, the end offsets up to which the last `recall` has read."""
+        ends, self._recalled_ends = self._recalled_ends, {}
+        return ends
 
     def follow(self) -> None:
         """See the protocol."""
+        self._read({})
+
+    def _read(self, ends: Mapping[Place, int]) -> None:
         found: dict[str, PublishedHead] = {}
         try:
             for place in self._places:
                 for record in self._broker.committed(*place):
+                    if record.offset >= ends.get(place, inf):
+                        break
                     key, value = record.key or b"", record.value or b""
                     found[key.decode("utf-8", "surrogatepass")] = decode_head(value)
         except BrokerError as fault:

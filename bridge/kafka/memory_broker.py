@@ -184,6 +184,7 @@ class MemoryBroker:
                     settings.get("message.timestamp.after.max.ms", 3_600_000)
                 ),
                 append_time=False,
+                cleanup_policy=settings.get("cleanup.policy", "delete"),
             )
             self._topics[name] = MemoryTopic(facts, [_Partition() for _ in range(partitions)])
 
@@ -236,8 +237,8 @@ class MemoryBroker:
         if owner.epoch == session.epoch:
             owner.transaction = _Transaction(self._now_ms)
 
-    def produce(self, session: Session, record: OutboundRecord) -> None:
-        """Append a record inside the session's transaction."""
+    def produce(self, session: Session, record: OutboundRecord) -> int:
+        """Append a record inside the session's transaction, and return its offset."""
         with self._lock:
             transaction = self._open_transaction(session)
             facts = self._topic(record.topic).facts
@@ -254,6 +255,7 @@ class MemoryBroker:
                 tuple(record.headers),
             )
             log.log.append((transaction, stored))
+            return stored.offset
 
     def commit(self, session: Session) -> None:
         """Commit the session's transaction."""

@@ -26,7 +26,7 @@ from bridge.kafka.brokers import Brokers
 from bridge.kafka.faults import error_of, made
 from bridge.kafka.publisher import KafkaPublisher
 from bridge.kafka.settings import KafkaSettings
-from bridge.kafka.topics import TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
+from bridge.kafka.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
 
 __all__ = ["MockCluster"]
 
@@ -115,7 +115,12 @@ class _MockTopics(KafkaTopics):
         names: Iterable[str],
         what: str,  # noqa: ARG002
     ) -> dict[str, dict[str, str]]:
-        return dict.fromkeys(names, TAG_TOPIC_CONFIG) if kind is ResourceType.TOPIC else {}
+        return {name: _settings_of(name) for name in names if kind is ResourceType.TOPIC}
+
+
+def _settings_of(topic: str) -> dict[str, str]:
+    compacted = topic.endswith(("--cursors", "--parked", "--heads"))
+    return COMPACTED_TOPIC_CONFIG if compacted else TAG_TOPIC_CONFIG
 
 
 def _partitions(topic: TopicMetadata) -> list[TopicPartitionInfo]:

@@ -9,6 +9,7 @@ from bridge.envelope.parked_codec import ParkedLedger, encode_request, request_k
 from bridge.errors import OperatorError
 from bridge.kafka.asking import POLL_S, BrokerWait
 from bridge.kafka.faults import error_of, made, outage
+from bridge.kafka.offsets import Place
 from bridge.kafka.partition_log import PartitionLog
 from bridge.kafka.settings import KafkaSettings
 
@@ -33,6 +34,12 @@ class KafkaParkedStore:
         self._log = PartitionLog(settings, topic, partition, wait_s)
         self._ledger = ParkedLedger()
         self._next = 0
+        self._place = (topic, partition)
+
+    @property
+    def read_ends(self) -> dict[Place, int]:
+        """The end offset up to which the partition has been read."""
+        return {self._place: self._next}
 
     def read(self) -> ParkedLedger:
         """Everything that is committed; what other producers hold open is waited for.

@@ -3,11 +3,12 @@
 import threading
 import time
 import warnings
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
-from confluent_kafka import KafkaError, KafkaException, Producer
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from bridge.core.effects import Failed, Verdict
 from bridge.envelope.headers import Header
@@ -16,11 +17,15 @@ from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.asking import BrokerWait, metadata_of
 from bridge.kafka.deadline import Deadline
 from bridge.kafka.faults import error_of, failure_of, made, outage
+from bridge.kafka.offsets import Place
 from bridge.kafka.settings import KafkaSettings
 from bridge.kafka.throttling import ThrottleReport
 from bridge.kafka.undelivered import undelivered
 
-__all__ = ["KafkaPublisher"]
+__all__ = ["KafkaPublisher", "OffsetCheck"]
+
+OffsetCheck = Callable[[Mapping[Place, int]], Failed | None]
+"""Gets the offset of a transaction's first record in each partition; a failure aborts it."""
 
 INIT_TIMEOUT_S = 10.0
 WARM_TIMEOUT_S = 5.0
@@ -39,6 +44,7 @@ _STEP_S = 1.0
 _HIDDEN = (AttributeError, SystemError)
 """What comes of a fatal error that the client raises while it still has lines to log: it looks for
 the logger's method, does not find it with an error pending, and drops that one (2.16)."""
+_UNKNOWN = -1
 _NOW = 0
 """A timestamp that the client replaces by its clock."""
 
@@ -72,6 +78,8 @@ class KafkaPublisher:
         self._warm: tuple[Producer | None, int] = (None, 0)
         self._settled: set[tuple[str, int]] = set()
         self._begun: set[tuple[str, int]] = set()
+        self._first_offsets: dict[Place, int] = {}
+        self._open_for_more: set[Place] = set()
         self._settled_until = 0.0
         self._throttled = ThrottleReport()
 
@@ -124,6 +132,7 @@ class KafkaPublisher:
         if (now := time.monotonic()) > self._settled_until:
             self._settled, self._settled_until = set(), now + SETTLED_S
         self._begun.clear()
+        self._first_offsets, self._open_for_more = {}, set()
         try:
             self._live().begin_transaction()
         except KafkaException as e:
@@ -132,21 +141,17 @@ class KafkaPublisher:
 
     def send(self, records: Iterable[OutboundRecord]) -> Failed | None:
         """Queue records, in order; waits while the client's queue is full."""
-        produce, settled = self._live().produce, self._settled
+        usual, open_for_more = self._live().produce, self._open_for_more
         deadline = Deadline(FLUSH_TIMEOUT_S)
         for topic, partition, key, value, timestamp_ms, headers in records:
-            if (topic, partition) not in settled and (failure := self._settle(topic, partition)):
-                return failure
+            produce: Callable[..., None] = usual
+            if (topic, partition) not in open_for_more:
+                if failure := self._settle(topic, partition):
+                    return failure
+                produce = self._producing_first((topic, partition))
             while True:
                 try:
-                    produce(
-                        topic,
-                        value,
-                        key,
-                        partition,
-                        timestamp=timestamp_ms,
-                        headers=headers,  # type: ignore[arg-type]  # lists are invariant
-                    )
+                    produce(topic, value, key, partition, timestamp=timestamp_ms, headers=headers)
                     break
                 except BufferError:
                     if deadline.expired:
@@ -157,8 +162,10 @@ class KafkaPublisher:
                     return self._give_up(failure_of(self._cause_of(e), f"producing to {topic}"))
         return None
 
-    def commit(self, cursor: bytes, headers: Sequence[Header] = ()) -> Failed | None:
-        """Send the cursor, wait for all deliveries, commit.
+    def commit(
+        self, cursor: bytes, headers: Sequence[Header] = (), check: OffsetCheck | None = None
+    ) -> Failed | None:
+        """Send the cursor, wait for all deliveries, and commit unless `check` fails.
 
         After a failure it is not known whether the transaction was committed: the next producer
         learns it from the cursor topic.
@@ -166,14 +173,16 @@ class KafkaPublisher:
         where = (self._cursor_topic, self._cursor_partition, self._cursor_key)
         if failure := self.send([OutboundRecord(*where, cursor, _NOW, list(headers))]):
             return failure
-        return self._flush() or self._commit(self._live())
+        return self._flush() or self._checked(check) or self._commit(self._live())
 
-    def abort_with(self, records: Iterable[OutboundRecord]) -> Failed | None:
+    def abort_with(
+        self, records: Iterable[OutboundRecord], check: OffsetCheck | None = None
+    ) -> Failed | None:
         """Write records only to abort them, and drop the producer.
 
         What earlier transactions have left open in their partitions ends with them.
         """
-        if failure := self.begin() or self.send(records) or self._flush():
+        if failure := self.begin() or self.send(records) or self._flush() or self._checked(check):
             return failure
         try:
             self._live().abort_transaction(COMMIT_TRY_S)
@@ -208,10 +217,29 @@ class KafkaPublisher:
         used as soon as its metadata was there).
         """
         where = (topic, partition)
-        if where not in self._begun:
-            self._begun.add(where)
-            return None
-        return self._flush()
+        if where in self._begun and where not in self._settled and (failure := self._flush()):
+            return failure
+        self._begun.add(where)
+        if where in self._settled:
+            self._open_for_more.add(where)
+        return None
+
+    def _producing_first(self, place: Place) -> Callable[..., None]:
+        """Return `produce`; for a partition's first record, one that notes the offset."""
+        offsets, produce = self._first_offsets, self._live().produce
+        if place in offsets:
+            return produce
+        offsets[place] = _UNKNOWN
+
+        def delivered(_: KafkaError | None, message: Message) -> None:
+            offset = message.offset()
+            offsets[place] = _UNKNOWN if offset is None else offset
+
+        return partial(produce, on_delivery=delivered)
+
+    def _checked(self, check: OffsetCheck | None) -> Failed | None:
+        failure = check(self._first_offsets) if check else None
+        return failure and self._give_up(failure)
 
     def _flush(self) -> Failed | None:
         deadline = Deadline(FLUSH_TIMEOUT_S)

@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from bridge.envelope.headers import untruncated
 from bridge.envelope.records import OutboundRecord
 from bridge.kafka.asking import POLL_S, BrokerWait
 from bridge.kafka.faults import error_of, made, outage
@@ -112,5 +113,5 @@ def _record(message: Message) -> OutboundRecord:
         key or b"",
         value,
         message.timestamp()[1],
-        [(name, text.decode()) for name, text in headers],
+        untruncated((name, (text or b"").decode(errors="replace")) for name, text in headers),
     )

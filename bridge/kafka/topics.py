@@ -399,4 +399,5 @@ def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicF
         timestamp_before_max_ms=number("message.timestamp.before.max.ms", forever),
         timestamp_after_max_ms=number("message.timestamp.after.max.ms", forever),
         append_time=settings.get("message.timestamp.type") == "LogAppendTime",
+        cleanup_policy=settings.get("cleanup.policy", "unknown"),
     )

@@ -13,9 +13,11 @@ from bridge.core.reanchoring import marked, still_marked, unmarked
 from bridge.core.sharding import Shard
 from bridge.envelope.parked_codec import encode_lost, lost_key
 from bridge.envelope.records import OutboundRecord
+from bridge.envelope.routing import require_same_routing
 from bridge.journals.base import Journal, PageLimits
 from bridge.journals.opening import open_journal
 from bridge.kafka.brokers import brokers_of
+from bridge.kafka.from_config import routing_of
 from bridge.kafka.topics import parked_topic_name
 from bridge.reanchor.beginning import find_beginning
 from bridge.reanchor.comparison import Comparison
@@ -63,6 +65,8 @@ class Reanchorer:
         self._by_number = by_number
         require_nobody(config, journal, self._brokers)
         cursors = [one.cursor for one in read_cursors(config, journal, self._brokers.topics)]
+        for cursor in cursors:
+            require_same_routing(cursor, routing_of(config, journal))
         self._found = find_beginning(config, journal, cursors, self._brokers.topics, self._owner)
         self._beginning = self._found.cursor
         self._comparison = self._compare(report)

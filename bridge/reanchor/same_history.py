@@ -59,7 +59,8 @@ class SameHistory:
         """
         owner = process_name()
         for cursor in self._cursors:
-            moved = replace(cursor, owner=owner, identity=self._fresh_identity(cursor))
+            identity = self._fresh_identity(cursor)
+            moved = replace(cursor, owner=owner, identity=identity, last_events=None)
             change = partial(self._moved, expected=cursor, moved=moved)
             commit_fenced(self._config, self._journal, cursor.shard, self._brokers, change)
 

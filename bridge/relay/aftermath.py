@@ -12,10 +12,11 @@ import structlog
 
 from bridge.core.cursor import Cursor, TopicIdentity
 from bridge.core.effects import Failed, Verdict
+from bridge.core.limits import STAND_IN_PREFIX
 from bridge.core.sharding import Shard
 from bridge.core.unmarked import TransactionId, Unseen, committed_unseen, last_seen
 from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
-from bridge.envelope.parked_codec import is_request
+from bridge.envelope.parked_codec import is_request, request_key
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import (
     ENDING,
@@ -29,6 +30,7 @@ from bridge.kafka.offsets import Place
 from bridge.kafka.tails import LogEnd, Written
 from bridge.relay.ports import CursorStore, Publisher, Tails
 from bridge.relay.runtime import Runtime
+from bridge.relay.stale_reads import StaleReadGuard
 
 __all__ = ["Aftermath", "Recalled"]
 
@@ -62,6 +64,9 @@ class Aftermath:
     Args:
         internal: the shard's partitions of the topics of cursors and of parked entities.
         heads: the topic of published heads, if there is one.
+
+    Attributes:
+        guard: knows every end offset that the producer relies on.
     """
 
     def __init__(
@@ -82,16 +87,19 @@ class Aftermath:
         self._shard = shard
         self._runtime = runtime
         self._clear: Sequence[TopicIdentity] = ()
+        self.guard = StaleReadGuard(tails)
 
     def recall(self) -> Recalled | Failed:
         """What was committed last, all of it visible to readers; raises errors of the ports.
 
         After a failure a new producer has to begin anew.
         """
+        self.guard.clear()
         ends = self._ends(self._internal)
         if isinstance(ends, Failed):
             return ends
         cursor, (place, _) = self._cursors.latest(), self._internal
+        self.guard.note(self._cursors.read_ends, state=True)
         seen, unseen = self._tail({place: ends[place]})[place] if place in ends else (None, [])
         doubtful = [
             Unseen(id_, decode_cursor(record.value))
@@ -123,6 +131,28 @@ class Aftermath:
             return Recalled(cursor, following)
         return self._restore(cursor, lost, following)
 
+    def probes(self) -> list[OutboundRecord]:
+        """Return a record that changes nothing for the parked entities, if their read is in doubt.
+
+        A stale read of them would otherwise go unnoticed: most transactions do not write there.
+        """
+        place = self._internal[1]
+        record = OutboundRecord(*place, request_key(STAND_IN_PREFIX), None, 0, [])
+        return [record] if self.guard.is_unconfirmed(place) else []
+
+    def confirm_cursor(self) -> Failed | None:
+        """Check, with an aborted record, a cursor that no commit has confirmed; drops the producer.
+
+        To a stale cursor a sound database looks restored, and sound topics look foreign.
+        """
+        place = self._internal[0]
+        if not self.guard.is_unconfirmed(place):
+            return None
+        record = OutboundRecord(*place, b"", None, 0, [transaction_header(ENDING)])
+        failure = self._publisher.abort_with([record], self.guard.check)
+        self.guard.clear()
+        return failure if failure and failure.verdict is Verdict.NEW_PRODUCER else None
+
     def confirm(self) -> Failed | None:
         """See to it that readers get the shard's first cursor before there is any record.
 
@@ -151,6 +181,7 @@ class Aftermath:
                 return self._end(open_)
             self._runtime.pause(_SETTLE_PAUSE_MS)
             ends.update(self._tails.ends(open_))
+        self.guard.note({place: end.end for place, end in ends.items()}, state=False)
         return ends
 
     def _end(self, places: Sequence[Place]) -> Failed:
@@ -178,7 +209,7 @@ class Aftermath:
         publisher = self._publisher
         if failure := publisher.begin() or publisher.send(records):
             return failure
-        if failure := publisher.commit(encode_cursor(cursor), [begins]):
+        if failure := publisher.commit(encode_cursor(cursor), [begins], self.guard.check):
             return failure
         return Recalled(cursor, transaction.next)
 

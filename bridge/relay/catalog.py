@@ -8,6 +8,11 @@ from bridge.envelope.naming import TopicNames
 from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError, SetupError
 from bridge.kafka.topic_identity import require_same, require_untouched
+from bridge.kafka.topic_requirements import (
+    require_compacted,
+    require_not_compacted,
+    uneven_partitions,
+)
 
 __all__ = ["TopicAdmin", "TopicCatalog"]
 
@@ -39,6 +44,7 @@ class TopicCatalog:
         shards: of the journal; they have to divide the partitions of every topic, or two of them
             would write to one partition.
         max_topics: how many tag topics there may be; events of a tag beyond it cannot be sent.
+        compacted: internal topics whose cleanup policy is watched.
     """
 
     def __init__(
@@ -48,7 +54,9 @@ class TopicCatalog:
         internal_prefix: str,
         max_topics: int,
         shards: int = 1,
+        compacted: Sequence[str] = (),
     ) -> None:
+        self._compacted = compacted
         self._admin = admin
         self._names = names
         self._internal_prefix = internal_prefix
@@ -75,32 +83,29 @@ class TopicCatalog:
         return f"topic {name} would exceed topics.max_topics={self._max_topics}"
 
     def usable(self, wanted: Iterable[str]) -> Mapping[str, TopicFacts | str]:
-        """Facts of each topic, or why it cannot be used."""
+        """Facts of each topic, or why it cannot be used; a compacted one is a `SetupError`."""
         missing = sorted(set(wanted) - self._facts.keys())
         if not missing:
             return self._facts
         room = max(0, self._max_topics - len(self._facts))
         refused: dict[str, TopicFacts | str] = {n: self._over_limit(n) for n in missing[room:]}
         for name in missing[:room]:
+            if other := self._names.taken_by(name):
+                refused[name] = f"topic {name} belongs to journal {other}"
+                continue
             try:
-                self._facts[name] = self._admin.ensure([name])[name]
+                facts = self._admin.ensure([name])[name]
             except (SetupError, OperatorError) as e:
                 if e.code in _CONNECTION_REFUSED:
                     raise  # no fault of this topic, so its entities must not be parked
                 refused[name] = f"topic {name} cannot be made: {e.what}"
             else:
-                if problem := self._uneven(self._facts[name]):
+                require_not_compacted(facts)
+                if problem := uneven_partitions(facts, self._shards):
                     refused[name] = problem
-                    del self._facts[name]
+                else:
+                    self._facts[name] = facts
         return {**self._facts, **refused} if refused else self._facts
-
-    def _uneven(self, topic: TopicFacts) -> str | None:
-        if topic.partitions % self._shards == 0:
-            return None
-        return (
-            f"topic {topic.name} has {topic.partitions} partitions, which relay.shards="
-            f"{self._shards} does not divide"
-        )
 
     def forget(self) -> None:
         """Learn all facts anew: a topic may have vanished before a cursor ever named it."""
@@ -119,12 +124,17 @@ class TopicCatalog:
         Raises:
             OperatorError: a topic was deleted, made anew or got partitions; or, for a relay without
                 a cursor, a tag topic holds records already.
+            SetupError: a topic's cleanup policy would lose records.
         """
-        found = self._admin.facts([t.name for t in stored])
+        found = self._admin.facts(dict.fromkeys([*(t.name for t in stored), *self._compacted]))
         for topic in stored:
             require_same(topic, found.get(topic.name))
-        inside = self._internal_prefix
-        self._facts.update({n: f for n, f in found.items() if not n.startswith(inside)})
+        for name, facts in found.items():
+            if name in self._compacted:
+                require_compacted(facts)
+            elif not name.startswith(self._internal_prefix) and self._names.routes_to(name):
+                require_not_compacted(facts)
+                self._facts[name] = facts
         if fresh:
             require_untouched(self._admin, self._names, self._internal_prefix)
         return found

@@ -9,7 +9,9 @@ from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.records import OutboundRecord
 from bridge.kafka.brokers import Brokers
 from bridge.kafka.from_config import cursor_store
+from bridge.kafka.tails import KafkaTails
 from bridge.relay.shards import BATCH_BYTES, publisher_of
+from bridge.relay.stale_reads import StaleReadGuard
 
 __all__ = ["Change", "commit_fenced"]
 
@@ -33,10 +35,13 @@ def commit_fenced(
     publisher = publisher_of(config, journal, shard, brokers)
     try:
         _require(publisher.open(BATCH_BYTES))
-        cursor = change(cursor_store(config, journal, shard, brokers.settings).latest())
+        store = cursor_store(config, journal, shard, brokers.settings)
+        guard = StaleReadGuard(KafkaTails(brokers.settings))
+        cursor = change(store.latest())
+        guard.note(store.read_ends, state=True)
         _require(publisher.begin())
         _require(publisher.send(records))
-        _require(publisher.commit(encode_cursor(cursor)))
+        _require(publisher.commit(encode_cursor(cursor), (), guard.check))
     finally:
         publisher.close()
 

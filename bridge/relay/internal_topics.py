@@ -57,8 +57,8 @@ def _ensure_compacted(
     if found is None:
         topics.create([name], partitions or shards, COMPACTED_TOPIC_CONFIG)
         return topics.facts([name])[name]
-    facts, settings = found
-    policy = settings.get("cleanup.policy")
+    facts, _ = found
+    policy = facts.cleanup_policy
     if policy != "compact" or facts.partitions < shards:
         raise SetupError(
             f"topic {name} has cleanup.policy={policy} and {facts.partitions} partitions, {what} "

@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 
 from bridge.core.batching import EncodedRow
-from bridge.core.cursor import TopicIdentity
+from bridge.core.cursor import Cursor, Routing, TopicIdentity
 from bridge.core.effects import (
+    Attached,
     AttachJournal,
     CheckTopics,
     Failed,
@@ -24,8 +25,10 @@ from bridge.core.rows import JournalRow
 from bridge.core.sharding import Shard
 from bridge.envelope.parking import ParkingRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder
+from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.journals.base import Journal
+from bridge.journals.last_events import require_last_events
 from bridge.relay.catalog import TopicCatalog
 from bridge.relay.left_open import LeftOpen
 from bridge.relay.ports import ParkedStore, Siblings, Sieve, failed
@@ -40,6 +43,7 @@ class JournalLane:
     Args:
         sieve: holds back what the topics have already; None: the cursor says what that is.
         heads: the topic of published heads, where the journal's ordering needs one.
+        routing: as configured; None: it is not compared with the cursor's.
     """
 
     def __init__(
@@ -56,7 +60,9 @@ class JournalLane:
         runtime: Runtime,
         sieve: Sieve | None = None,
         heads: TopicIdentity | None = None,
+        routing: Routing | None = None,
     ) -> None:
+        self._routing = routing
         self._journal = journal
         self._encoder = encoder
         self._catalog = catalog
@@ -75,10 +81,7 @@ class JournalLane:
         try:
             match effect:
                 case AttachJournal():
-                    self._catalog.forget()
-                    if effect.cursor is None:
-                        self._require_past_of_siblings()
-                    return self._journal.attach(effect.cursor)
+                    return self._attach(effect.cursor)
                 case CheckTopics():
                     return self._check_topics(effect)
                 case ReadPage():
@@ -97,6 +100,17 @@ class JournalLane:
     def close(self) -> None:
         """Release the journal."""
         self._journal.close()
+
+    def _attach(self, cursor: Cursor | None) -> Attached:
+        self._catalog.forget()
+        if cursor is None:
+            self._require_past_of_siblings()
+            return self._journal.attach(None)
+        if self._routing is not None:
+            require_same_routing(cursor, self._routing)
+        attached = self._journal.attach(cursor)
+        require_last_events(self._journal, cursor, attached, self._parked.follow)
+        return attached
 
     def _require_past_of_siblings(self) -> None:
         """A database that the other shards refuse, as it was restored, is not begun on either."""
@@ -119,11 +133,15 @@ class JournalLane:
                 raise
         else:
             if not self._is_overtaken(effect):
-                if (open_ := self._left_open.found(effect.stored)) is not None:
+                if (open_ := self._left_open.found(self._written_to(effect))) is not None:
                     return Failed(Verdict.NEW_PRODUCER, open_)
                 return TopicsMatch(self._requests(effect))
         begun = UnavailableError("another shard of the journal has just begun")
         return Failed(Verdict.NEW_PRODUCER, begun)
+
+    def _written_to(self, effect: CheckTopics) -> tuple[TopicIdentity, ...]:
+        """The cursor's topics and that of parked entities, which every producer writes to once."""
+        return tuple(dict.fromkeys((*effect.stored, self._parking.state_topic)))
 
     def _requests(self, effect: CheckTopics) -> tuple[ReleaseRequest, ...]:
         requests = tuple(self._parked.follow().requests.values())

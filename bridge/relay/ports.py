@@ -11,6 +11,7 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.offsets import Place
+from bridge.kafka.publisher import OffsetCheck
 from bridge.kafka.tails import LogEnd, Written
 
 __all__ = [
@@ -38,10 +39,14 @@ class Publisher(Protocol):
     def send(self, records: Sequence[OutboundRecord]) -> Failed | None:
         """Queue records, in order."""
 
-    def commit(self, cursor: bytes, headers: Sequence[Header] = ()) -> Failed | None:
-        """Send the cursor, with these headers, and commit."""
+    def commit(
+        self, cursor: bytes, headers: Sequence[Header] = (), check: OffsetCheck | None = None
+    ) -> Failed | None:
+        """Send the cursor, with these headers, and commit unless `check` fails."""
 
-    def abort_with(self, records: Sequence[OutboundRecord]) -> Failed | None:
+    def abort_with(
+        self, records: Sequence[OutboundRecord], check: OffsetCheck | None = None
+    ) -> Failed | None:
         """Write records only to abort them, and drop the producer."""
 
     def close(self) -> None:
@@ -57,6 +62,10 @@ class Ownership(Protocol):
 
 class CursorStore(Protocol):
     """The port to committed cursors."""
+
+    @property
+    def read_ends(self) -> Mapping[Place, int]:
+        """The end offset up to which the last `latest` has read."""
 
     def latest(self) -> Cursor | None:
         """The last committed cursor; raises errors of :mod:`bridge.errors`."""
@@ -83,6 +92,10 @@ class Tails(Protocol):
 
 class ParkedStore(Protocol):
     """The port to what is parked; raises errors of :mod:`bridge.errors`."""
+
+    @property
+    def read_ends(self) -> Mapping[Place, int]:
+        """The end offset up to which the last `read` has read."""
 
     def read(self) -> ParkedLedger:
         """Everything that is committed."""

@@ -1,6 +1,7 @@
 """The publisher lane of the relay's machine: one transaction at a time."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import islice
 
 from bridge.core.batching import Step, rows_taken
@@ -17,12 +18,14 @@ from bridge.core.effects import (
     Superseded,
     Verdict,
 )
+from bridge.core.last_events import last_events_after
 from bridge.core.unmarked import TransactionId
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.heads import HeadRecords
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import named, named_of_rows, transaction_header
 from bridge.errors import BridgeError, FencedError, UnavailableError
+from bridge.kafka.offsets import Place
 from bridge.relay.aftermath import Aftermath
 from bridge.relay.ports import CursorStore, Ownership, ParkedStore, Publisher, Siblings, failed
 from bridge.relay.runtime import Runtime
@@ -42,6 +45,7 @@ class PublisherLane:
         chunk_steps: steps produced between two looks at the clock.
         fence_wait_ms: how long a rival may take to commit its first cursor.
         heads: makes the records of what is published of each entity, where the cursor does not say.
+        recalled_heads: tells, once, up to where the journal has read those records.
     """
 
     def __init__(
@@ -57,7 +61,9 @@ class PublisherLane:
         fence_wait_ms: float = 5_000.0,
         chunk_steps: int = 500,
         heads: HeadRecords | None = None,
+        recalled_heads: Callable[[], Mapping[Place, int]] = dict,
     ) -> None:
+        self._recalled_heads = recalled_heads
         self.publisher = publisher
         self._aftermath = aftermath
         self._transaction = TransactionId(0, 0)
@@ -93,16 +99,24 @@ class PublisherLane:
                 return self._open(effect)
             case ReadCursor():
                 try:
-                    return self._read_cursor()
+                    read = self._read_cursor()
                 except BridgeError as e:
-                    return failed(e)
+                    read = failed(e)
+                return self._unless_failed(read)
             case Publish():
-                return self._publish(effect, meanwhile)
+                return self._unless_failed(self._publish(effect, meanwhile))
             case ConfirmFencing():
-                return self._confirm_fencing(effect)
+                return self._aftermath.confirm_cursor() or self._confirm_fencing(effect)
+
+    def _unless_failed(self, outcome: Outcome[OutboundRecord]) -> Outcome[OutboundRecord]:
+        """Forget the reads after a failure: nothing relies on them any more."""
+        if isinstance(outcome, Failed):
+            self._aftermath.guard.clear()
+        return outcome
 
     def _open(self, effect: OpenPublisher) -> Opened | Failed:
         """Before it fences anybody, and after it has: a relay that was frozen in between fences."""
+        self._aftermath.guard.clear()
         if failure := self._not_held() or self.publisher.open(effect.batch_bytes):
             return failure
         return self._not_held() or Opened()
@@ -125,6 +139,7 @@ class PublisherLane:
         self._is_first = cursor is None
         # Only the producer that was opened before changes either: they agree.
         ledger = self._parked.read()
+        self._aftermath.guard.note(self._parked.read_ends, state=True)
         parked = tuple(ledger.entities.values())
         if cursor is None and parked:
             # Unless a successor wrote both just now. That is no lost cursor: our claim is fenced.
@@ -157,11 +172,15 @@ class PublisherLane:
             if late or self._hurried:
                 break
         heads = () if self._heads is None else self._heads.behind(steps[:sent])
-        if heads and (failure := self.publisher.send([named(r, begins, begun) for r in heads])):
+        state = [named(record, begins, begun) for record in (*heads, *self._aftermath.probes())]
+        if state and (failure := self.publisher.send(state)):
             return failure
         taken = rows_taken(steps[:sent])
         cursor = effect.cursor.moved(steps[sent - 1].position, taken, self._runtime.wall_ms())
-        if failure := self.publisher.commit(encode_cursor(cursor), [begins]):
+        cursor = replace(cursor, last_events=last_events_after(effect.cursor, steps[:sent]))
+        guard = self._aftermath.guard
+        guard.note(self._recalled_heads(), state=True)
+        if failure := self.publisher.commit(encode_cursor(cursor), [begins], guard.check):
             return failure
         self._transaction = self._transaction.next
         if self._is_first:

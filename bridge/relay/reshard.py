@@ -13,12 +13,13 @@ from bridge.core.resharding import ReshardPlan, final_cursor, meeting_place, mer
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.parked_moves import moved_away, moved_here
 from bridge.envelope.records import OutboundRecord
+from bridge.envelope.routing import require_same_routing
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.opening import open_journal
 from bridge.kafka.brokers import brokers_of
 from bridge.kafka.cursors import KafkaCursorStore
-from bridge.kafka.from_config import cursor_store, parked_store
+from bridge.kafka.from_config import cursor_store, parked_store, routing_of
 from bridge.kafka.topics import cursor_topic_name, dead_letter_topic_name, parked_topic_name
 from bridge.relay.assemble import process_name, require_nobody
 from bridge.relay.fenced_commit import Change, commit_fenced
@@ -63,6 +64,8 @@ class Resharder:
         """
         require_nobody(self._config, self._journal, self._brokers)
         self._require_even_topics()
+        for cursor in self.plan.old.values():
+            require_same_routing(cursor, routing_of(self._config, self._journal))
         if self.plan.is_done:
             return
         place = self._aligned_place() if self.plan.finished else self._align()

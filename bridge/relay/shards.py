@@ -15,7 +15,13 @@ from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.opening import open_health, open_journal
 from bridge.kafka.brokers import Brokers
 from bridge.kafka.cursors import KafkaSiblings
-from bridge.kafka.from_config import cursor_store, parked_store, published_heads, topic_names
+from bridge.kafka.from_config import (
+    cursor_store,
+    parked_store,
+    published_heads,
+    routing_of,
+    topic_names,
+)
 from bridge.kafka.heads import KafkaHeads
 from bridge.kafka.membership import GroupMembership
 from bridge.kafka.publisher import KafkaPublisher
@@ -190,7 +196,12 @@ class RelayShards:
                     stored_in=_stored_in(config.journals[journal]),
                 ),
                 TopicCatalog(
-                    self._brokers.topics, names, prefix, config.topics.max_topics, self._shards
+                    self._brokers.topics,
+                    names,
+                    prefix,
+                    config.topics.max_topics,
+                    self._shards,
+                    compacted=[topic for topic, _ in internal] + ([heads.name] if heads else []),
                 ),
                 parking,
                 parked_store(config, journal, shard, settings),
@@ -201,6 +212,7 @@ class RelayShards:
                 runtime,
                 self._step.sieve if self._step else None,
                 heads=heads,
+                routing=routing_of(config, journal),
             ),
             PublisherLane(
                 publisher,
@@ -214,6 +226,7 @@ class RelayShards:
                 config.relay.transaction_max_ms,
                 runtime,
                 heads=self._heads,
+                recalled_heads=clients.heads.take_recalled_ends if clients.heads else dict,
             ),
             runtime,
             shard,
@@ -264,6 +277,7 @@ class RelayShards:
             shard=shard,
             shards=self._shards,
             resharding=None if self._step is None else self._step.change,
+            routing=routing_of(self._config, self._journal),
         )
         # The end of what a sieve holds back has to be committed like an idle relay's place.
         if self._step is not None and self._step.sieve is not None:

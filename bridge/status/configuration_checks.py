@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
 
-from bridge.config import Config, Journal
+from bridge.config import Config, Journal, Topics
 from bridge.config.security import KafkaSecurity
 from bridge.envelope.naming import TopicNames, broker_form
 from bridge.kafka.from_config import topic_names
@@ -16,7 +16,6 @@ ABOUT = "configuration"
 
 def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Checked]:
     """Say what will be used; nothing is connected."""
-    topics = config.topics
     yield Checked("ok", ABOUT, f"app {config.app}, brokers {config.kafka.bootstrap_servers}")
     security = KafkaSecurity(config.kafka.properties)
     yield Checked("ok", ABOUT, f"Kafka protocol {security}")
@@ -29,9 +28,15 @@ def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Che
             f"ordering {_ordering(journal)}, start {journal.start}"
         )
         yield Checked("ok", ABOUT, what)
-        yield from _check_map(config, topic_names(config, name))
+        if journal.topics is not None:
+            yield Checked("ok", ABOUT, f"journal {name}: {_topics(config.topics_of(name))}")
+        yield from _check_map(config.topics_of(name), topic_names(config, name))
+    yield Checked("ok", ABOUT, _topics(config.topics))
+
+
+def _topics(topics: Topics) -> str:
     complete = f", all events to {topics.all}" if topics.all else ""
-    yield Checked("ok", ABOUT, f"topics {topics.name}, {topics.partitions} partitions{complete}")
+    return f"topics {topics.name}, {topics.partitions} partitions{complete}"
 
 
 def colliding(names: Iterable[str]) -> list[tuple[str, str]]:
@@ -49,9 +54,9 @@ def _ordering(journal: Journal) -> str:
     return journal.strategy
 
 
-def _check_map(config: Config, names: TopicNames) -> Iterator[Checked]:
-    mapping = config.topics.map
-    named = [*mapping.values(), *([config.topics.all] if config.topics.all else [])]
+def _check_map(topics: Topics, names: TopicNames) -> Iterator[Checked]:
+    mapping = topics.map
+    named = [*mapping.values(), *([topics.all] if topics.all else [])]
     for one, other in colliding(named):
         what = f"topics {one} and {other} differ only in '.' and '_': brokers refuse that"
         yield Checked("error", ABOUT, what, "rename one of them under topics.map or topics.all")

@@ -5,12 +5,14 @@ from contextlib import closing
 
 from bridge.config import Config
 from bridge.core.cursor import Cursor, furthest_behind
+from bridge.envelope.routing import require_same_routing
 from bridge.errors import OperatorError
 from bridge.journals.health import JournalHealth
 from bridge.journals.opening import open_installer
 from bridge.journals.witness import REANCHOR
 from bridge.kafka.cursors import CommittedCursor
-from bridge.kafka.from_config import kafka_topics, topic_names
+from bridge.kafka.from_config import kafka_topics, routing_of, topic_names
+from bridge.kafka.topic_requirements import uneven_partitions
 from bridge.kafka.topics import (
     COMPACTED_TOPIC_CONFIG,
     TAG_TOPIC_CONFIG,
@@ -101,6 +103,7 @@ class _JournalTopics:
                 yield trouble(self._about, e)
                 return
             yield from self._check_cursors(found, health)
+            yield from self._check_routing(found)
             cursor = furthest_behind(one.cursor for one in found)
             yield from self._check_tag_topics(cursor, health, tag_topics)
 
@@ -160,6 +163,13 @@ class _JournalTopics:
         if refusal := numbering_problem(self._config, self._name, health, found[0].cursor):
             yield trouble(self._about, refusal)
 
+    def _check_routing(self, found: list[CommittedCursor]) -> Iterator[Checked]:
+        try:
+            for one in found:
+                require_same_routing(one.cursor, routing_of(self._config, self._name))
+        except OperatorError as e:
+            yield trouble(self._about, e)
+
     def _check_tag_topics(
         self, cursor: Cursor | None, health: JournalHealth, tag_topics: set[str]
     ) -> Iterator[Checked]:
@@ -174,6 +184,8 @@ class _JournalTopics:
         yield from check_known_topics(self._about, stored, facts)
         waiting = waiting_rows(self._config, self._name, health, cursor)
         for topic, settings in (found[name] for name in sorted(found.keys() - internal)):
+            if problem := uneven_partitions(topic, self._config.relay.shards):
+                yield Checked("error", self._about, problem, "recreate it with other partitions")
             yield from check_tag_topic(self._about, topic, settings, waiting, self._now_ms)
 
     def _check_names(self, wanted: set[str], limit: int) -> Iterator[Checked]:
@@ -182,6 +194,12 @@ class _JournalTopics:
                 what = f"topics {one} and {other} differ only in '.' and '_': brokers refuse that"
                 hint = "give one of the tags another topic name under topics.map"
                 yield Checked("error", self._about, what, hint)
+        for name in sorted(wanted):
+            if owner := self._names.taken_by(name):
+                what = f"a tag's topic {name} belongs to journal {owner}"
+                yield Checked(
+                    "error", self._about, what, "give the tag another name under topics.map"
+                )
         if len(wanted) > limit:
             what = f"its tags need {len(wanted)} topics, topics.max_topics is {limit}"
             hint = "raise topics.max_topics, or choose tags by topics.include and topics.exclude"

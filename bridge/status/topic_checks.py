@@ -4,9 +4,10 @@ from collections.abc import Iterator, Mapping
 
 from bridge.core.cursor import TopicIdentity
 from bridge.envelope.records import TopicFacts
-from bridge.errors import OperatorError
+from bridge.errors import OperatorError, SetupError
 from bridge.journals.health import Lag
 from bridge.kafka.topic_identity import require_same
+from bridge.kafka.topic_requirements import require_not_compacted
 from bridge.status.checked import Checked, trouble
 
 __all__ = [
@@ -86,12 +87,13 @@ def _findings(
     about: str, facts: TopicFacts, settings: Mapping[str, str], waiting: Lag | None, now_ms: int
 ) -> Iterator[Checked]:
     topic = f"topic {facts.name}"
-    if "compact" in settings.get("cleanup.policy", ""):
-        what = f"{topic} is compacted: all but the last event of each entity would be lost"
-        yield Checked("error", about, what, "set cleanup.policy=delete")
+    try:
+        require_not_compacted(facts)
+    except SetupError as e:
+        yield trouble(about, e)
     if facts.max_message_bytes < _DEFAULT_MESSAGE_BYTES:
         what = f"{topic} has max.message.bytes={facts.max_message_bytes}"
-        yield Checked("warning", about, what, "the relay stops at an event that is larger")
+        yield Checked("warning", about, what, "a larger event cannot be published")
     if settings.get("retention.bytes", "-1") != "-1":
         what = f"{topic} has retention.bytes={settings['retention.bytes']}: events get lost by size"
         yield Checked("warning", about, what, "set retention.bytes=-1 if it is to be rebuilt from")
@@ -114,7 +116,7 @@ def _times(about: str, facts: TopicFacts, waiting: Lag | None, now_ms: int) -> I
     }
     for name, limit in limits.items():
         if 0 <= limit < _FAR_MS:
-            what = f"topic {facts.name} has {name}={limit}: the relay stops at an event beyond it"
+            what = f"topic {facts.name} has {name}={limit}: an event beyond it cannot be published"
             yield Checked("warning", about, what, _UNLIMITED[name])
 
 

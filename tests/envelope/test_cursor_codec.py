@@ -9,7 +9,15 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from bridge.core.cursor import Cursor, JournalIdentity, Resharding, TopicIdentity
+from bridge.core.cursor import (
+    Cursor,
+    EventDigest,
+    JournalIdentity,
+    LastEvents,
+    Resharding,
+    Routing,
+    TopicIdentity,
+)
 from bridge.core.gtids import Gtid, GtidState
 from bridge.core.id_ranges import IdRanges
 from bridge.core.lateness import Lateness
@@ -164,6 +172,20 @@ def test_bytes_of_the_fourth_version_are_read_for_ever(kind: str) -> None:
     assert decode_cursor(golden) == _FOURTH[kind]
 
 
+_FIFTH = replace(
+    _GOLDEN_CURSORS["window"],
+    routing=Routing("shop.{tag}", (("paid", "payments"),), "shop-all", "layout bridge"),
+    last_events=LastEvents(
+        "w-0", (EventDigest("order-ж", 17, 4_000_000_000), EventDigest("\udcff", 1, None))
+    ),
+)
+
+
+def test_bytes_of_the_fifth_version_are_read_for_ever() -> None:
+    golden = bytes.fromhex((_GOLDEN / "cursor-v5-window.hex").read_text())
+    assert decode_cursor(golden) == decode_cursor(encode_cursor(_FIFTH)) == _FIFTH
+
+
 def test_bytes_of_the_third_version_are_read_for_ever() -> None:
     golden = bytes.fromhex((_GOLDEN / "cursor-v3-gaps.hex").read_text())
     assert decode_cursor(golden) == _THIRD
@@ -184,7 +206,7 @@ def test_bytes_of_the_first_version_are_read_for_ever(kind: str) -> None:
 def test_every_golden_file_belongs_to_a_test() -> None:
     names = {f"cursor-v1-{kind}.hex" for kind in _GOLDEN_CURSORS}
     names |= {f"cursor-v2-window{kind}.hex" for kind in _SECOND}
-    names |= {"cursor-v3-gaps.hex"}
+    names |= {"cursor-v3-gaps.hex", "cursor-v5-window.hex"}
     names |= {f"cursor-v4-{kind}.hex" for kind in _FOURTH}
     assert {path.name for path in _GOLDEN.iterdir()} == names
 

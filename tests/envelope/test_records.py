@@ -45,13 +45,18 @@ def _batch_size(record: OutboundRecord) -> int:
         body += _varint(len(field)) + field
     body += _varint(len(record.headers))
     for name, value in record.headers:
-        for text in (name.encode(), value.encode()):
+        for text in (name.encode(), _bytes(value)):
             body += _varint(len(text)) + text
     header = 8 + 4 + 4 + 1 + 4 + 2 + 4 + 8 + 8 + 8 + 2 + 4 + 4
     return header + len(_varint(len(body))) + len(body)
 
 
-_NAME = _TEXT.map(lambda text: f"x-{text}")  # never the name of one of our own headers
+def _bytes(value: str | bytes) -> bytes:
+    return value if isinstance(value, bytes) else value.encode()
+
+
+# Never the name of one of our own headers, nor one that the client would truncate.
+_NAME = _TEXT.map(lambda text: f"x-{text}".replace("\0", ""))
 _EVENTS = st.builds(
     row,
     _TEXT,
@@ -94,7 +99,7 @@ def test_the_size_is_the_one_of_another_client(event: JournalRow) -> None:
         base_sequence=0,
         batch_size=10**6,
     )
-    headers = [(name, value.encode()) for name, value in record.headers]
+    headers = [(name, _bytes(value)) for name, value in record.headers]
     builder.append(0, record.timestamp_ms, record.key, record.value, headers)
     size = len(builder.build())
     assert size == _batch_size(record)

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from tests.integration.sqlite_stage import SqliteStage
 from tests.integration.stage import Stage
 from tests.services import KafkaBroker, ServiceMissingError, resolve_kafka
 
@@ -62,3 +63,9 @@ def fragile_stage(
     """A stage whose broker may be harmed; it is started again if need be."""
     yield Stage(tmp_path, database_url, fragile_kafka.bootstrap_servers, app)
     fragile_kafka.wait_until_ready()
+
+
+@pytest.fixture
+def sqlite_stage(tmp_path: Path, kafka: KafkaBroker, app: str) -> SqliteStage:
+    """A journal in a file, on the shared broker."""
+    return SqliteStage(tmp_path, kafka.bootstrap_servers, app)

@@ -30,11 +30,13 @@ class SimBroker(MemoryBroker):
 
     Attributes:
         leader_epoch: of all partitions; another one leads them after each outage.
+        deposed: last stable offset and end of partitions, as their former leader still tells them.
     """
 
     def __init__(self, truth: Truth, rng: Random, counts: Counter[str]) -> None:
         super().__init__()
         self.leader_epoch = 1
+        self.deposed: dict[tuple[str, int], tuple[int, int]] = {}
         self._counts = counts
         self._truth = truth
         self._rng = rng
@@ -56,12 +58,12 @@ class SimBroker(MemoryBroker):
         self._committed.discard(session)
         super().begin(session)
 
-    def produce(self, session: Session, record: OutboundRecord) -> None:
+    def produce(self, session: Session, record: OutboundRecord) -> int:
         """See the base."""
-        super().produce(session, record)
+        offset = super().produce(session, record)
         transaction = self._owners[session.transactional_id].transaction
-        offset = self.end(record.topic, record.partition) - 1
         self._written.setdefault(id(transaction), []).append((offset, record))
+        return offset
 
     def commit(self, session: Session) -> None:
         """Commit; asked again for what is committed already, say yes as Kafka does."""

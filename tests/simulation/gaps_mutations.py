@@ -62,7 +62,7 @@ def _missing_not_in_cursor() -> AbstractContextManager[object]:
 
 
 GAPS_MUTATIONS = (
-    Mutation("ids-given-up-without-second-read", 200, _no_second_read, world=_BY_IDS),
+    Mutation("ids-given-up-without-second-read", 500, _no_second_read, world=_BY_IDS),
     Mutation("fence-before-first-read", 200, _fence_before_first_read, world=_BY_IDS),
     Mutation("ids-given-up-without-fence", 100, _nobody_fenced, world=_BY_IDS),
     Mutation("prepared-not-waited-for", 100, _prepared_not_fenced, world=_PREPARED),

@@ -28,6 +28,7 @@ _STEPS_BETWEEN = {
     "rebalance": 500,
     "cut_off": 400,
     "lost_marks": 20,
+    "stale_leader": 250,
 }
 """Mean number of steps between two faults of a kind."""
 
@@ -63,6 +64,7 @@ class Mischief:
         self._next = {name: self._gap(name) for name in _STEPS_BETWEEN if name in plan.faults}
         self._broker_up_ms = 0.0
         self._led_again_ms: dict[tuple[str, int], float] = {}
+        self._deposed_until_ms = 0.0
         self._backup: AbstractContextManager[None] | None = None
         self._backup_witnesses: set[str] = set()
 
@@ -81,13 +83,15 @@ class Mischief:
         if now_ms >= self._broker_up_ms and not self._field.broker.reachable:
             self._field.broker.reachable = True
             self._field.broker.leader_epoch += 1
+        if now_ms >= self._deposed_until_ms:
+            self._field.broker.deposed.clear()
         for place in [p for p, at_ms in self._led_again_ms.items() if now_ms >= at_ms]:
             del self._led_again_ms[place]
             self._field.broker.lead(*place, led=True)
 
     def end(self) -> None:
         """Nothing is held up any more."""
-        self._broker_up_ms = 0.0
+        self._broker_up_ms = self._deposed_until_ms = 0.0
         self._led_again_ms = dict.fromkeys(self._led_again_ms, 0.0)
         self.let_up(0.0)
         for life in self._alive():
@@ -109,6 +113,9 @@ class Mischief:
                 self._broker_up_ms = field.scheduler.now_ms + rng.choice((20.0, 900.0, 12_000.0))
             case "lost_marks":
                 return self._lose_leaders(rng)
+            case "stale_leader":
+                self._depose_leader(rng)
+                return False  # counted when it answers
             case "rebalance":
                 for group in field.groups:
                     group.mix()
@@ -147,6 +154,20 @@ class Mischief:
             self._led_again_ms[place] = now_ms + rng.choice((5.0, 300.0, 6_000.0))
             broker.lead(*place, led=False)
         return True
+
+    def _depose_leader(self, rng: Random) -> None:
+        """A broker loses some partitions without knowing, and goes on telling their old ends."""
+        broker = self._field.broker
+        if broker.deposed or not broker.reachable:
+            return
+        led = [
+            (name, number)
+            for name, topic in broker.topics().items()
+            for number, partition in enumerate(topic.partitions)
+            if partition.has_leader and rng.random() < 0.4
+        ]
+        broker.deposed = broker.ends(led)
+        self._deposed_until_ms = self._field.scheduler.now_ms + rng.choice((3_000.0, 30_000.0))
 
     def _take_over(self, rng: Random) -> bool:
         """Another relay begins while the old one lives on, and has to find out by itself."""

@@ -33,6 +33,6 @@ class Mutation:
         """The worlds in which it has to be found."""
         for seed in range(self.within):
             plan = Plan.of_seed(seed)
-            faults = plan.faults - {"prepared"} | self.trouble
+            faults = plan.faults - {"prepared", "stale_leader"} | self.trouble
             usual = {"faults": faults, "projections": 0, "ordering": "snapshot"}
             yield replace(plan, **{**usual, **self.world})

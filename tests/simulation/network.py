@@ -42,6 +42,7 @@ _CHANCE = {
     "unknown_commit": 0.25,
     "duplicate_response": 0.15,
     "slow": 0.006,
+    "stale_leader": 0.7,
 }
 """How often a call is hit by a fault that is switched on."""
 
@@ -125,15 +126,21 @@ class BrokerLink(MemoryBroker):
 
     def end(self, topic: str, partition: int) -> int:
         """See the base."""
-        return self.ask(lambda: self._broker.end(topic, partition))
+        return self.ask(lambda: self._told((topic, partition))[1])
 
     def stable(self, topic: str, partition: int) -> int:
         """See the base."""
-        return self.ask(lambda: self._broker.stable(topic, partition))
+        return self.ask(lambda: self._told((topic, partition))[0])
 
     def ends(self, places: Iterable[tuple[str, int]]) -> dict[tuple[str, int], tuple[int, int]]:
         """See the base."""
-        return self.ask(lambda: self._broker.ends(places))
+        return self.ask(lambda: {place: self._told(place) for place in self._broker.ends(places)})
+
+    def _told(self, place: tuple[str, int]) -> tuple[int, int]:
+        """Last stable offset and end, from the leader or from one that was deposed."""
+        true = self._broker.stable(*place), self._broker.end(*place)
+        stale = self._broker.deposed.get(place)
+        return stale if stale and stale != true and self._weather.hits("stale_leader") else true
 
     def written(self, topic: str, partition: int) -> list[StoredRecord]:
         """See the base."""
@@ -151,9 +158,9 @@ class BrokerLink(MemoryBroker):
         """See the base: a client does this by itself."""
         self._broker.begin(session)
 
-    def produce(self, session: Session, record: OutboundRecord) -> None:
+    def produce(self, session: Session, record: OutboundRecord) -> int:
         """See the base."""
-        self.ask(lambda: self._broker.produce(session, record))
+        return self.ask(lambda: self._broker.produce(session, record))
 
     def abort(self, session: Session) -> None:
         """See the base; when it fails, nobody hears of it."""

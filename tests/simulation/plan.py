@@ -29,13 +29,14 @@ FAULTS = (
     "poison",
     "lost_marks",
     "prepared",
+    "stale_leader",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
 
 _RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4}
 """Faults that change what a world promises or goes through: in this share of the plans."""
 
-_APART = {"lost_marks": "marks", "prepared": "prepared"}
+_APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"}
 """Faults of four plans in ten, each drawn from a stream of its own: the others stay as they are."""
 
 BY_HEADS = ("watermark", "change_stream")

@@ -43,6 +43,7 @@ _SHOWN = (
     ("poison", "events that cannot be published"),
     ("released", "releases of parked entities"),
     ("restore", "restored backups"),
+    ("stale_leader", "stale answers of deposed leaders"),
     ("transactions", "writers' transactions"),
     ("relay_starts", "starts of a relay"),
     ("rows_published", "rows published"),

@@ -104,8 +104,9 @@ class SimShards:
         parked = MemoryParkedStore(self.link, PARKED, shard)
         topics = MemoryTopics(self.link, self.partitions)
         heads = HeadRecords(self.facts[HEADS]) if self.ordering in BY_HEADS else None
+        published = MemoryHeads(self.link, HEADS, self._heads_partitions(shard))
         journal_lane = JournalLane(
-            JournalLink(self._journal(shard), self.weather),
+            JournalLink(self._journal(shard, published), self.weather),
             RowEncoder(names, "/shop/orders", late=self.late),
             TopicCatalog(topics, names, "shop--", 50, self.shards),
             parking,
@@ -141,15 +142,15 @@ class SimShards:
             runtime=self.runtime,
             chunk_steps=2,
             heads=heads,
+            recalled_heads=published.take_recalled_ends,
         )
         return RelayDriver(machine, journal_lane, publisher_lane, self.runtime)
 
-    def _journal(self, shard: int) -> Journal:
+    def _journal(self, shard: int, heads: MemoryHeads) -> Journal:
         limits, token = PageLimits(5, 10_000), lambda: f"witness-{next(self.tokens)}"
         if self.ordering in BY_HEADS:
             fed = self.ordering == "change_stream"
             store = StoreLink(self.database, self.weather, token, shard, fed=fed)
-            heads = MemoryHeads(self.link, HEADS, self._heads_partitions(shard))
             owned = Shard(shard, self.shards)
             return WatermarkJournal(store, heads, limits, _LOOKS, owned, self.runtime.clock_ms)
         if self.ordering == "gaps":

@@ -67,6 +67,7 @@ class _SimConsumers(ConsumerSubject):
         weather = Weather(plan, Streams(plan), scheduler, Counter())
         weather.calm = True
         # What a world's broker adds is for the ground truth, and of no concern to a reader.
+        kafka.broker.deposed = {}
         self._link = BrokerLink(cast("SimBroker", kafka.broker), weather, self._process)
 
     def consumer(self) -> SimConsumer:

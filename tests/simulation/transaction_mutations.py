@@ -19,11 +19,14 @@ from bridge.kafka.memory_broker import BrokerError, MemoryBroker
 from bridge.relay import aftermath
 from bridge.relay.aftermath import Aftermath, Recalled
 from bridge.relay.publisher_lane import PublisherLane
+from bridge.relay.stale_reads import StaleReadGuard
 from tests.simulation.mutation import Mutation
 
 __all__ = ["TRANSACTION_MUTATIONS"]
 
 _UNKNOWN = frozenset({"unknown_commit"})
+_STALE = frozenset({"stale_leader", "crash", "unavailable"})
+_BY_HEADS = {"ordering": "watermark"}
 _OUTAGES = {"faults": frozenset({"lost_marks"}), "relays": 1, "shards": 0, "steps": 2_000}
 
 
@@ -117,7 +120,18 @@ def _nothing_restored() -> AbstractContextManager[object]:
     return patch.object(aftermath, "committed_unseen", lambda *_: [])
 
 
+def _ends_believed(topic: str) -> AbstractContextManager[object]:
+    check = StaleReadGuard.check
+
+    def without(guard: StaleReadGuard, offsets: Any) -> Failed | None:
+        return check(guard, {place: at for place, at in offsets.items() if topic not in place[0]})
+
+    return patch.object(StaleReadGuard, "check", without)
+
+
 TRANSACTION_MUTATIONS = (
+    Mutation("stale-cursor-believed", 200, lambda: _ends_believed("--"), _STALE),
+    Mutation("stale-heads-believed", 300, lambda: _ends_believed("--heads"), _STALE, _BY_HEADS),
     Mutation("no-fence", 100, _no_fence),
     Mutation("cursor-before-records", 100, lambda: _cursor_outside(first=True)),
     Mutation("cursor-after-records", 100, lambda: _cursor_outside(first=False)),

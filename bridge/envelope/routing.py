@@ -1,0 +1,68 @@
+"""Decide whether a change of the configuration would move events to other topics or keys."""
+
+from bridge.core.cursor import Cursor, Routing
+from bridge.envelope.naming import TopicNames
+from bridge.errors import OperatorError, shortened
+
+__all__ = ["moves", "require_same_routing"]
+
+_SHOWN = 3
+
+
+def moves(cursor: Cursor, configured: Routing) -> list[str]:
+    """Describe each change that would split the events published so far from later ones.
+
+    A tag that gets its first topic, or is no longer relayed, moves nothing. Neither does anything
+    for a cursor that was written before cursors held the routing.
+    """
+    stored = cursor.routing
+    internal = f"{cursor.app}--"
+    used = {topic.name for topic in cursor.topics if not topic.name.startswith(internal)}
+    if stored is None or stored == configured or not used:
+        return []
+    old, new = _names(cursor, stored), _names(cursor, configured)
+    tags = {tag for tag, _ in (*stored.mapping, *configured.mapping)}
+    tags |= {tag for topic in used if (tag := old.tag_of(topic)) is not None}
+    found = [
+        f"tag {shortened(repr(tag))} from topic {before} to {after}"
+        for tag in sorted(tags)
+        if (before := old.of_tag(tag)) in used and (after := new.of_tag(tag)) != before
+    ]
+    if stored.template != configured.template:
+        # A name that ends in a hash does not tell its tag.
+        hashed = (name for name in sorted(used) if old.tag_of(name) is None)
+        found += [
+            f"the tag of topic {name} to {configured.template}"
+            for name in hashed
+            if old.may_be_tag_topic(name) and name != stored.everything
+        ]
+    if stored.everything in used and configured.everything not in (None, stored.everything):
+        found.append(f"topics.all from {stored.everything} to {configured.everything}")
+    if stored.columns != configured.columns:
+        found.append(f"columns from ({stored.columns}) to ({configured.columns})")
+    return found
+
+
+def require_same_routing(cursor: Cursor, configured: Routing) -> None:
+    """Raise `OperatorError` if the configured routing would move events."""
+    found = moves(cursor, configured)
+    if not found:
+        return
+    more = f"; and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
+    raise OperatorError(
+        f"journal {cursor.journal}: the configuration would move events: "
+        f"{'; '.join(found[:_SHOWN])}{more}",
+        f"undo the change (journals.{cursor.journal}.topics keeps one journal's topic names), or "
+        "stop the relays and run `bridge cursors accept-routing`",
+        code="routing-changed",
+    )
+
+
+def _names(cursor: Cursor, routing: Routing) -> TopicNames:
+    return TopicNames(
+        app=cursor.app,
+        journal=cursor.journal,
+        template=routing.template,
+        mapping=dict(routing.mapping),
+        everything=routing.everything,
+    )

@@ -1,0 +1,58 @@
+"""A relay that is told an old end offset publishes nothing twice.
+
+The broker is real; the answer of its deposed predecessor is replayed.
+"""
+
+import pytest
+
+from bridge.config import load_config
+from bridge.kafka.from_config import kafka_settings
+from bridge.kafka.partition_log import PartitionLog
+
+
+def _end(stage, topic):
+    return PartitionLog(kafka_settings(load_config(stage.bridge.config, {})), topic, 0).span()
+
+
+def _answer_once(monkeypatch, topic, span):
+    """Make the next request for the topic's offsets get `span`; the list is empty afterwards."""
+    answers, true_span = [span], PartitionLog.span
+
+    def told(log, **options):
+        stale = answers and log.shown == f"{topic}[0]"
+        return answers.pop() if stale else true_span(log, **options)
+
+    monkeypatch.setattr(PartitionLog, "span", told)
+    return answers
+
+
+@pytest.mark.parametrize("runs_since", [1, 3], ids=["witness still valid", "witness replaced"])
+def test_an_old_cursor_is_not_believed(sqlite_stage, monkeypatch, runs_since):
+    stage, topic = sqlite_stage, f"{sqlite_stage.app}--orders--cursors"
+    stage.add("e", 1)
+    assert stage.drain().code == 0
+    old = _end(stage, topic)
+    for number in range(2, 2 + runs_since):
+        stage.add("e", number)
+        assert stage.drain().code == 0
+
+    left = _answer_once(monkeypatch, topic, old)
+    ended = stage.drain()
+    assert (ended.code, left, "a former leader has answered" in ended.err) == (0, [], True), (
+        ended.err
+    )
+    assert stage.published() == [("red", f"e/{n}") for n in range(1, 2 + runs_since)]
+
+
+def test_an_old_list_of_parked_entities_is_not_believed(sqlite_stage, monkeypatch):
+    stage, topic = sqlite_stage, f"{sqlite_stage.app}--orders--parked"
+    stage.add("e", 1)
+    assert stage.drain().code == 0
+    old = _end(stage, topic)
+    stage.add("e", 2, payload=None)
+    stage.drain()
+    stage.add("e", 3)
+
+    left = _answer_once(monkeypatch, topic, old)
+    assert "a former leader has answered" in stage.drain().err
+    assert (left, stage.published()) == ([], [("red", "e/1")])
