@@ -46,11 +46,23 @@ class Doubts:
         timeout_ms: how long numbers have to be missing before they are given up. They are asked
             for again and again meanwhile. It runs from the first look, never by an event's own
             time: a writer's clock may be wrong.
+
+    Attributes:
+        overflowed: an entity was turned away, as `MAX_DOUBTS` were waiting; only a sweep finds it.
+        blocked: entities that no time-out releases, as they have too many holes.
     """
 
     def __init__(self, timeout_ms: float) -> None:
         self._timeout_ms = timeout_ms
         self._known: dict[str, Doubt] = {}
+        self.overflowed = False
+        self.blocked: set[str] = set()
+
+    @property
+    def hold_events(self) -> bool:
+        """Whether an event that exists waits for a missing one, and a time-out will release it."""
+        waiting = (pid for pid, doubt in self._known.items() if doubt.last > doubt.missing[1])
+        return any(pid not in self.blocked for pid in waiting)
 
     def missing(
         self, persistence_id: str, gap: IdRange, up_to: int, last: int, now_ms: float
@@ -62,6 +74,7 @@ class Doubts:
         """
         before = self._known.get(persistence_id)
         if before is None and len(self._known) >= MAX_DOUBTS:
+            self.overflowed = True
             return
         doubt = Doubt((gap[0], up_to), last, now_ms, 1, now_ms + _LOOK.delay_ms(1))
         if before is not None:
@@ -99,6 +112,7 @@ class Doubts:
     def settled(self, persistence_id: str) -> None:
         """Nothing of the entity is missing any more."""
         self._known.pop(persistence_id, None)
+        self.blocked.discard(persistence_id)
 
     def outlasts(self, persistence_id: str, numbers: IdRange, now_ms: float) -> bool:
         """Whether these numbers have been missing for so long that they can be given up."""

@@ -225,7 +225,7 @@ class PageRead(Generic[R]):
         batch_bytes: most bytes of a record batch that all these topics take.
         read_at_ms: the reader's clock, milliseconds since 1970-01-01 UTC.
         passed: further rows of the page, which are not this relay's to publish.
-        late, stalled, rests, checkpoint: as of a page.
+        late, stalled, rests, checkpoint, pending, blocked: as of a page.
     """
 
     rows: Sequence[EncodedRow[R]]
@@ -240,6 +240,8 @@ class PageRead(Generic[R]):
     stalled: str | None = None
     rests: bool = False
     checkpoint: bool = False
+    pending: bool = False
+    blocked: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -94,6 +94,7 @@ class RelayMachine(Generic[R]):
         self._opened_bytes = batch_bytes
         self._claimed = self._owned = False
         self._witness_unnamed = False
+        self._blocked: str | None = None
         self._suspect: BridgeError | None = None
         self._end: BridgeError | None = None
         self._failures = 0
@@ -164,7 +165,7 @@ class RelayMachine(Generic[R]):
             self._start_over(Phase.OPENING)
             return self._approach()
         if self._has_read_enough():
-            self._end, self.phase = self.intake.halt, Phase.STOPPED
+            self._end, self.phase = self.intake.halt or self._not_caught_up(), Phase.STOPPED
             return Stop(self._end)
         return WaitUntil(self._upkeep.poll_at_ms if self._lane is None else now_ms + _LANE_WAIT_MS)
 
@@ -187,6 +188,15 @@ class RelayMachine(Generic[R]):
     def _has_read_enough(self) -> bool:
         releasing = self._releases.first(self.intake.parked) is not None
         return self._must_end() or (self._is_caught_up() and not releasing)
+
+    def _not_caught_up(self) -> OperatorError | None:
+        if self._blocked is None:
+            return None
+        return OperatorError(
+            f"journal {self._settings.journal}: {self._blocked}",
+            "everything else is published; the log names each one as `entity_waits_for_good`",
+            code="event-order",
+        )
 
     def _is_caught_up(self) -> bool:
         return self._drained and self._settings.until_caught_up
@@ -311,7 +321,8 @@ class RelayMachine(Generic[R]):
     def _page_read(self, effect: ReadPage, page: PageRead[R], now_ms: float) -> None:
         if self._takes_less(page):
             return
-        self._read_position, self._drained = page.end, page.drained
+        self._read_position, self._drained = page.end, page.drained and not page.pending
+        self._blocked = page.blocked
         self.stats.stalled = page.stalled
         if page.rows or page.passed:
             self._upkeep.rows_read()

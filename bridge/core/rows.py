@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from bridge.core.positions import Place, Position
 
-__all__ = ["JournalRow", "Page", "RowKey", "UnreadableRow"]
+__all__ = ["JournalRow", "Page", "RowKey", "UnreadableRow", "placed"]
 
 
 class RowKey(NamedTuple):
@@ -68,6 +68,16 @@ class UnreadableRow(JournalRow):
         return marked
 
 
+def placed(row: JournalRow, place: Place) -> JournalRow:
+    """Return the row with another place; unlike `_replace`, it keeps an unreadable row's reason."""
+    moved = JournalRow(*row[:-1], place)
+    if not isinstance(row, UnreadableRow):
+        return moved
+    return UnreadableRow.of(
+        moved, row.reason, payload_bytes=row.payload_bytes, tags_known=row.tags_known
+    )
+
+
 @dataclass(frozen=True, slots=True)
 class Page:
     """Rows in publishing order, and where they are in the journal.
@@ -83,6 +93,8 @@ class Page:
         stalled: why nothing is read beyond some row, None if nothing is in the way.
         rests: nothing is to be read for the moment, though not everything was looked at.
         checkpoint: there are no rows, and `end` is to be committed all the same.
+        pending: events were found that wait for missing ones, until these come or time out.
+        blocked: why events that were found will not come without an operator; None if all will.
     """
 
     rows: Sequence[JournalRow]
@@ -93,3 +105,5 @@ class Page:
     stalled: str | None = None
     rests: bool = False
     checkpoint: bool = False
+    pending: bool = False
+    blocked: str | None = None

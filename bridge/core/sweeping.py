@@ -41,6 +41,7 @@ class Sweep:
 
     Attributes:
         complete: one has ended that came upon everything that was there at the first look.
+        owed: the sweep that `repeat` has asked for has not ended yet.
     """
 
     def __init__(
@@ -54,7 +55,12 @@ class Sweep:
         self._listing: _Listing | None = None
         self._began: Moment | None = None
         self._ripe_at_ms: int | None = None
-        self.complete = False
+        self.complete = self.owed = False
+
+    def repeat(self) -> None:
+        """Ask for a whole further sweep, at once."""
+        self.owed = True
+        self.hasten()
 
     def expect(self, ripe_at_ms: int) -> None:
         """Sweeps that begin from this time of the store on are complete; the first call counts."""
@@ -108,6 +114,7 @@ class Sweep:
     def _end(self, position: WatermarkPosition, now_ms: float) -> WatermarkPosition:
         if self._began is None or self._ripe_at_ms is None:
             return position  # another relay had begun it
+        self.owed = False
         self.complete = self.complete or self._began.store_ms >= self._ripe_at_ms
         sweep_ms = max(1, round(now_ms - self._began.now_ms))
         return replace(position, tally=replace(position.tally, sweep_ms=sweep_ms))

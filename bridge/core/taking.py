@@ -105,6 +105,9 @@ class Taker:
         )
         if found.full:
             self.full.add(pid)
+            self.doubts.blocked.add(pid)
+        elif found.taken:
+            self.doubts.blocked.discard(pid)
         reached = max(head.last, rows[-1].sequence_nr if rows else 0)
         if found.missing is not None:
             self.doubts.missing(pid, found.missing, reached - 1, last, read_ms)

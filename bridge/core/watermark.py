@@ -22,12 +22,13 @@ from bridge.core.index_looks import IndexLooks, index_key
 from bridge.core.looking import Found, Look, Moment, Pace, WatermarkSettings
 from bridge.core.paging import PageLimits
 from bridge.core.positions import WatermarkPosition
-from bridge.core.rows import JournalRow, Page, RowKey
+from bridge.core.rows import Page, RowKey, placed
 from bridge.core.sightings import Sightings
 from bridge.core.store_questions import AskFeedEnd, AskStoreTime, AskTime, EventRange, Question
 from bridge.core.sweeping import Sweep
 from bridge.core.taking import Taker
 from bridge.core.tally import Find, FoundBy, Tally
+from bridge.errors import shortened
 
 __all__ = ["Watermark", "WatermarkSettings"]
 
@@ -92,7 +93,28 @@ class Watermark:
         position = self._with_feed(position)
         drained = self._sweep.complete and not busy and not position.swept
         checkpoint = self._is_checkpoint(position, (yield AskTime()))
-        return Page((), position, position, drained, rests=not busy, checkpoint=checkpoint)
+        return Page(
+            (), position, position, drained, rests=not busy, checkpoint=checkpoint,
+            pending=drained and self._events_wait(), blocked=self._blocked(),
+        )  # fmt: skip
+
+    def _events_wait(self) -> bool:
+        doubts = self._taker.doubts
+        if doubts.hold_events:
+            return True
+        if doubts.overflowed and not doubts.blocked:
+            doubts.overflowed = False
+            self._sweep.repeat()
+        return self._sweep.owed
+
+    def _blocked(self) -> str | None:
+        blocked = self._taker.doubts.blocked
+        if not blocked:
+            return None
+        first = shortened(repr(min(blocked)))
+        return (
+            f"events of {len(blocked)} entities, {first} among them, wait for too many missing ones"
+        )
 
     def _catch_up(self) -> None:
         """Begin to find all that is there by now."""
@@ -167,7 +189,7 @@ class Watermark:
         rows, finds = [], []
         for count, (_, row, head, late, passed) in enumerate(found.taken, start=1):
             self._taker.ahead.note(row.persistence_id, head)
-            rows.append(JournalRow(*row[:-1], head.place(count)))
+            rows.append(placed(row, head.place(count)))
             ahead_ms = row.timestamp_ms - store_ms if row.timestamp_ms > skewed_ms else 0
             given_up = 0 if passed is None else passed[1] - passed[0] + 1
             finds.append(Find(by, self._taker.sightings.pop(*row[:2]), ahead_ms, given_up, late))

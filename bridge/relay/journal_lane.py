@@ -169,7 +169,8 @@ class JournalLane:
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
             passed=len(page.rows) - len(rows), late=page.late, stalled=page.stalled,
-            rests=page.rests, checkpoint=page.checkpoint,
+            rests=page.rests, checkpoint=page.checkpoint, pending=page.pending,
+            blocked=page.blocked,
         )  # fmt: skip
 
     def _read_parked(self, effect: ReadParked) -> ParkedRead[OutboundRecord]:

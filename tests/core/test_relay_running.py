@@ -1,5 +1,7 @@
 """The relay's machine at work: reading ahead, failing, going on, keeping its cursor right."""
 
+from dataclasses import replace
+
 import pytest
 
 from bridge.core.effects import (
@@ -179,3 +181,11 @@ def test_caught_up_holds_only_for_the_journal_as_it_is_attached() -> None:
     desk.publish()
     assert desk.stopped().error is None
     assert desk.sent == ["e/1"]
+
+
+def test_it_is_not_caught_up_while_events_wait_and_fails_if_some_never_come() -> None:
+    desk = Desk(until_caught_up=True).start()
+    desk.read(replace(page(end=1, drained=True), pending=True))
+    desk.rest()
+    desk.read(replace(page(end=1, drained=True), blocked="p waits"))
+    assert "p waits" in desk.stopped().error.what

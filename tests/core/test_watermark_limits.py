@@ -53,3 +53,33 @@ def test_sweeps_that_follow_each_other_keep_to_their_share_of_the_time(share: fl
     world.settle(60_000, pause_ms=5)
     allowed_ms = share * (world.now_ms - began_ms)
     assert 0.9 * allowed_ms < world.listing_ms <= allowed_ms + world.list_ms
+
+
+def _caught_up(world: UnorderedWorld):
+    """Read until a page would end `relay --until-caught-up`, and return it."""
+    for _ in range(20_000):
+        page = world.read()
+        world.commit(page)
+        if page.drained and not page.pending:
+            return page
+        world.now_ms += 1_000 if page.rests else 1
+    pytest.fail("never caught up")
+
+
+@pytest.mark.parametrize("waited_for", [MAX_DOUBTS, 2])
+def test_it_is_not_caught_up_while_events_wait_for_deleted_ones(waited_for, monkeypatch) -> None:
+    monkeypatch.setattr("bridge.core.doubts.MAX_DOUBTS", waited_for)
+    world = UnorderedWorld()
+    for pid in "abcde":
+        world.claim(pid, 3)
+        world.write(pid, 2)
+    assert _caught_up(world).blocked is None
+    assert sorted(key for key, _ in world.published) == [(p, n) for p in "abcde" for n in (4, 5)]
+
+
+def test_an_entity_that_no_time_out_releases_is_named_when_all_else_is_caught_up() -> None:
+    world = UnorderedWorld()
+    for _ in range(MAX_HOLES + 1):
+        world.claim("p", 1)
+        world.write("p")
+    assert "1 entities, 'p' among them" in _caught_up(world).blocked
