@@ -33,7 +33,7 @@ class Barrier:
     """Waits until WAL positions are durable.
 
     Args:
-        standbys: how many standbys must have flushed as well.
+        standbys: how many physical standbys must have flushed as well.
     """
 
     def __init__(self, standbys: int) -> None:
@@ -86,20 +86,21 @@ class Barrier:
         deadline = time.monotonic() + STANDBY_LIMIT_S
         text = f"{position >> 32:X}/{position & 0xFFFFFFFF:X}"
         while True:
-            row = conn.execute(load("read")["standbys"], {"lsn": text}).fetchone()
-            reached, visible, connected = row or (0, 0, 0)
+            row = conn.execute(load("barrier")["standbys"], {"lsn": text}).fetchone()
+            reached, connected, cloning, hidden = row or (0, 0, 0, 0)
             if reached >= self._standbys:
                 return
-            if connected and not visible:
+            if hidden:
                 raise SetupError(
                     "PostgreSQL hides the standbys' positions from the relay's role",
                     "grant it pg_monitor, or use durability: flushed",
                     code="database-privilege",
                 )
             if time.monotonic() > deadline:
+                clone = "; a base backup is running, which may be cloning one" if cloning else ""
                 raise UnavailableError(
                     f"PostgreSQL: {reached} of {self._standbys} standbys have flushed WAL position "
-                    f"{text}, {connected} are connected",
+                    f"{text}, {connected} physical standbys are connected{clone}",
                     "bring the standbys back; until then nothing is published",
                     code="database-standbys",
                 )

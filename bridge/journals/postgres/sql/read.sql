@@ -197,7 +197,3 @@ ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
 -- name: force_flush
 SELECT pg_logical_emit_message(true, 'bridge', '')
-
--- name: standbys
-SELECT count(*) FILTER (WHERE flush_lsn >= %(lsn)s::pg_lsn), count(flush_lsn), count(*)
-FROM pg_stat_replication
