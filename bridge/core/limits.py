@@ -15,7 +15,7 @@ STAND_IN_PREFIX = "bridge-invalid-key:"
 """Starts the id under which an event is parked if its own id or sequence number is unusable."""
 
 
-def stand_in_id(unique: bytes) -> str:
+def stand_in_id(unique: bytes | memoryview) -> str:
     """Return a stand-in id: the prefix and a SHA-256 in hex, which SQL can compute as well."""
     return STAND_IN_PREFIX + hashlib.sha256(unique).hexdigest()
 

@@ -10,7 +10,6 @@ from psycopg import sql
 from bridge.core.cursor import Cursor
 from bridge.core.positions import HistoryPosition, Position, WalPosition
 from bridge.errors import OperatorError
-from bridge.journals.postgres.source import logged_source
 from bridge.journals.postgres.statements import compose
 from bridge.journals.postgres.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.wal.behind import rows_behind
@@ -55,12 +54,11 @@ class PostgresWalSource(PostgresSource):
         before = self._listed_from
         if before is not None and place is not None and place >= before:
             return
-        statement = compose(_FILE, "list", logged=logged_source(self._table)).encode()
+        statement = compose(_FILE, "list").encode()
         for rows in rows_behind(self._url, "bridge verify", self._table, place):
             if rows:
-                places, texts = zip(*rows, strict=True)
-                lsns, numbers = zip(*places, strict=True)
-                params = {"rows": list(texts), "lsns": list(lsns), "numbers": list(numbers)}
+                keys = ((row.persistence_id, row.sequence_nr, *row.place) for row in rows)
+                params = [list(column) for column in zip(*keys, strict=True)]
                 with self._errors():
                     self._conn.execute(statement, params)
         self._listed_from = place or WalPosition(0)

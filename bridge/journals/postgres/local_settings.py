@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
-from typing import Any, Final, NamedTuple, Self
+from typing import Any, Final, NamedTuple, Self, cast
 
 import psycopg
 from psycopg import sql
@@ -61,8 +61,10 @@ class _Prelude(NamedTuple):
 
 
 @cache
-def _prelude(server_version: int) -> _Prelude:
+def _prelude(server_version: int, *, unfiltered: bool) -> _Prelude:
     settings = dict(_SETTINGS)
+    if unfiltered:
+        settings["row_security"] = "off"
     if server_version >= _HAS_TRANSACTION_TIMEOUT:
         settings["transaction_timeout"] = "0"
     statements = (f"SET LOCAL {name} = '{value}'".encode() for name, value in settings.items())
@@ -82,14 +84,14 @@ class LocalCursor(psycopg.Cursor[Any]):
         binary: bool | None = None,
     ) -> Self:
         """See psycopg."""
-        conn = self.connection
+        conn = cast("LocalConnection", self.connection)
         if isinstance(query, sql.Composable):
             query = query.as_bytes(conn)
         text = query.encode() if isinstance(query, str) else query
         idle = conn.pgconn.transaction_status == TransactionStatus.IDLE
         if not idle or _OUTSIDE_TRANSACTIONS.match(text):
             return super().execute(text, params, prepare=prepare, binary=binary)
-        prelude = _prelude(conn.pgconn.server_version)
+        prelude = conn.prelude
         if params or binary or self.format == Format.BINARY:
             # A statement with parameters cannot share a message. A pipeline is one transaction too.
             with conn.pipeline(), psycopg.Cursor(conn) as ahead:
@@ -102,7 +104,18 @@ class LocalCursor(psycopg.Cursor[Any]):
 
 
 class LocalConnection(postgres.Connection):
-    """An autocommit connection whose `transaction` blocks start with the settings."""
+    """An autocommit connection whose `transaction` blocks start with the settings.
+
+    Attributes:
+        unfiltered: a statement that row security would filter fails.
+    """
+
+    unfiltered = False
+
+    @property
+    def prelude(self) -> _Prelude:
+        """The settings for this connection."""
+        return _prelude(self.pgconn.server_version, unfiltered=self.unfiltered)
 
     @contextmanager
     def transaction(
@@ -112,6 +125,6 @@ class LocalConnection(postgres.Connection):
         outermost = self.pgconn.transaction_status == TransactionStatus.IDLE
         with super().transaction(savepoint_name, force_rollback) as transaction:
             if outermost:
-                statements = _prelude(self.pgconn.server_version).statements
+                statements = self.prelude.statements
                 self.execute(b"; ".join(statements[self.isolation_level is not None :]))
             yield transaction

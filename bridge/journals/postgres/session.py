@@ -25,7 +25,12 @@ _SETUP_TIMEOUT_S = 30
 
 
 def connect(
-    url: str, application_name: str, *, replication: bool = False, timeout_s: float | None = None
+    url: str,
+    application_name: str,
+    *,
+    replication: bool = False,
+    timeout_s: float | None = None,
+    unfiltered: bool = False,
 ) -> Connection[TupleRow]:
     """Open an autocommit connection with transaction-local settings, and UTF-8 as its encoding.
 
@@ -34,6 +39,7 @@ def connect(
         replication: speak the protocol of logical replication, too; it knows no parameters, which
             are written into the statements.
         timeout_s: replaces the usual limit for a response.
+        unfiltered: fail a statement that row security would filter.
     """
     with database_errors(f"connecting to {redact(url)}", reached=was_reached(url)):
         # The rest as it is: SQLAlchemy would undo the escape of a space, libpq refuses one.
@@ -54,11 +60,12 @@ def connect(
         # A pooler accepts the login even while it has no server to pass statements to.
         conn.timeout_s = _SETUP_TIMEOUT_S
         try:
-            if replication:
-                _set_up_walsender(conn)
-            else:
+            if isinstance(conn, LocalConnection):
+                conn.unfiltered = unfiltered
                 with conn.transaction():
                     pass  # a pooler in statement mode refuses it
+            else:
+                _set_up_walsender(conn)
         except BaseException:
             conn.close()
             raise
@@ -102,6 +109,9 @@ def database_errors(doing: str, *, reached: bool = True) -> Iterator[None]:
 def _error(error: psycopg.Error, doing: str, *, reached: bool) -> BridgeError:
     # PostgreSQL may quote a whole event.
     what = f"PostgreSQL: {doing}: {redact(str(error).strip()[:MAX_QUOTED])}"
+    if error.diag.source_function == "check_enable_rls":
+        hint = "give the role BYPASSRLS: row level security would hide events from it"
+        return SetupError(what, hint, code="journal-unfit")
     if found := postgres.connection_error(error, what, reached=reached):
         return found
     match error:

@@ -17,7 +17,7 @@ from psycopg import sql
 
 from bridge.core.limits import MAX_ID_BYTES, STAND_IN_PREFIX
 from bridge.journals.postgres.encoding import VALID_TEXT
-from bridge.journals.postgres.statements import compose, load, parameter_safe
+from bridge.journals.postgres.statements import load
 from bridge.journals.postgres.table import PURGED_TABLE, JournalTable
 from bridge.journals.sources import Dialect
 from bridge.layouts import Layout
@@ -95,14 +95,17 @@ def known_keys(table: JournalTable) -> sql.Composable:
     return sql.SQL(_optional(keys, "event_key", "purged_key"))
 
 
-def logged_source(table: JournalTable) -> sql.Composable:
-    """Rows of the write-ahead log, given as texts in the parameter `rows`; `ordinality`: which."""
-    row_type = parameter_safe(table.schema, table.table)
-    raw = compose("source", "logged_rows", row_type=row_type)
+def logged_source(table: JournalTable, raw: str) -> sql.Composable:
+    """Return the events among rows of the write-ahead log, for a statement with parameters.
+
+    Args:
+        raw: a table expression with parameters that has the journal's columns, and `ctid`.
+    """
+    here = "\0"  # in no statement: a parameter must not be taken for a name with a % in it
     if table.shape is None:
-        return sql.SQL(raw)
-    here = "\0"  # in no statement: the parameter must not be taken for a name with a % in it
-    source = _source(table, table.shape, here, {"ordinality": "ordinality"})
+        source = _fill("own_source", journal=here, usable_id=usable_id("raw.persistence_id"))
+    else:
+        source = _source(table, table.shape, here, _LOCATION)
     return sql.SQL(source.replace("%", "%%").replace(here, raw))
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from bridge.core.cursor import Cursor
 from bridge.core.positions import WalPosition
-from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.errors import OperatorError, SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.outbox import Claim
 from bridge.journals.postgres.installer import PostgresInstaller
@@ -140,9 +140,6 @@ def test_only_inserts_count_and_what_is_gone_since_arrives(shop: Shop) -> None:
     shop.run("TRUNCATE events")
     shop.run("ALTER TABLE events ADD COLUMN more text DEFAULT 'x'")
     shop.run("INSERT INTO events VALUES ('q', 1, '0123456789', 'a', 1, 'new')")
-    with pytest.raises(UnavailableError, match="columns have changed"):
-        reading.poll()  # the relay attaches anew by itself
-    reading.restart()
     rows = reading.poll()
     assert keys(rows) == [("p", 1), ("p", 2), ("p", 3), ("q", 1)]
     assert {len(row.payload or b"") for row in rows} == {100_000, 10}

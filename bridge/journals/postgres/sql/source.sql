@@ -37,9 +37,6 @@ NOT EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
         binary_payload, tags, "timestamp", event_type, metadata, first_nr AS moment, location
  FROM {source} AS unnumbered JOIN {keys} AS noted ON purged_key = event_key)
 
--- name: logged_rows
-unnest(%(rows)b::text[]::{row_type}[]) WITH ORDINALITY
-
 -- name: stored_bytes
 convert_to({text}, getdatabaseencoding())
 

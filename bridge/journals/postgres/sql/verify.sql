@@ -131,9 +131,7 @@ ON COMMIT DROP
 -- name: list
 -- Events that the log has behind a place, where they were committed and their numbers there.
 INSERT INTO pg_temp.bridge_listed
-SELECT persistence_id::text, sequence_nr, (%(lsns)s::bigint[])[ordinality],
-       (%(numbers)s::bigint[])[ordinality]
-FROM {logged} AS journal
+SELECT * FROM unnest(%s::text[], %s::bigint[], %s::bigint[], %s::bigint[])
 ON CONFLICT DO NOTHING
 
 -- name: state_by_log

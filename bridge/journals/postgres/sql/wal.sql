@@ -1,4 +1,4 @@
--- Statements of the ordering `wal`. {table}, {before}, {state} and {row_type} are quoted identifiers,
+-- Statements of the ordering `wal`. {table}, {before} and {state} are quoted identifiers,
 -- {app}, {journal}, {slot} and {snapshot} quoted texts.
 
 -- name: names
@@ -17,27 +17,122 @@ SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
         FROM pg_catalog.pg_publication AS p
         LEFT JOIN pg_catalog.pg_publication_rel AS r ON r.prpubid = p.oid
         WHERE p.pubname = {slot}) AS publication,
-       -- Generated columns are not in the log.
-       ARRAY(SELECT CASE WHEN attgenerated::text = '' THEN attname::text END
-             FROM pg_catalog.pg_attribute
-             WHERE attrelid = to_regclass({table_text}) AND attnum > 0 AND NOT attisdropped
-             ORDER BY attnum) AS columns
+       to_regclass({table_text}) IS NOT NULL AND NOT EXISTS (
+         SELECT FROM pg_catalog.pg_publication AS p
+         JOIN pg_catalog.pg_publication_rel AS r ON r.prpubid = p.oid
+         WHERE p.pubname = {slot} AND r.prrelid = to_regclass({table_text})) AS replaced,
+       (SELECT value FROM {state} WHERE app = {app} AND journal = {journal} AND key = 'lost') AS lost,
+       -- Neither exists before version 18.
+       coalesce(to_jsonb(slot) ->> 'invalidation_reason' = 'idle_timeout', false) AS idled_out,
+       coalesce(extract(epoch FROM current_setting('idle_replication_slot_timeout', true)::interval),
+                0)::float8 AS idle_limit_s
 FROM (SELECT) AS always
 LEFT JOIN pg_catalog.pg_replication_slots AS slot
   ON slot.slot_name = {slot} AND slot.database = pg_catalog.current_database()
 
+-- name: flushed
+SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint
+
+-- name: tree
+-- The journal with its partitions and child tables. `pg_partition_tree` would lock each of them.
+WITH RECURSIVE tree (oid, attached, command) AS (
+  SELECT to_regclass({table_text})::oid, NULL::xid, NULL::cid
+  UNION ALL
+  SELECT i.inhrelid, i.xmin, i.cmin FROM pg_catalog.pg_inherits AS i JOIN tree ON i.inhparent = tree.oid)
+
+-- name: tables
+{tree}
+SELECT count(*) > 0,
+       min(c.oid::regclass::text) FILTER (
+         WHERE c.relkind = 'f' OR c.relkind = 'r' AND c.relpersistence <> 'p'),
+       min(c.oid::regclass::text) FILTER (
+         WHERE attached IS NOT NULL AND NOT c.relispartition AND NOT EXISTS (
+           SELECT FROM pg_catalog.pg_publication AS p
+           JOIN pg_catalog.pg_publication_rel AS r ON r.prpubid = p.oid
+           WHERE p.pubname = {slot} AND r.prrelid = c.oid)),
+       (SELECT min(attname::text) FROM pg_catalog.pg_attribute
+        WHERE attrelid = to_regclass({table_text}) AND attgenerated <> ''
+          AND attname = ANY ({read_columns}::name[])),
+       coalesce(count(*) || ':' || sum(hashtextextended(c.oid || ':' || attached::text, 0)), '')
+FROM tree, LATERAL (SELECT * FROM pg_catalog.pg_class WHERE oid = tree.oid OFFSET 0) AS c
+
+-- name: partitions
+-- Partitions that hold rows. An entry names every attachment on the way to one. None is new to an
+-- installation that has not noted any yet.
+WITH RECURSIVE tree (oid, entry, attached, command) AS (
+  SELECT to_regclass({table_text})::oid, '', NULL::xid, NULL::cid
+  UNION ALL
+  SELECT i.inhrelid, tree.entry || ':' || i.xmin::text,
+         CASE WHEN later THEN tree.attached ELSE i.xmin END,
+         CASE WHEN later THEN tree.command ELSE i.cmin END
+  FROM pg_catalog.pg_inherits AS i JOIN tree ON i.inhparent = tree.oid,
+  LATERAL (SELECT (age(tree.attached), i.cmin::text::bigint)
+                  < (age(i.xmin), tree.command::text::bigint)) AS parent (later)),
+noted AS (
+  SELECT string_to_array(value, ',') AS entries FROM {state}
+  WHERE app = {app} AND journal = {journal} AND key = 'partitions')
+SELECT c.oid || entry, coalesce(c.oid || entry <> ALL (entries), false), c.oid::regclass::text,
+       CASE WHEN c.oid || entry <> ALL (entries) THEN pg_get_partition_constraintdef(c.oid) END,
+       attached::text, command::text, t.xmin = attached
+FROM tree JOIN pg_catalog.pg_class AS c USING (oid)
+JOIN pg_catalog.pg_type AS t ON t.oid = c.reltype
+LEFT JOIN noted ON true
+WHERE c.relispartition AND c.relkind = 'r' AND attached IS NOT NULL
+ORDER BY 1
+
+-- name: attached_with_rows
+-- Through the journal, on which the role has its privilege; the bounds prune other partitions.
+-- A transaction with an older id cannot have written to a table before that was created.
+SELECT FROM {table}
+WHERE {bounds} AND tableoid = {oid}::oid
+  AND (xmin = {xmin}::xid AND cmin::text::bigint < {cmin}::bigint
+       OR NOT {created_with} AND age(xmin) > age({xmin}::xid))
+LIMIT 1
+
+-- name: is_published
+SELECT FROM pg_catalog.pg_publication AS p
+JOIN pg_catalog.pg_publication_rel AS r ON r.prpubid = p.oid
+WHERE p.pubname = {slot} AND r.prrelid = {oid}::oid
+
+-- name: attributes
+-- With dropped columns, which keep their positions.
+SELECT convert_to(attname::text, getdatabaseencoding()),
+       CASE WHEN attname = ANY ({read_columns}::name[]) THEN attname::text END,
+       NOT attisdropped AND attgenerated = ''
+FROM pg_catalog.pg_attribute
+WHERE attrelid = to_regclass({table_text}) AND attnum > 0
+ORDER BY attnum
+
+-- name: cast_types
+-- The type as which a printed value is read back, which must not fail: a built-in one without
+-- length or constraints. An enum label may have been renamed since, and a type dropped.
+SELECT coalesce((
+  WITH RECURSIVE chain AS (
+    SELECT * FROM pg_catalog.pg_type WHERE oid = logged.oid
+    UNION ALL
+    SELECT base.* FROM pg_catalog.pg_type AS base JOIN chain ON base.oid = chain.typbasetype)
+  SELECT CASE WHEN typnamespace = 'pg_catalog'::regnamespace AND typname !~ '^_?(reg|money|xml|acl)'
+              THEN format_type(oid, -1)
+              WHEN typcategory = 'A' THEN 'text[]' END
+  FROM chain WHERE typtype <> 'd'), 'text')
+FROM unnest({oids}::oid[]) WITH ORDINALITY AS logged (oid, number)
+ORDER BY number
+
+-- name: cast
+(convert_from({value}, getdatabaseencoding()) COLLATE "default")::{type} AS {column}
+
+-- name: logged_rows
+-- No table has a column of its own named ctid. OFFSET converts each value once.
+(SELECT {casts}, ctid FROM unnest({arrays}) WITH ORDINALITY AS logged ({values}, ctid) OFFSET 0)
+
 -- name: streamed
 -- Rows as the log has them, read by the same expressions as those of the table.
-SELECT {columns}, ordinality
-FROM {logged} AS journal WHERE NOT {is_history} ORDER BY ordinality
+SELECT {columns}, location
+FROM {logged} AS journal WHERE NOT {is_history} ORDER BY location
 
 -- name: streamed_keys
-SELECT persistence_id::text, sequence_nr
-FROM {logged} AS journal ORDER BY ordinality
-
--- name: count
-SELECT count(*), false, min({time}), max({time})
-FROM {logged} AS journal WHERE NOT {is_history}
+SELECT persistence_id::text, sequence_nr, {time}, {is_history}, location
+FROM {logged} AS journal ORDER BY location
 
 -- name: create_before
 CREATE TABLE IF NOT EXISTS {before} (
@@ -83,16 +178,22 @@ WHERE l.locktype = 'transactionid' AND l.mode = 'ExclusiveLock' AND l.granted
   AND pg_catalog.pg_visible_in_snapshot(
         (back + ((l.transactionid::text::bigint - back) & 4294967295))::text::xid8, seen)
 
+-- name: unfiltered
+-- Rows that row security hides from this list would never be published.
+SET LOCAL row_security = off
+
 -- name: forget_before
 DELETE FROM {before} WHERE app = {app} AND journal = {journal}
 
 -- name: note_before
 -- Runs of numbers: one for each entity, if none is left out.
 INSERT INTO {before}
-SELECT {app}, {journal}, persistence_id::text, min(sequence_nr), max(sequence_nr)
+SELECT {app}, {journal}, persistence_id, min(sequence_nr), max(sequence_nr)
 FROM (SELECT persistence_id, sequence_nr,
-             sequence_nr - row_number() OVER (PARTITION BY persistence_id ORDER BY sequence_nr) AS run
-      FROM {source} AS journal) AS numbered
+             sequence_nr::numeric
+               - dense_rank() OVER (PARTITION BY persistence_id ORDER BY sequence_nr) AS run
+      FROM (SELECT persistence_id::text COLLATE "C", sequence_nr FROM {source} AS journal) AS keys
+     ) AS numbered
 GROUP BY persistence_id, run
 
 -- An entity whose first events were gone by then, among some.
@@ -105,9 +206,13 @@ GROUP BY persistence_id HAVING min(first_nr) > 1 LIMIT 1
 -- name: slot
 SELECT value FROM {state} WHERE app = {app} AND journal = {journal} AND key = 'slot'
 
--- name: note_slot
-INSERT INTO {state} (app, journal, key, value) VALUES ({app}, {journal}, 'slot', {value})
+-- name: note
+INSERT INTO {state} AS noted (app, journal, key, value) VALUES ({app}, {journal}, {key}, {value})
 ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
+WHERE noted.value <> excluded.value
+
+-- name: forget_lost
+DELETE FROM {state} WHERE app = {app} AND journal = {journal} AND key = 'lost'
 
 -- name: forget_witnesses
 -- Cursors from before know nothing of what was written between two slots.
@@ -128,6 +233,10 @@ $bridge$
 -- name: advance
 SELECT pg_replication_slot_advance({slot}, {lsn})
 
+-- name: keep_alive
+SELECT pg_replication_slot_advance(slot_name, confirmed_flush_lsn)
+FROM pg_catalog.pg_replication_slots WHERE slot_name = {slot}
+
 -- name: server
 SELECT current_setting('wal_level'),
        pg_size_bytes(nullif(current_setting('max_slot_wal_keep_size'), '-1')),
@@ -135,4 +244,5 @@ SELECT current_setting('wal_level'),
          OR EXISTS (SELECT FROM pg_catalog.pg_roles
                     WHERE rolname = 'rds_replication' AND pg_has_role(oid, 'USAGE')),
        current_setting('max_replication_slots')::int
-         - (SELECT count(*) FROM pg_catalog.pg_replication_slots)
+         - (SELECT count(*) FROM pg_catalog.pg_replication_slots),
+       nullif(current_setting('idle_replication_slot_timeout', true), '0')

@@ -9,8 +9,9 @@ from bridge.journals.postgres.barrier import Barrier
 from bridge.journals.postgres.queries import ReadQueries
 from bridge.journals.postgres.session import connect, database_errors
 from bridge.journals.postgres.table import JournalTable
-from bridge.journals.postgres.wal.reader import KEY_BYTES, WalReader
-from bridge.journals.postgres.wal.rows import LoggedRow, RowReader
+from bridge.journals.postgres.wal.decoding import Decoder
+from bridge.journals.postgres.wal.reader import WalReader
+from bridge.journals.postgres.wal.rows import LoggedKey, RowReader
 from bridge.journals.postgres.wal.slot import look, require_kept, require_slot
 from bridge.journals.postgres.wal.stream import WalStream
 
@@ -21,8 +22,8 @@ _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
 
 def rows_behind(
     url: str, label: str, table: JournalTable, position: Position | None
-) -> Iterator[list[LoggedRow]]:
-    """The rows, without their long values, in blocks that may be empty while nothing is found.
+) -> Iterator[list[LoggedKey]]:
+    """Yield the keys of the events, in blocks that may be empty while nothing is found.
 
     Args:
         position: one in the history, or None, means all that is behind the history.
@@ -43,14 +44,15 @@ def rows_behind(
         until = look(conn, names).flushed
         reader = WalReader(
             lambda begin: WalStream(url, label, names.slot, begin),
-            RowReader(conn, table, names, ReadQueries(table, _BLOCK), now.columns),
+            Decoder(conn, table, names, _BLOCK.event),
             _BLOCK,
             lambda: barrier.pass_now(conn),
-            KEY_BYTES,
+            keys_only=True,
         )
+        events = RowReader(conn, table, names, ReadQueries(table, _BLOCK), _BLOCK)
         with closing(reader):
             reader.begin(behind, behind.lsn)
             reached = False
             while not reached:
                 rows, _, reached = reader.read(until)
-                yield rows
+                yield events.keys(rows)

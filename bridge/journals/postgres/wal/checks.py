@@ -9,6 +9,7 @@ from bridge.journals.findings import Finding, error, warning
 from bridge.journals.postgres.catalog import Connection
 from bridge.journals.postgres.table import JournalTable
 from bridge.journals.postgres.wal.slot import WalNames, damage, look, recorded, slot_name
+from bridge.journals.postgres.wal.watch import tables_of
 
 __all__ = ["check_log", "check_server"]
 
@@ -29,6 +30,8 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """The server, then the slot itself."""
     names = WalNames(table, slot_name(conn, table))
     yield from check_server(conn, names)
+    if found := tables_of(conn, names).problem(table.shown):
+        yield found
     slot = recorded(conn, names)
     if slot is None:
         yield error(f"no replication slot was made for {table.shown}", "run `bridge init`")
@@ -57,7 +60,7 @@ def check_server(conn: Connection, names: WalNames) -> Iterator[Finding]:
     row = conn.execute(names.statement("server").encode()).fetchone()
     if row is None:
         return
-    level, keep, may_replicate, free = row
+    level, keep, may_replicate, free, idle_limit = row
     if level != "logical":
         yield error(
             f"the server has wal_level={level}, ordering wal needs logical",
@@ -71,6 +74,12 @@ def check_server(conn: Connection, names: WalNames) -> Iterator[Finding]:
             f"{free} of max_replication_slots are free; each shard's relay and each command that "
             "looks at the journal takes one",
             "raise max_replication_slots, and max_wal_senders with it",
+        )
+    if idle_limit is not None:
+        yield warning(
+            f"idle_replication_slot_timeout is {idle_limit}: the server invalidates the journal's "
+            "slot when no relay runs for that long",
+            "set it to 0, or above the longest time for which relays may be down",
         )
     yield from _check_limit(keep)
 

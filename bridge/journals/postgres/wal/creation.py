@@ -15,6 +15,7 @@ from bridge.errors import SetupError
 from bridge.journals.postgres.barrier import lsn
 from bridge.journals.postgres.session import connect
 from bridge.journals.postgres.wal.slot import Slot, WalNames, look
+from bridge.journals.postgres.wal.watch import note, partitions_entry
 
 __all__ = ["create_publication", "create_slot", "removal_statements", "slot_statements"]
 
@@ -53,6 +54,7 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
         SetupError: a transaction that was open did not end in time.
     """
     conn.execute(names.statement("drop_slot").encode())
+    partitions = partitions_entry(conn, names)  # the slot's snapshot sees at least their rows
     with closing(connect(url, "bridge install", replication=True)) as maker:
         maker.execute(f"SET lock_timeout = '{PATIENCE_S}s'")
         try:
@@ -69,7 +71,10 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
         try:
             _note_before(conn, names, made[2])
             slot = Slot(names.slot, lsn(made[1]), look(conn, names).publication or "")
-            conn.execute(names.statement("note_slot", value=sql.Literal(slot.text)).encode())
+            with conn.transaction():
+                note(conn, names, "slot", slot.text)
+                note(conn, names, "partitions", partitions)
+                conn.execute(names.statement("forget_lost").encode())
         except BaseException:
             conn.rollback()
             conn.execute(names.statement("drop_slot").encode())  # it would hold the log for ever
@@ -81,7 +86,7 @@ def _note_before(conn: Connection[Any], names: WalNames, snapshot: str) -> None:
     conn.execute(names.statement("begin_as_of").encode())
     conn.execute(names.statement("as_of", snapshot=sql.Literal(snapshot)).encode())
     _await_commits(conn, names)
-    for statement in _BEFORE:
+    for statement in ("unfiltered", *_BEFORE):
         conn.execute(names.statement(statement).encode())
     conn.execute("COMMIT")
 

@@ -1,14 +1,10 @@
 """A journal that is read from the write-ahead log, as seen from outside the relay."""
 
 import time
-from collections.abc import Sequence
 
 from bridge.core.positions import Position, WalPosition
 from bridge.journals.health import KeptLog, Lag
 from bridge.journals.postgres.health import PostgresHealth
-from bridge.journals.postgres.queries import history_condition
-from bridge.journals.postgres.source import logged_source
-from bridge.journals.postgres.statements import compose
 from bridge.journals.postgres.wal.behind import rows_behind
 from bridge.journals.postgres.wal.slot import damage, look, require_slot
 
@@ -29,8 +25,11 @@ class PostgresWalHealth(PostgresHealth):
             found, stopped = [super().lag(position, limit)], False
         deadline = time.monotonic() + COUNT_S
         for rows in rows_behind(self._url, "bridge status", self._table, position):
-            if rows:
-                found.append(self._count([text for _, text in rows]))
+            events = [row for row in rows if not row.is_backfill]
+            known = [row.timestamp_ms for row in events if row.timestamp_ms is not None]
+            found.append(
+                Lag(len(events), False, min(known, default=None), max(known, default=None))
+            )
             if sum(one.rows for one in found) >= limit or time.monotonic() > deadline:
                 stopped = True
                 break
@@ -44,16 +43,3 @@ class PostgresWalHealth(PostgresHealth):
             names, slot = require_slot(conn, self._table)
             now = look(conn, names)
         return KeptLog(now.retained or 0, now.left, damage(slot, now))
-
-    def _count(self, rows: Sequence[str]) -> Lag:
-        """Events among rows of the log that are none of the history."""
-        statement = compose(
-            "wal",
-            "count",
-            logged=logged_source(self._table),
-            time=self._names["time"],
-            is_history=history_condition(self._table),
-        )
-        with self._session() as conn:
-            found = conn.execute(statement.encode(), {"rows": list(rows)}).fetchone()
-        return Lag(*(found or (0, False, None, None)))

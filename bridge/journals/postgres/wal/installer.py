@@ -27,6 +27,7 @@ from bridge.journals.postgres.wal.creation import (
     slot_statements,
 )
 from bridge.journals.postgres.wal.slot import WalNames, damage, look, recorded, slot_name
+from bridge.journals.postgres.wal.watch import tables_of
 
 __all__ = ["WalInstaller"]
 
@@ -54,8 +55,9 @@ class WalInstaller:
         """See the port; a slot that is sound stays, any other one is made anew."""
         with self._connection() as (conn, names):
             self._require_replication(conn)
-            for found in check_server(conn, names):
-                if found.severity == "error":
+            unfit = tables_of(conn, names).problem(self._table.shown)
+            for found in (*check_server(conn, names), unfit):
+                if found is not None and found.severity == "error":
                     raise SetupError(found.what, found.hint, code="journal-unfit")
             install.install(
                 conn,

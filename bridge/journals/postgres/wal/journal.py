@@ -4,6 +4,7 @@ It needs no column and no trigger. Where the relay stands is a place in the writ
 the cursor; the journal's slot follows the cursor, and never runs ahead of it.
 """
 
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
@@ -27,21 +28,27 @@ from bridge.journals.postgres.rows import read_rows
 from bridge.journals.postgres.session import connect, database_errors, interrupt
 from bridge.journals.postgres.table import JournalTable
 from bridge.journals.postgres.wal.creation import create_slot
+from bridge.journals.postgres.wal.decoding import Decoder
 from bridge.journals.postgres.wal.reader import WalReader
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
 from bridge.journals.postgres.wal.rows import RowReader
 from bridge.journals.postgres.wal.slot import (
     Slot,
     WalNames,
+    keep_alive,
     look,
     require_kept,
     require_slot,
     require_undamaged,
 )
 from bridge.journals.postgres.wal.stream import WalStream
+from bridge.journals.postgres.wal.watch import TableWatch
 from bridge.journals.witness import new_token
 
 __all__ = ["WalJournal"]
+
+_KEEP_ALIVE_SHARE = 0.25
+"""Of `idle_replication_slot_timeout`, after which the slot is used again."""
 
 
 class WalJournal:
@@ -95,7 +102,12 @@ class WalJournal:
             except OperatorError:
                 self._require_sound_slot(conn)  # a promoted standby: `reanchor` alone is no way out
                 raise
-            names, slot = self._require_sound_slot(conn)
+            names, slot = require_slot(conn, self._table)
+            # Before the inspection, which would only ask to undo the cause of missed rows.
+            watch = TableWatch(conn, self._table, names) if self._renews else None
+            if watch is not None:
+                watch.check()
+            self._require_sound_slot(conn)
             errors = inspect(conn, self._table).errors
             if errors:
                 raise SetupError(
@@ -104,6 +116,7 @@ class WalJournal:
             self._barrier.reset()
             self._barrier.pass_now(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor)
+            session.watch = watch
             position = self._first_position(session) if cursor is None else cursor.position
             return Attached(identity, position, self._begin(session, position))
 
@@ -117,11 +130,13 @@ class WalJournal:
             match position:
                 case HistoryPosition():
                     then = WalPosition(session.slot.began)
-                    return read_history(session.conn, session.pages, self._barrier, position, then)
+                    page = read_history(session.conn, session.pages, self._barrier, position, then)
                 case WalPosition():
-                    return self._read_log(session, position)
+                    page = self._read_log(session, position)
                 case _:
                     raise other_ordering(self._table.shown, position)
+            self._require_complete(session, position, moves=page.end != position)
+            return page
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
@@ -154,13 +169,12 @@ class WalJournal:
 
     # --- attaching -------------------------------------------------------------------------
 
-    def _require_sound_slot(self, conn: Connection[TupleRow]) -> tuple[WalNames, Slot]:
+    def _require_sound_slot(self, conn: Connection[TupleRow]) -> None:
         names, slot = require_slot(conn, self._table)
         require_undamaged(self._table.shown, slot, look(conn, names))
-        return names, slot
 
     def _connect(self, purpose: str) -> Connection[TupleRow]:
-        conn = connect(self._url, self._label + purpose)
+        conn = connect(self._url, self._label + purpose, unfiltered=True)
         self._connections.append(conn)
         return conn
 
@@ -172,20 +186,21 @@ class WalJournal:
         slot: Slot,
         cursor: Cursor | None,
     ) -> "_Session":
-        queries, now = self._queries, look(conn, names)
+        queries = self._queries = self._queries.on(conn)
+        now = look(conn, names)
         from_table = (
             isinstance(cursor.position, HistoryPosition) if cursor else self._start != "now"
         )
         if from_table and (now.confirmed or 0) > slot.began:
             if not self._renews:
-                queries = ReadQueries(self._table, self._limits, all_is_history=True)
+                queries = ReadQueries(self._table, self._limits, all_is_history=True).on(conn)
                 slot = replace(slot, began=now.flushed)
             elif cursor is None:
                 slot = create_slot(conn, self._url, names)
-        rows = RowReader(conn, self._table, names, self._queries, now.columns)
+        rows = RowReader(conn, self._table, names, self._queries, self._limits)
         reader = WalReader(
             lambda begin: WalStream(self._url, f"{self._label} log", names.slot, begin),
-            rows,
+            Decoder(conn, self._table, names, self._limits.event),
             self._limits,
             lambda: self._barrier.pass_now(conn),
         )
@@ -205,27 +220,43 @@ class WalJournal:
         if not isinstance(position, WalPosition):
             return []
         session.at = position
-        return session.reader.begin(position, max(now.confirmed or 0, position.lsn - KEPT_BYTES))
+        passed = session.reader.begin(position, max(now.confirmed or 0, position.lsn - KEPT_BYTES))
+        keys = session.rows.keys(passed, published=True)
+        return [RowKey(key.persistence_id, key.sequence_nr) for key in keys]
 
     # --- reading ---------------------------------------------------------------------------
 
     def _read_log(self, session: "_Session", position: WalPosition) -> Page:
         if session.at != position:
             self._begin(session, position)
-        now = look(session.conn, session.names)
-        found, end, reached = session.reader.read(now.flushed)
-        session.at = end
+        [(flushed,)] = session.conn.execute(session.names.statement("flushed").encode())
+        session.at = None
+        found, end, reached = session.reader.read(flushed)
         rows: list[JournalRow] = []
         if found:
             self._barrier.pass_(session.conn, end.lsn)
-            rows, taken = session.rows.rows(found)
-            if taken < len(found):  # the next read begins with the one that cannot be read
-                end, reached = WalPosition(*found[taken - 1][0]), False
-            # What was left out before these rows shows in how the slot is behind them.
-            now = look(session.conn, session.names)
-            session.rows.require_columns(now.columns)
-        require_kept(self._table.shown, session.slot, now, position)
+            try:
+                rows, taken = session.rows.rows(found)
+            except OperatorError:  # name the cause if it is a column list or a generated column
+                self._require_complete(session, position, moves=True)
+                raise
+            if taken < len(found):
+                session.reader.put_back(found[taken:])
+                end, reached = WalPosition(*found[taken - 1].place), False
+        session.at = end
         return Page(rows, position, end, drained=reached)
+
+    def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
+        """Raise if anything may have hidden rows from a page that has just been read."""
+        if session.watch is not None and moves:
+            session.watch.check()
+        now = look(session.conn, session.names)
+        if self._renews or isinstance(position, WalPosition):
+            require_kept(self._table.shown, session.slot, now, position)
+        due = session.kept_alive + now.idle_limit_s * _KEEP_ALIVE_SHARE
+        if now.idle_limit_s and self._renews and time.monotonic() > due:
+            keep_alive(session.conn, session.names)
+            session.kept_alive = time.monotonic()
 
     def _live(self) -> "_Session":
         if self._session is None or self._session.conn.closed:
@@ -244,3 +275,5 @@ class _Session:
     rows: RowReader
     reader: WalReader
     at: WalPosition | None = None
+    watch: TableWatch | None = None
+    kept_alive: float = float("-inf")

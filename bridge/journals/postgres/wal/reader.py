@@ -6,19 +6,18 @@ is never more of it than a page.
 
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from threading import Event
 from typing import NamedTuple
 
 from bridge.core.positions import WalPosition
-from bridge.core.rows import RowKey
 from bridge.errors import UnavailableError
 from bridge.journals.base import RECENT_EVENTS, PageLimits
-from bridge.journals.postgres.wal.messages import Alive, Begin, Columns, Commit, Insert, Message
-from bridge.journals.postgres.wal.rows import LoggedRow, RowReader
+from bridge.journals.postgres.wal.decoding import Decoder, LoggedRow
+from bridge.journals.postgres.wal.messages import Alive, Begin, Commit, Insert, Message, Relation
 from bridge.journals.postgres.wal.stream import WalStream
 
-__all__ = ["KEY_BYTES", "WalPage", "WalReader"]
+__all__ = ["WalPage", "WalReader"]
 
 READ_S = 0.5
 """How long a page is waited for while the server goes through the log of other tables."""
@@ -28,9 +27,6 @@ HELD_S = 0.02
 
 SILENCE_S = 0.02
 """How long the server may be silent before it is asked how far it is."""
-
-KEY_BYTES = 1_024
-"""Longer values are no part of an event's identity, nor its time."""
 
 
 class WalPage(NamedTuple):
@@ -46,32 +42,32 @@ class WalReader:
 
     Args:
         open_stream: begins at a place of the log.
-        rows: knows the columns.
         make_durable: makes the server write out the log up to now.
-        value_bytes: longer values are left out; 0: none are.
+        keys_only: leave out long values.
     """
 
     def __init__(
         self,
         open_stream: Callable[[int], WalStream],
-        rows: RowReader,
+        decoder: Decoder,
         limits: PageLimits,
         make_durable: Callable[[], None],
-        value_bytes: int = 0,
+        *,
+        keys_only: bool = False,
     ) -> None:
         self._open = open_stream
-        self._rows = rows
+        self._decoder = decoder
         self._limits = limits
         self._make_durable = make_durable
-        self._value_bytes = value_bytes
+        self._keys_only = keys_only
         self._stream: WalStream | None = None
         self._end = WalPosition(0)
         self._commit = self._number = 0
-        self._held: deque[tuple[LoggedRow, int]] = deque()
+        self._held: deque[LoggedRow] = deque()
         self._stopped = Event()
 
-    def begin(self, position: WalPosition, earlier: int) -> list[RowKey]:
-        """Go to a place; the events that were committed shortly before it, oldest first.
+    def begin(self, position: WalPosition, earlier: int) -> list[LoggedRow]:
+        """Go to a place; return the keys of the rows committed shortly before it, oldest first.
 
         Args:
             earlier: place of the log from which on those are wanted.
@@ -79,7 +75,7 @@ class WalReader:
         self.close()
         self._stopped.clear()
         self._stream = self._open(min(earlier, position.lsn))
-        self._end, passed = position, deque[str](maxlen=RECENT_EVENTS)
+        self._end, passed = position, deque[LoggedRow](maxlen=RECENT_EVENTS)
         behind = position.lsn + (position.rows > 0)
         reached = False
         while not reached:
@@ -88,13 +84,13 @@ class WalReader:
                 case Insert():
                     place = self._place()
                     if position.took(place):
-                        passed.append(self._rows.text(message, KEY_BYTES))
+                        passed.append(self._decoder.decode(place, message, keys_only=True))
                     else:
                         self._hold(place, message)
                         reached = True
                 case Begin(lsn) | Commit(lsn) | Alive(lsn):
                     reached = lsn >= behind
-        return self._rows.keys(passed) if passed else []
+        return list(passed)
 
     def read(self, until: int) -> WalPage:
         """The next page.
@@ -111,16 +107,20 @@ class WalReader:
         self._collect(self._stream, until)
         found: list[LoggedRow] = []
         size = 0
-        for row, bytes_ in self._held:
-            size += bytes_
+        for row in self._held:
+            size += row.size
             if found and (size > self._limits.max_bytes or len(found) == self._limits.max_rows):
                 break
             found.append(row)
         for _ in found:
             self._held.popleft()
         if self._held:
-            return WalPage(found, WalPosition(*found[-1][0]), reached=False)
+            return WalPage(found, WalPosition(*found[-1].place), reached=False)
         return WalPage(found, self._end, reached=self._end.lsn >= until)
+
+    def put_back(self, rows: Sequence[LoggedRow]) -> None:
+        """Make the last rows of a page the first of the next."""
+        self._held.extendleft(reversed(rows))
 
     def stop(self) -> None:
         """Make a call that another thread is in fail soon."""
@@ -137,13 +137,14 @@ class WalReader:
     def _collect(self, stream: WalStream, until: int) -> None:
         """Take what comes until a page is full, the place is reached, or it takes too long."""
         began, forced = time.monotonic(), False
-        size = sum(bytes_ for _, bytes_ in self._held)
+        size = sum(row.size for row in self._held)
         while size <= self._limits.max_bytes and len(self._held) <= self._limits.max_rows:
             reached = self._end.lsn >= until
             message = stream.next(0.0 if reached else SILENCE_S)
             if message is not None:
                 if isinstance(message, Insert):
                     size += self._hold(self._place(), message)
+                    del message  # frees a large one before the next arrives
                 else:
                     self._take(stream, message)
                     if not self._held and time.monotonic() > began + READ_S:
@@ -171,8 +172,8 @@ class WalReader:
         match message:
             case Begin(lsn):
                 self._commit, self._number = lsn, 0
-            case Columns(names):
-                self._rows.take_columns(names)
+            case Relation():
+                self._decoder.describe(message)
             case Commit(lsn):
                 self._reach(WalPosition(lsn))
             case Alive(lsn):
@@ -184,10 +185,10 @@ class WalReader:
         return self._commit, self._number
 
     def _hold(self, place: tuple[int, int], row: Insert) -> int:
-        size = sum([_size(value) for value in row.values if value is not None])
-        self._held.append(((place, self._rows.text(row, self._value_bytes)), size))
+        logged = self._decoder.decode(place, row, keys_only=self._keys_only)
+        self._held.append(logged)
         self._reach(WalPosition(*place))
-        return size
+        return logged.size
 
     def _reach(self, end: WalPosition) -> None:
         self._end = max(self._end, end)
@@ -199,8 +200,3 @@ class WalReader:
                 "try again",
                 code="database-unavailable",
             )
-
-
-def _size(value: bytes) -> int:
-    """Bytes of a value; of those that PostgreSQL shows as hexadecimal digits half."""
-    return len(value) // 2 if value.startswith(b"\\x") else len(value)

@@ -13,7 +13,14 @@ from bridge.journals.outbox import Claim
 from bridge.journals.postgres.identity import IdentityKeeper
 from bridge.journals.postgres.session import connect, database_errors
 from bridge.journals.postgres.table import JournalTable
-from bridge.journals.postgres.wal.slot import SlotNow, WalNames, look, require_kept, require_slot
+from bridge.journals.postgres.wal.slot import (
+    SlotNow,
+    WalNames,
+    keep_alive,
+    look,
+    require_kept,
+    require_slot,
+)
 from bridge.journals.postgres.wal.stream import lsn_text
 
 __all__ = ["KEPT_BYTES", "WalRetention"]
@@ -46,7 +53,10 @@ class WalRetention:
 
     def claim(self) -> Claim | None:
         """See the port; the slot itself is the claim, and each move of it is checked anew."""
-        _, now = self._look()
+        names, now = self._look()
+        if now.idle_limit_s:  # this thread runs on while the brokers are down, and nothing is read
+            with self._errors():
+                keep_alive(self._live(), names)
         return Claim("", "") if now.flushed - (now.confirmed or 0) > self._kept else None
 
     def release(self, claim: Claim, cursor: Cursor, parked: Sequence[ParkedEntity]) -> None:  # noqa: ARG002

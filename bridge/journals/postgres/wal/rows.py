@@ -1,35 +1,74 @@
-"""Rows of the log, read by the same expressions as rows of the table.
+"""Convert logged rows by the same expressions as rows of the table.
 
-The log has the values of columns as texts. They go back to the server as rows of the table's type:
-so each layout is understood here as it is everywhere, also when its row has been deleted since.
+The log holds printed values. They go back to the server, one array for each column, and are cast
+to the types that they were written with. So a layout means the same here as everywhere, also when
+its row has been deleted since.
 """
 
-from collections.abc import Iterable, Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from itertools import groupby, takewhile
+from struct import Struct
+from typing import Any, NamedTuple
 
-from psycopg import Connection, errors
+from psycopg import Connection, errors, pq, sql
+from psycopg.adapt import Dumper
+from psycopg.postgres import types as builtin_types
 
-from bridge.core.rows import JournalRow, RowKey
-from bridge.errors import OperatorError, UnavailableError
+from bridge.core.rows import JournalRow
+from bridge.errors import OperatorError, shortened
+from bridge.journals.base import PageLimits
+from bridge.journals.layouts import RawRow
+from bridge.journals.paging import Content, take_page
 from bridge.journals.postgres.queries import INFINITE_BYTES, ReadQueries
 from bridge.journals.postgres.source import logged_source
+from bridge.journals.postgres.statements import compose, parameter_safe
 from bridge.journals.postgres.table import JournalTable
-from bridge.journals.postgres.wal.messages import Insert
-from bridge.journals.postgres.wal.slot import WalNames, look
+from bridge.journals.postgres.wal.decoding import LoggedRow, Types
+from bridge.journals.postgres.wal.slot import WalNames, read_columns
+from bridge.layouts import TagColumn
 
-__all__ = ["LoggedRow", "RowReader"]
+__all__ = ["LoggedKey", "RowReader"]
 
-_MAX_QUOTED = 200
+_PAYLOAD, _SIZE, _PLACE = 2, 3, 9
+_STRINGS = (4, 6, 7, 8)
+_BYTEA = builtin_types["bytea"]
+_ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
 
-LoggedRow = tuple[tuple[int, int], str]
-"""Place of a row, where it was committed and its number there; and the row as a text."""
+
+class LoggedKey(NamedTuple):
+    """Identifies a logged event.
+
+    Attributes:
+        is_backfill: its key was in the table when the slot was created.
+    """
+
+    place: tuple[int, int]
+    persistence_id: str
+    sequence_nr: int
+    timestamp_ms: int | None
+    is_backfill: bool
+
+
+class _Column(NamedTuple):
+    """The values of one column; the log frames them exactly as a binary array does."""
+
+    elements: Sequence[bytes]
+
+
+class _ColumnDumper(Dumper):
+    format = pq.Format.BINARY
+    oid = _BYTEA.array_oid
+
+    def dump(self, obj: _Column) -> bytes:
+        header = _ARRAY_HEADER.pack(1, 1, _BYTEA.oid, len(obj.elements), 1)
+        return b"".join((header, *obj.elements))
 
 
 class RowReader:
-    """Turns values into rows.
+    """Turns logged rows into events.
 
     Args:
-        columns: see `SlotNow`.
+        queries: for the encoding of this database; see `ReadQueries.on`.
     """
 
     def __init__(
@@ -38,100 +77,124 @@ class RowReader:
         table: JournalTable,
         names: WalNames,
         queries: ReadQueries,
-        columns: Sequence[str | None],
+        limits: PageLimits,
     ) -> None:
         self._conn = conn
-        self._shown = table.shown
-        self._make = queries.row_maker
-        logged = logged_source(table)
-        self._statement = names.statement(
-            "streamed", logged=logged, columns=queries.columns, is_history=queries.is_history
-        ).encode()
-        self._names = names
-        self._keys = names.statement("streamed_keys", logged=logged).encode()
-        self._columns = columns
-        self._order: list[int | None] = []
-
-    def take_columns(self, names: Sequence[str]) -> None:
-        """The log says what its values are from here on.
-
-        Raises:
-            OperatorError: the table has other columns since, and which is which cannot be told.
-        """
-        here = {name for name in self._columns if name is not None}
-        if here - set(names) and set(names) - here:
-            raise OperatorError(
-                f"journal {self._shown}: when rows were written its columns were "
-                f"{', '.join(names)}, and they are {', '.join(sorted(here))} now",
-                "give renamed columns their names back until these rows are published",
-                code="log-unreadable",
-            )
-        places = {name: place for place, name in enumerate(names)}
-        self._order = [None if name is None else places.get(name) for name in self._columns]
-
-    def require_columns(self, now: Sequence[str | None]) -> None:
-        """Make sure that the table has kept its columns while rows were read."""
-        if now != self._columns:
-            raise UnavailableError(
-                f"journal {self._shown}: its columns have changed while rows were read",
-                "a new attempt reads them again",
-                code="database-unavailable",
-            )
-
-    def text(self, row: Insert, value_bytes: int = 0) -> str:
-        """The row as PostgreSQL reads one; longer values are left out, unless that is 0."""
-        values = row.values
-        parts = [
-            _quoted(value)
-            if place is not None
-            and (value := values[place]) is not None
-            and (not value_bytes or len(value) <= value_bytes)
-            else b""
-            for place in self._order
-        ]
-        return f"({b','.join(parts).decode()})"
+        self._table = table
+        self._slot = names.slot
+        self._queries = queries
+        self._limits = limits
+        self._statements: dict[tuple[str, Types], bytes] = {}
+        shape = table.shape
+        payloads = (shape.binary_payload, shape.payload) if shape else ("payload",)
+        self._payloads = [name for name in payloads if name is not None]
+        tags = shape.tags if shape else None
+        self._tags = tags.column if isinstance(tags, TagColumn) else None
+        conn.adapters.register_dumper(_Column, _ColumnDumper)
 
     def rows(self, found: Sequence[LoggedRow]) -> tuple[list[JournalRow], int]:
-        """The events among them that were not there before the log was read; how many were read.
+        """Return a page of events from the start of `found`, and how many rows it used up.
+
+        Events of the backfill are left out.
 
         Raises:
-            OperatorError: the first of them cannot be read; a later one ends the reading before it.
+            OperatorError: the columns of the first row do not fit the layout.
         """
-        params = {"rows": [text for _, text in found], "inline_bytes": INFINITE_BYTES}
-        with self._conn.cursor(binary=True) as cursor:
+        types = found[0].types
+        alike = list(takewhile(lambda row: row.types == types, found))
+        small = min(self._limits.event.payload_bytes, self._limits.event.metadata_bytes)
+        raws: list[RawRow] = []
+        contents: dict[tuple[int, ...], Content] = {}
+        for *raw, number in self._select("streamed", alike):
+            row = alike[number - 1]
+            if row.left_out or raw[_PAYLOAD] is None or raw[_SIZE] > small:
+                contents[row.place] = self._content(raw, row.left_out)
+                raw[_PAYLOAD] = None
+            raws.append((*raw, *row.place))
+        make = self._queries.row_maker
+        rows, used = take_page(raws, make, lambda raw: contents[raw[_PLACE:]], self._limits)
+        if used == len(raws):
+            return rows, len(alike)
+        return rows, [row.place for row in alike].index(raws[used][_PLACE:])
+
+    def keys(self, found: Sequence[LoggedRow], *, published: bool = False) -> list[LoggedKey]:
+        """Return which events the rows are.
+
+        Args:
+            published: leave out rows whose columns no longer fit, in place of raising.
+        """
+        keys = []
+        for _, group in groupby(found, lambda row: row.types):
+            alike = list(group)
             try:
-                cursor.execute(self._statement, params)
-            except errors.DataError as e:
-                self.require_columns(look(self._conn, self._names).columns)
-                raise OperatorError(
-                    f"journal {self._shown}: rows were written while its columns had other types: "
-                    f"{(e.diag.message_detail or str(e))[:_MAX_QUOTED]}",
-                    "give the columns their types back until these rows are published",
-                    code="log-unreadable",
-                ) from None
-            raws = cursor.fetchall()
-        rows: list[JournalRow] = []
-        for raw in raws:
-            place = found[raw[-1] - 1][0]
-            try:
-                rows.append(self._make((*raw[:-1], *place), raw[2]))
-            except ValueError as e:
-                if rows:
-                    return rows, raw[-1] - 1
-                raise OperatorError(
-                    f"journal event {raw[0]!r}/{raw[1]} cannot be read: {e}",
-                    "the write-ahead log keeps it as it was written: correct the row, drop the "
-                    f"replication slot {self._names.slot}, then run `bridge init` and `bridge "
-                    "cursors reanchor`",
-                    code="log-unreadable",
-                ) from None
-        return rows, len(found)
+                selected = self._select("streamed_keys", alike)
+            except OperatorError:
+                if published:
+                    continue
+                raise
+            keys += [LoggedKey(alike[number - 1].place, *key) for *key, number in selected]
+        return keys
 
-    def keys(self, texts: Iterable[str]) -> list[RowKey]:
-        """Which events they are."""
-        found = self._conn.execute(self._keys, {"rows": list(texts)}).fetchall()
-        return [RowKey(pid, number) for pid, number in found]
+    def _content(self, raw: Sequence[Any], left_out: Mapping[str, int]) -> Content:
+        strings = [raw[index] for index in _STRINGS]
+        sizes = (left_out[name] for name in self._payloads if name in left_out)
+        payload_bytes = next(sizes, len(raw[_PAYLOAD] or b""))
+        metadata_bytes = sum(len(s.encode() if isinstance(s, str) else s) for s in strings if s)
+        metadata_bytes += sum(
+            size
+            for name, size in left_out.items()
+            if name not in self._payloads or name == self._tags  # then the tags are unknown
+        )
+        return Content(payload_bytes, metadata_bytes, raw[_PAYLOAD], *strings)
 
+    def _select(self, name: str, alike: Sequence[LoggedRow]) -> list[RawRow]:
+        types = alike[0].types
+        if isinstance(types, str):
+            raise self._unreadable(types)
+        columns = zip(*(row.values for row in alike), strict=True)
+        params: dict[str, object] = {f"c{i}": _Column(values) for i, values in enumerate(columns)}
+        params["inline_bytes"] = INFINITE_BYTES
+        statement = self._statements.get((name, types)) or self._statement(name, types)
+        try:
+            with self._conn.cursor(binary=True) as cursor:
+                return cursor.execute(statement, params).fetchall()
+        except (
+            errors.DataError,
+            errors.CannotCoerce,
+            errors.DatatypeMismatch,
+            errors.UndefinedFunction,
+        ) as e:
+            cause = shortened(e.diag.message_primary or "")
+            problem = f"when rows were written its columns had other types ({cause})"
+            raise self._unreadable(problem) from None
 
-def _quoted(value: bytes) -> bytes:
-    return b'"' + value.replace(b"\\", b"\\\\").replace(b'"', b'\\"') + b'"'
+    def _statement(self, name: str, types: Sequence[str]) -> bytes:
+        parts = [sql.SQL(f"c{i}") for i in range(len(types))]
+        casts = (
+            sql.SQL(compose("wal", "cast", value=part, type=sql.SQL(to), column=parameter_safe(of)))
+            for part, to, of in zip(parts, types, read_columns(self._table), strict=True)
+        )
+        raw = compose(
+            "wal",
+            "logged_rows",
+            casts=sql.SQL(", ").join(casts),
+            arrays=sql.SQL(", ").join(sql.Placeholder(f"c{i}", "b") for i in range(len(types))),
+            values=sql.SQL(", ").join(parts),
+        )
+        statement = self._statements[name, tuple(types)] = compose(
+            "wal",
+            name,
+            logged=logged_source(self._table, raw),
+            columns=self._queries.columns,
+            time=sql.Identifier("timestamp" if self._table.shape else "timestamp_ms"),
+            is_history=self._queries.is_history,
+        ).encode()
+        return statement
+
+    def _unreadable(self, problem: str) -> OperatorError:
+        return OperatorError(
+            f"journal {self._table.shown}: {problem}",
+            "make `columns` name them as they were until these rows are published; or drop the "
+            f"replication slot {self._slot}, then run `bridge init` and `bridge cursors reanchor`",
+            code="log-unreadable",
+        )

@@ -5,10 +5,11 @@ It holds the log for everybody who reads the journal for one application, and is
 
 import hashlib
 import json
+from contextlib import suppress
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from psycopg import Connection, sql
+from psycopg import Connection, errors, sql
 from psycopg.rows import class_row
 
 from bridge.core.positions import Position, WalPosition
@@ -23,7 +24,9 @@ __all__ = [
     "SlotNow",
     "WalNames",
     "damage",
+    "keep_alive",
     "look",
+    "read_columns",
     "recorded",
     "require_kept",
     "require_slot",
@@ -35,6 +38,18 @@ _FILE = "wal"
 _ANEW = (
     "run `bridge init`, which makes a new slot, and then `bridge cursors reanchor`, which "
     "publishes what was written meanwhile"
+)
+_OWN_COLUMNS = (
+    "persistence_id",
+    "sequence_nr",
+    "event_type",
+    "content_type",
+    "payload",
+    "tags",
+    "metadata",
+    "timestamp_ms",
+    "txid",
+    "ordering",
 )
 
 
@@ -73,7 +88,10 @@ class SlotNow:
         confirmed: what was committed before it cannot be read any more.
         retained: how much of the log the slot holds back.
         left: how much more may be written until the server drops it; None: no limit.
-        columns: of the journal's table, in its order; None in the place of one that the log lacks.
+        replaced: another table than the published one has the journal's name.
+        lost: why a relay has missed rows; see `TableWatch`.
+        idled_out: the server has invalidated the slot for `idle_limit_s`.
+        idle_limit_s: `idle_replication_slot_timeout`; 0 for none.
     """
 
     flushed: int
@@ -82,7 +100,10 @@ class SlotNow:
     retained: int | None
     left: int | None
     publication: str | None
-    columns: list[str | None]
+    replaced: bool
+    lost: str | None
+    idled_out: bool
+    idle_limit_s: float
 
 
 class WalNames:
@@ -108,11 +129,25 @@ class WalNames:
             "table_text": sql.Literal(read.as_string(None)),
             "slot_id": sql.Identifier(slot),
             "slot": sql.Literal(slot),
+            "read_columns": sql.Literal(list(read_columns(table))),
         }
+        self._values["tree"] = sql.SQL(compose(_FILE, "tree", **self._values))
+        self._composed: dict[str, str] = {}
 
     def statement(self, name: str, **more: sql.Composable) -> str:
         """A statement by its name."""
-        return compose(_FILE, name, **{**self._values, **more})
+        if more:
+            return compose(_FILE, name, **{**self._values, **more})
+        if name not in self._composed:  # some run at every poll
+            self._composed[name] = compose(_FILE, name, **self._values)
+        return self._composed[name]
+
+
+def read_columns(table: JournalTable) -> tuple[str, ...]:
+    """Return the columns of the journal that are taken from the log."""
+    if table.shape is None:
+        return _OWN_COLUMNS
+    return tuple(dict.fromkeys(filter(None, (*table.shape.names, table.shape.binary_payload))))
 
 
 def reader_of(table: JournalTable) -> tuple[str, str]:
@@ -151,12 +186,24 @@ def look(conn: Connection[Any], names: WalNames) -> SlotNow:
     return found
 
 
+def keep_alive(conn: Connection[Any], names: WalNames) -> None:
+    """Use the slot without moving it, which restarts `idle_replication_slot_timeout`."""
+    # Another relay may be using it, or have moved it just now.
+    with suppress(errors.ObjectInUse, errors.ObjectNotInPrerequisiteState):
+        conn.execute(names.statement("keep_alive").encode())
+
+
 def damage(slot: Slot, now: SlotNow) -> str | None:
     """Why the slot cannot give all that was written since it was made; None if it can."""
     if now.kept is None:
         return (
             f"its replication slot {slot.name} is gone: it was dropped, or this server has taken "
             "another one's place"
+        )
+    if now.idled_out:
+        return (
+            f"the server has invalidated its replication slot {slot.name}, because no relay ran "
+            "for longer than idle_replication_slot_timeout"
         )
     if now.kept == "lost":
         return (
@@ -165,7 +212,9 @@ def damage(slot: Slot, now: SlotNow) -> str | None:
         )
     if now.publication != slot.publication:
         return f"its publication {slot.name} was changed or dropped, and may have left out rows"
-    return None
+    if now.replaced:
+        return f"another table has taken its name, and is not in its publication {slot.name}"
+    return now.lost and f"rows may have got past the write-ahead log: {now.lost}"
 
 
 def require_undamaged(shown: str, slot: Slot, now: SlotNow) -> None:

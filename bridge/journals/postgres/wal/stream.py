@@ -58,8 +58,10 @@ class WalStream:
                 self._conn.execute(
                     "SELECT pg_catalog.pg_copy_logical_replication_slot(%s, %s, true)", (slot, copy)
                 )
+                # No conversion: one byte without a Unicode character would end the stream for good.
+                self._conn.execute("SET client_encoding = SQL_ASCII")
                 self._pg = self._conn.pgconn
-                self._pg.send_query(start.as_string(self._conn).encode())
+                self._pg.send_query(start.as_string(None).encode())
                 while self._pg.flush() or self._pg.is_busy():
                     self._asked_at = self._asked_at or time.monotonic()
                     self._arrives(_START_POLL_S)
@@ -82,7 +84,7 @@ class WalStream:
             if size < 0:
                 found = self._pg.get_result()
                 raise self._ended(found.error_message if found else b"")
-            if (message := parse(bytes(data))) is not None:
+            if (message := parse(data)) is not None:
                 return message
 
     def answer(self, message: Alive, reached: int) -> None:

@@ -1,0 +1,180 @@
+"""Pick the columns that a layout reads out of logged rows, by each relation's own description.
+
+A row has the columns and types that its relation had when it was written. A migration may have
+changed them since.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from psycopg import Connection, sql
+
+from bridge.core.limits import EventLimits, stand_in_id
+from bridge.errors import OperatorError
+from bridge.journals.postgres.table import JournalTable
+from bridge.journals.postgres.wal.messages import NULL, Insert, Relation, element, elements
+from bridge.journals.postgres.wal.slot import WalNames, read_columns
+
+__all__ = ["Decoder", "LoggedRow", "Types"]
+
+Types = tuple[str, ...] | str
+"""The SQL type of each column that is read, or why the columns cannot be identified."""
+
+_KEY_BYTES = 1_024
+"""Longer values, except ids, are of no use where only keys and times are wanted."""
+
+_HEX_PREFIX = 2
+_LENGTH = len(NULL)
+
+
+class LoggedRow(NamedTuple):
+    """The columns of a logged row that are read.
+
+    Attributes:
+        place: LSN of its commit, and its number in the transaction.
+        values: in the order of `read_columns`; see `elements`.
+        left_out: sizes of the values that are over the limits, by column. They count as NULL.
+        size: bytes of the other values, roughly as stored.
+    """
+
+    place: tuple[int, int]
+    types: Types
+    values: list[bytes]
+    left_out: Mapping[str, int]
+    size: int
+
+
+class _Plan(NamedTuple):
+    """How rows of one description are read.
+
+    Attributes:
+        slots: for each logged column, its index among those that are read; None if it is not.
+        binary: indexes of the columns that are printed in hexadecimal.
+    """
+
+    slots: Sequence[int | None]
+    types: Types
+    binary: Sequence[int]
+
+
+class _Attribute(NamedTuple):
+    """A column of the table as it is now; `read_as` is None unless the layout reads it."""
+
+    name: bytes
+    read_as: str | None
+    is_logged: bool
+
+
+class Decoder:
+    """Remembers the description of each relation in one stream."""
+
+    def __init__(
+        self, conn: Connection[Any], table: JournalTable, names: WalNames, limits: EventLimits
+    ) -> None:
+        self._conn = conn
+        self._table = table
+        self._names = names
+        self._max_bytes = max(limits.payload_bytes, limits.metadata_bytes)
+        self._columns = read_columns(table)
+        shape = table.shape
+        self._ids = shape.persistence_id if shape else ("persistence_id",)
+        self._optional = {shape.binary_payload} if shape else set()
+        # Rows from before such a column was added have no value in it.
+        self._addable = (
+            {shape.metadata, shape.event_type, shape.id, *shape.headers} if shape else set()
+        )
+        self._relations: dict[int, Relation] = {}
+        self._plans: dict[int, _Plan] = {}
+
+    def describe(self, relation: Relation) -> None:
+        """Note what the rows of a relation hold from here on."""
+        if self._relations.get(relation.oid) != relation:
+            self._relations[relation.oid] = relation
+            self._plans.pop(relation.oid, None)
+
+    def decode(self, place: tuple[int, int], row: Insert, *, keys_only: bool = False) -> LoggedRow:
+        """Return the columns that are read; a value over the limits is not even copied."""
+        plan = self._plans.get(row.relation) or self._plan(self._relations[row.relation])
+        max_bytes = _KEY_BYTES if keys_only else self._max_bytes
+        values, large = elements(row, plan.slots, len(self._columns), max_bytes)
+        left_out: dict[str, int] = {}
+        for slot, view in large:
+            name = self._columns[slot]
+            size = (len(view) - _HEX_PREFIX) // 2 if slot in plan.binary else len(view)
+            if name in self._ids:
+                fits = size <= self._max_bytes
+                values[slot] = element(view if fits else stand_in_id(view).encode())
+            elif size <= max_bytes:
+                values[slot] = element(view)
+            else:
+                left_out[name] = size
+        size = sum(map(len, values)) - _LENGTH * len(values)
+        for slot in plan.binary:
+            size -= len(values[slot]) // 2
+        return LoggedRow(place, plan.types, values, left_out, size)
+
+    def _plan(self, relation: Relation) -> _Plan:
+        self._require_journal(relation)
+        logged = [name for name, _ in relation.columns]
+        oids = ",".join(str(oid) for _, oid in relation.columns)
+        casts = self._names.statement("cast_types", oids=sql.Literal(f"{{{oids}}}"))
+        logged_types = [name for (name,) in self._conn.execute(casts.encode())]
+        statement = self._names.statement("attributes").encode()
+        now = [_Attribute(*row) for row in self._conn.execute(statement)]
+        slots: list[int | None] = [None] * len(logged)
+        types, problem = [], None
+        for slot, name in enumerate(self._columns):
+            index = _find(name, logged, now)
+            if index is not None:
+                slots[index] = slot
+            elif not self._may_lack(name, logged, now):
+                had = ", ".join(column.decode(errors="replace") for column in logged)
+                problem = f"when rows were written its columns were {had}, without {name}"
+            absent = "bytea" if name in self._optional else "text"
+            types.append(absent if index is None else logged_types[index])
+        binary = [slot for slot, name in enumerate(types) if name == "bytea"]
+        plan = _Plan(slots, problem or self._payload_problem(types) or tuple(types), binary)
+        self._plans[relation.oid] = plan
+        return plan
+
+    def _may_lack(self, name: str, logged: Sequence[bytes], now: Sequence[_Attribute]) -> bool:
+        """Whether the column did not exist yet, and is not needed; it may also be a renamed one."""
+        exists = any(column.read_as == name for column in now)
+        if name in self._optional and not exists:
+            return True
+        all_known = set(logged) <= {column.name for column in now}
+        return exists and all_known and name in self._addable | self._optional
+
+    def _payload_problem(self, types: Sequence[str]) -> str | None:
+        shape = self._table.shape
+        name, binary = (shape.payload, shape.binary) if shape else ("payload", True)
+        logged = types[self._columns.index(name)]
+        if (logged == "bytea") == binary:
+            return None
+        return f"when rows were written its column {name} had the type {logged}"
+
+    def _require_journal(self, relation: Relation) -> None:
+        statement = self._names.statement("is_published", oid=sql.Literal(relation.oid))
+        if not self._conn.execute(statement.encode()).fetchall():
+            raise OperatorError(
+                f"journal {self._table.shown}: its publication {self._names.slot} was changed, "
+                "and sends rows of another table",
+                "drop the publication, then run `bridge init` and `bridge cursors reanchor`",
+                code="log-lost",
+            )
+
+
+def _find(name: str, logged: Sequence[bytes], now: Sequence[_Attribute]) -> int | None:
+    """Return the index of a column in the log: by its name, or by position after a rename."""
+    position = next((i for i, column in enumerate(now) if column.read_as == name), None)
+    encoded = name.encode() if position is None else now[position].name
+    if encoded in logged:
+        return logged.index(encoded)
+    if position is None or position >= len(logged):
+        return None
+    positions = {column.name: i for i, column in enumerate(now)}
+    # A dropped or generated column shifts the positions after it, by an unknown number.
+    unshifted = all(column.is_logged for column in now[:position]) and all(
+        positions.get(other, i) == i for i, other in enumerate(logged)
+    )
+    return position if unshifted else None
