@@ -41,6 +41,7 @@ class ContentColumns:
     Attributes:
         raw_row: the columns of a raw row before its sort key; needs `join` and the parameter
             `inline_bytes`.
+        inlined_join: faster than `join` for the outbox, whose values need no conversion.
         raw_row_without_join: the same for rows that are in no table; it converts values repeatedly.
     """
 
@@ -51,7 +52,8 @@ class ContentColumns:
         if shape is not None and shape.binary_payload:
             values["content_type"] = _BINARY_TYPE
         self._joined = self._parts(_JOINED)
-        self.join = sql.SQL(_fill("content", **values))
+        self.join = sql.SQL(_fill("content", **values, once="OFFSET 0"))
+        self.inlined_join = sql.SQL(_fill("content", **values, once=""))
         location = self._string("location::text")
         self.raw_row = sql.SQL(_fill("raw_row", **self._joined, location=location))
         self.raw_row_without_join = sql.SQL(

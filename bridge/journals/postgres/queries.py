@@ -180,10 +180,12 @@ class ReadQueries:
         return behind
 
     def _window(self, position: WindowPosition) -> Query:
+        content = self._content
         text = compose(
             _FILE,
             "window",
-            **self._selected,
+            columns=content.raw_row,
+            content=content.inlined_join if self._table.install == "outbox" else content.join,
             keyset=self._keyset("window_keyset", position.after),
             **self._names,
         )

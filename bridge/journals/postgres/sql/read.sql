@@ -2,10 +2,11 @@
 -- {columns} and {keyset} further fragments of this file's statements.
 
 -- name: content
--- Joined to a source, so that each value is converted once, however often a statement names it.
+-- Joined to a source. With OFFSET 0 as {once}, each value is converted once, however often a statement
+-- names it.
 LATERAL (SELECT {payload} AS payload_value, {tags} AS tags_value, {event_type} AS type_value,
                 {content_type} AS media_value, {metadata} AS metadata_value,
-                {id_size} AS id_size OFFSET 0) AS content
+                {id_size} AS id_size {once}) AS content
 
 -- name: payload_size
 coalesce(octet_length({payload}), 0)::bigint

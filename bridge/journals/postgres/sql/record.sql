@@ -41,11 +41,11 @@ SELECT prosrc FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid
 WHERE nspname = {schema_text} AND proname = ANY ({function_names}::name[])
 
 -- name: version
--- Runs after each page: only index lookups in the catalog, and no lock on the journal. {oids} are the
+-- Runs after each page: only lookups by oid in the catalog, and no lock on the journal. {oids} are the
 -- journal and its partitions. The first column changes with everything that an inspection looks at.
 SELECT ARRAY(
   SELECT concat_ws(':', oid, xmin, row_security_active(oid)) FROM pg_catalog.pg_class
-  WHERE oid = ANY (ARRAY[{relations}]::oid[] || {oids}::oid[])
+  WHERE oid = ANY ((SELECT ARRAY[{relations}]::oid[] || {oids}::oid[])::oid[])
   UNION ALL
   SELECT concat_ws(':', attnum, xmin) FROM pg_catalog.pg_attribute
   WHERE attrelid = {oid}::oid AND attnum > 0

@@ -50,8 +50,9 @@ CASE WHEN octet_length({id}) > {max_bytes} OR {invalid} THEN {stand_in} ELSE {id
 CASE WHEN {missing} THEN {stand_in} ELSE {usable_id} END
 
 -- name: invalid_text
--- NULL in an encoding that has no pattern, such as UTF8.
-({text}) COLLATE "C" !~ ({patterns}::jsonb ->> getdatabaseencoding()::text)
+-- NULL in an encoding that has no pattern.
+(getdatabaseencoding() <> 'UTF8'
+ AND ({text}) COLLATE "C" !~ ({patterns}::jsonb ->> getdatabaseencoding()::text))
 
 -- name: row_digest
 sha256(convert_to(json_build_array({values})::text, getdatabaseencoding()) || coalesce({payload}, ''))
