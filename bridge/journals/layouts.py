@@ -146,6 +146,10 @@ def usable_id(value: object) -> str | None:
 
 
 def _id_problem(value: object) -> str:
+    if isinstance(value, str) and value.startswith(f"{STAND_IN_PREFIX}duplicate"):
+        return "another event has the same persistence id and sequence number"
+    if isinstance(value, str) and value.startswith(f"{STAND_IN_PREFIX}uncopied"):
+        return "the trigger could not read its row after a column changed; the payload is that row"
     if isinstance(value, str) and value.startswith(STAND_IN_PREFIX):
         return (
             f"its persistence id is NULL, invalid or longer than {MAX_ID_BYTES} bytes, "

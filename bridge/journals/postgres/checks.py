@@ -159,7 +159,7 @@ def check_allocation(conn: Connection, table: JournalTable) -> Iterator[Finding]
     found = allocation(conn, table, sequence.oid)
     if found.below_one:
         yield error(
-            f"{table.shown} has ids below 1, which ordering gaps does not read",
+            f"{table.shown} has ids below 1 or NULL, which ordering gaps does not read",
             "use ordering snapshot, or give these rows other ids",
         )
     if found.elsewhere:

@@ -50,11 +50,12 @@ def check_merged_ids(conn: Connection, table: JournalTable, journal: Found) -> I
 
 
 def check_lossy_columns(conn: Connection, table: JournalTable, journal: Found) -> Iterator[Finding]:
-    """Warn of column types that change a value before bridge can read it."""
+    """Warn of columns that change a value, or hide a row, before bridge can read it."""
     shape = table.shape
     if shape is None:
         return
-    types = {column.name: column.type for column in catalog.columns(conn, journal.oid)}
+    columns = catalog.columns(conn, journal.oid)
+    types = {column.name: column.type for column in columns}
     losses = [
         (shape.payload, "character", "trailing spaces are lost", "text"),
         (shape.timestamp, "real", "times are rounded by up to a minute", "timestamptz"),
@@ -62,6 +63,11 @@ def check_lossy_columns(conn: Connection, table: JournalTable, journal: Found) -
     if table.layout not in _JSONB_BY_DESIGN:
         loss = "key order, white space and repeated keys are not published as written"
         losses.append((shape.payload, "jsonb", loss, "json or text"))
+    if table.by_id and not all(c.not_null for c in columns if c.name == shape.id):
+        yield warning(
+            f"column {shape.id} of {table.shown} may be NULL: such a row would never be read",
+            "ALTER TABLE … SET NOT NULL, or use install outbox",
+        )
     for column, kind, loss, better in losses:
         if column is not None and types.get(column) == kind:
             yield warning(

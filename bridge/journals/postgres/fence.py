@@ -30,7 +30,7 @@ class Allocation:
         increment: steps between two.
         elsewhere: the newest rows have ids that are not the sequence's: applications take them in
             advance (hi/lo allocation), or make them.
-        below_one: some row has an id that is not positive, and would never be read.
+        below_one: some row has an id that is NULL or not positive, and would never be read.
     """
 
     cache: int

@@ -297,3 +297,13 @@ def test_check_warns_of_columns_that_lose_data(application: MakeApplication) -> 
     app.init()
     assert "column payload of public.events has type jsonb" in app.findings("warning")
     assert "column timestamp of public.events has type real" in app.findings("warning")
+
+
+def test_a_row_without_an_id_is_reported_under_ordering_gaps(application: MakeApplication) -> None:
+    app = application(
+        f"{EVENTS}; ALTER TABLE events ALTER id DROP NOT NULL", "actor-ts", "gaps", id="id"
+    )
+    app.init()
+    assert "column id of public.events may be NULL" in app.findings("warning")
+    app.run("INSERT INTO events VALUES ('a', 1, '', 't', 1, NULL)")
+    assert "ids below 1 or NULL" in app.findings("error")

@@ -56,5 +56,6 @@ SELECT seqcache AS cache, seqincrement AS increment,
            FROM (SELECT {ordering} AS id FROM {table} AS source
                  ORDER BY {ordering} DESC LIMIT 100) AS newest)
        AS elsewhere,
-       coalesce((SELECT min({ordering}) FROM {table} AS source) < 1, false) AS below_one
+       coalesce((SELECT min({ordering}) FROM {table} AS source) < 1, false)
+       OR EXISTS (SELECT FROM {table} AS source WHERE {ordering} IS NULL) AS below_one
 FROM pg_catalog.pg_sequence WHERE seqrelid = %(sequence)s::oid
