@@ -1,9 +1,10 @@
 """What an inspection can say."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-__all__ = ["Finding", "Inspection", "Severity", "error", "warning"]
+__all__ = ["Finding", "Inspection", "Severity", "error", "no_unique_key", "warning"]
 
 Severity = Literal["error", "warning"]
 
@@ -47,3 +48,12 @@ def error(what: str, hint: str) -> Finding:
 def warning(what: str, hint: str) -> Finding:
     """A finding that bears a risk."""
     return Finding("warning", what, hint)
+
+
+def no_unique_key(table: str, key: Sequence[str]) -> Finding:
+    """Return the warning for a table in which two events can have one id and sequence number."""
+    return warning(
+        f"{table} has no unique index on ({', '.join(key)}): of two events with one id and "
+        "sequence number the second is parked while the first is in the outbox, else dropped",
+        "name the columns that identify an event under `columns`, or add a unique index",
+    )

@@ -15,7 +15,9 @@ import json
 from collections.abc import Sequence
 from typing import Any, Protocol
 
-from bridge.errors import OperatorError
+from bridge.core.limits import STAND_IN_PREFIX
+from bridge.errors import OperatorError, shortened
+from bridge.journals.layouts import usable_id
 from bridge.journals.witness import REANCHOR
 
 __all__ = ["NOTE_KEY", "NotedEvent", "Notes", "Numbering"]
@@ -80,11 +82,12 @@ class Numbering:
         if not self._events:
             return
         for id_, *event in self._notes.events_with(list(self._events)):
-            if self._events[id_] != event:
+            # An operator may have corrected an unusable key.
+            if self._events[id_] != event and _is_usable(self._events[id_][0]):
                 (pid, nr), (old_pid, old_nr) = event, self._events[id_]
                 raise self._anew(
-                    f"id {id_} belongs to event {pid!r}/{nr} now, and belonged to "
-                    f"{old_pid!r}/{old_nr}"
+                    f"id {id_} belongs to event {shortened(repr(pid))}/{nr} now, and belonged to "
+                    f"{shortened(repr(old_pid))}/{old_nr}"
                 )
 
     def renew(self) -> None:
@@ -108,3 +111,7 @@ class Numbering:
             f"handed out again: events may lie below the cursor, unpublished; {REANCHOR}",
             code="ids-reused",
         )
+
+
+def _is_usable(pid: object) -> bool:
+    return isinstance(pid, str) and usable_id(pid) == pid and not pid.startswith(STAND_IN_PREFIX)

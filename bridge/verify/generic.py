@@ -11,9 +11,9 @@ from sqlalchemy.sql.elements import ColumnElement
 
 from bridge.core.cursor import Cursor
 from bridge.core.positions import GapsPosition
-from bridge.journals.generic.pages import as_text
 from bridge.journals.generic.session import Session
 from bridge.journals.generic.tables import BridgeTables
+from bridge.journals.generic.values import as_text
 from bridge.journals.orderings import other_ordering
 from bridge.verify.source import Numbers, RowState, SourceRow, state_by_id, text_of
 from bridge.verify.tags import tag_reader

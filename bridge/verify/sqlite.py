@@ -17,7 +17,9 @@ from bridge.core.positions import (
 )
 from bridge.errors import SetupError
 from bridge.journals.orderings import other_ordering
+from bridge.journals.sqlite.functions import add_functions
 from bridge.journals.sqlite.session import sqlite_error
+from bridge.journals.sqlite.shape import has_text_ids
 from bridge.journals.sqlite.table import SqliteTable, quoted
 from bridge.verify.source import Numbers, RowState, SourceRow, text_of
 from bridge.verify.tags import tag_reader
@@ -25,19 +27,19 @@ from bridge.verify.tags import tag_reader
 __all__ = ["SqliteSource"]
 
 _BRIDGE = """
-SELECT persistence_id, sequence_nr, tags, ordering, NULL, 0, 0 FROM bridge_events
+SELECT {key}, {number}, CAST(tags AS TEXT), ordering, NULL, 0, 0 FROM bridge_events
 WHERE {entities} AND {since}
 """
 # A copy without its row was committed, too: its owner deleted it, perhaps before it was relayed.
 _OUTBOX = """
-SELECT j.persistence_id, j.sequence_nr, j.tags, o.ordering, j.moment, 0,
+SELECT {key}, {number}, j.tags, o.ordering, j.moment, 0,
        o.ordering IS NULL AND EXISTS (
          SELECT 1 FROM bridge_purged AS p WHERE p.persistence_id = j.persistence_id
          AND j.sequence_nr BETWEEN p.first_nr AND p.last_nr)
 FROM {journal} AS j LEFT JOIN bridge_outbox AS o USING (persistence_id, sequence_nr)
 WHERE {entities} AND {since}
 UNION ALL
-SELECT persistence_id, sequence_nr, tags, ordering, NULL, 1, 0 FROM bridge_outbox AS o
+SELECT {key}, {number}, CAST(tags AS TEXT), ordering, NULL, 1, 0 FROM bridge_outbox AS o
 WHERE {entities} AND {since} AND NOT EXISTS (
   SELECT 1 FROM {journal} AS j
   WHERE j.persistence_id = o.persistence_id AND j.sequence_nr = o.sequence_nr)
@@ -91,7 +93,6 @@ class SqliteSource:
         self._shown = f"{file} {table.table}"
         self._table = table
         self._meta = f"{table.table}_meta"
-        self._names = {"journal": table.source, "meta": quoted(self._meta)}
         self._read_tags = tag_reader(table.shape)
         self._cursor = cursor
         for position in (cursor.position, cursor.origin) if cursor else ():
@@ -101,6 +102,13 @@ class SqliteSource:
             self._db = sqlite3.connect(uri, uri=True, isolation_level=None)
             self._db.execute("BEGIN")
             self._db.execute("SELECT 1 FROM sqlite_master").fetchone()  # takes the snapshot
+            add_functions(self._db)
+            self._names = {
+                "journal": table.indexed_source if has_text_ids(self._db, table) else table.source,
+                "meta": quoted(self._meta),
+                "key": table.key,
+                "number": table.sql("read", "number"),
+            }
 
     def rows(self) -> Iterator[SourceRow]:
         """See the port."""
@@ -120,7 +128,7 @@ class SqliteSource:
     def entities(self) -> Iterator[bytes]:
         """See the port."""
         for name in ("{journal}", *(["bridge_outbox"] if self._table.install else [])):
-            for (pid,) in self._stream(f"SELECT DISTINCT persistence_id FROM {name} AS source"):
+            for (pid,) in self._stream(f"SELECT DISTINCT {{key}} FROM {name} AS source"):
                 yield _key(pid)
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
@@ -132,7 +140,8 @@ class SqliteSource:
         with_meta = found is not None and self._table.layout == "actor-ts"
         statement = _KEPT_WITH_META if with_meta else _KEPT
         for pid, first in self._stream(statement, _AMONG, entities=entities):
-            yield _key(pid), first
+            if isinstance(first, int):
+                yield _key(pid), first
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
         """See the port."""

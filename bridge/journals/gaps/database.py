@@ -69,8 +69,7 @@ class GapsDatabase(Notes, Protocol):
         """Rows with an id greater than `above` or in `missing`, and whether there are more.
 
         By *one* statement, that is one snapshot, in the order of their ids, a page at most. A row's
-        place begins with its id. What cannot be read ends the page before it; as the first row it
-        raises OperatorError.
+        place begins with its id. A row that cannot be converted is an `UnreadableRow`.
         """
 
     def read_entity(

@@ -8,12 +8,12 @@ order of their ids, and none comes before what it depends on.
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import chain
 from typing import Final, Protocol
 
 from bridge.core.id_ranges import IdRange, IdRanges
 from bridge.core.paging import PageLimits
 from bridge.core.rows import JournalRow
-from bridge.errors import OperatorError
 
 __all__ = ["IDS_AT_ONCE", "Found", "Statements", "page_by_id", "portions"]
 
@@ -23,11 +23,10 @@ IDS_AT_ONCE: Final = 500
 
 @dataclass(frozen=True)
 class Found:
-    """Rows in the order of their ids, and why they end: there are more, or one cannot be read."""
+    """Rows in the order of their ids, and whether more follow."""
 
     rows: list[JournalRow]
     more: bool
-    fault: OperatorError | None = None
 
     def behind(self, lower: "Found", limits: PageLimits) -> "Found":
         """These rows behind those with lower ids."""
@@ -36,10 +35,15 @@ class Found:
         rows = lower.rows + self.rows
         room = limits.max_bytes
         for count, row in enumerate(rows):
-            room -= len(row.payload or b"")
+            room -= _size(row)
             if count and (room < 0 or count == limits.max_rows):
                 return Found(rows[:count], more=True)
-        return Found(rows, self.more, self.fault)
+        return Found(rows, self.more)
+
+
+def _size(row: JournalRow) -> int:
+    texts = (row.persistence_id, row.event_type, row.content_type, *row.tags, *chain(*row.metadata))
+    return len(row.payload or b"") + sum(len(text or "") for text in texts)
 
 
 class Statements(Protocol):

@@ -7,7 +7,7 @@ nobody can hold one behind a row that is there: what is missing was deleted.
 
 from collections.abc import Callable, Sequence
 
-from sqlalchemy import func, literal, literal_column, select, union_all
+from sqlalchemy import func, literal, literal_column, select, true, union_all
 from sqlalchemy.sql.elements import ColumnElement
 
 from bridge.core.cursor import Cursor, JournalIdentity
@@ -22,6 +22,7 @@ from bridge.journals.generic.pages import PageReader
 from bridge.journals.generic.session import Session
 from bridge.journals.generic.state import State
 from bridge.journals.generic.tables import BridgeTables
+from bridge.journals.generic.values import row_key, unparsed
 from bridge.journals.numbering import NOTE_KEY, NotedEvent
 from bridge.journals.witness import new_token
 
@@ -62,10 +63,12 @@ class GenericDatabase:
         self._state = State(self._tables, relay, token, shard)
         self._token = token
         self._session: Session | None = None
+        self._reader: PageReader | None = None
         self.shown = self._tables.events.fullname
 
     def connect(self) -> None:
         """See the protocol."""
+        self.close()
         self._session = session = Session(self._url, f"journal {self.shown}")
         errors = inspect_journal(session, self._tables).errors
         if errors:
@@ -92,11 +95,7 @@ class GenericDatabase:
 
     def newest_events(self, limit: int) -> Sequence[NotedEvent]:
         """See the protocol."""
-        events = self._tables.events.c
-        found = select(events.ordering, events.persistence_id, events.sequence_nr)
-        with self._live().transaction() as connection:
-            newest = found.order_by(events.ordering.desc()).limit(limit)
-            return [tuple(row) for row in connection.execute(newest)]
+        return self._newest_keys(true(), limit)
 
     def handed_out(self) -> int | None:
         """See the protocol; only a counter tells."""
@@ -107,10 +106,7 @@ class GenericDatabase:
 
     def events_with(self, ids: Sequence[int]) -> Sequence[NotedEvent]:
         """See the protocol."""
-        events = self._tables.events.c
-        found = select(events.ordering, events.persistence_id, events.sequence_nr)
-        with self._live().transaction() as connection:
-            return [tuple(row) for row in connection.execute(found.where(events.ordering.in_(ids)))]
+        return self._newest_keys(self._tables.events.c.ordering.in_(ids), len(ids))
 
     def highest(self) -> int | None:
         """See the protocol."""
@@ -149,11 +145,7 @@ class GenericDatabase:
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
         """See the protocol."""
-        events = self._tables.events.c
-        found = select(events.ordering, events.persistence_id, events.sequence_nr)
-        newest = found.where(events.ordering <= up_to).order_by(events.ordering.desc()).limit(limit)
-        with self._live().transaction() as connection:
-            rows = connection.execute(newest).all()
+        rows = self._newest_keys(self._tables.events.c.ordering <= up_to, limit)
         return [RowKey(pid, nr) for id_, pid, nr in reversed(rows) if id_ not in left_out]
 
     def make_durable(self) -> None:
@@ -176,10 +168,20 @@ class GenericDatabase:
         """See the protocol."""
         if self._session is not None:
             self._session.close()
-            self._session = None
+            self._session = self._reader = None
+
+    def _newest_keys(self, wanted: ColumnElement[bool], limit: int) -> list[tuple[int, str, int]]:
+        events, session = self._tables.events.c, self._live()
+        pid = unparsed(events.persistence_id, session.dialect)
+        found = select(events.ordering, pid, events.sequence_nr).where(wanted)
+        with session.transaction() as connection:
+            rows = connection.execute(found.order_by(events.ordering.desc()).limit(limit))
+            return [(id_, *row_key(pid, nr)) for id_, pid, nr in rows]
 
     def _pages(self) -> PageReader:
-        return PageReader(self._live(), self._tables, self.shown)
+        if self._reader is None:
+            self._reader = PageReader(self._live(), self._tables)
+        return self._reader
 
     def _live(self) -> Session:
         if self._session is None:

@@ -3,21 +3,24 @@
 from collections.abc import Sequence
 from itertools import chain, islice
 
-from sqlalchemy import Text, func, select, type_coerce
+from sqlalchemy import func, select
 from sqlalchemy.sql.elements import ColumnElement
 
 from bridge.core.cursor import JournalIdentity
 from bridge.core.positions import GapsPosition, Position
 from bridge.errors import OperatorError
-from bridge.journals.generic.pages import as_text, lookups
+from bridge.journals.generic.pages import lookups
 from bridge.journals.generic.session import Session
 from bridge.journals.generic.state import State
 from bridge.journals.generic.tables import BridgeTables
+from bridge.journals.generic.values import as_text, size_of, unparsed
 from bridge.journals.health import Lag
 from bridge.journals.layouts import readable_tags
 from bridge.journals.orderings import other_ordering
 
 __all__ = ["GenericHealth"]
+
+_MAX_TAG_BYTES = 65_536
 
 
 class GenericHealth:
@@ -57,7 +60,7 @@ class GenericHealth:
             if rows < limit:
                 found = self._count(condition, limit - rows)
                 rows += found[0]
-                times += [time for time in found[1:] if time is not None]
+                times += [time for time in found[1:] if isinstance(time, int)]
         return Lag(rows, rows >= limit, min(times, default=None), max(times, default=None))
 
     def blockers(self) -> None:
@@ -75,7 +78,9 @@ class GenericHealth:
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         """See the port."""
         events = self._tables.events.c
-        newest = select(type_coerce(events.tags, Text)).order_by(events.ordering.desc())
+        dialect = self._connected().dialect
+        newest = select(unparsed(events.tags, dialect)).order_by(events.ordering.desc())
+        newest = newest.where(size_of(events.tags, dialect) <= _MAX_TAG_BYTES)
         with self._connected().transaction() as connection:
             lists = connection.execute(newest.limit(row_limit)).scalars().all()
         found = chain.from_iterable(readable_tags(None, as_text(one)) for one in lists)

@@ -7,10 +7,12 @@ import sqlalchemy
 from sqlalchemy import Connection, Table, func, select, text
 from sqlalchemy.engine import Inspector
 
+from bridge.errors import shortened
 from bridge.journals.compaction import LOOKED_AT, compacted
 from bridge.journals.findings import Finding, Inspection, error, warning
 from bridge.journals.generic.session import Session
 from bridge.journals.generic.tables import BridgeTables
+from bridge.journals.generic.values import as_text, unparsed
 
 __all__ = ["inspect_journal"]
 
@@ -86,9 +88,11 @@ def _check_owner(connection: Connection, tables: BridgeTables) -> Iterator[Findi
     first = func.min(events.sequence_nr).label("first_nr")
     heads = select(events.persistence_id, first).group_by(events.persistence_id)
     some = heads.order_by(events.persistence_id).limit(LOOKED_AT).subquery().c
-    cut = select(some.persistence_id, some.first_nr).where(some.first_nr > 1).limit(1)
+    pid = unparsed(some.persistence_id, connection.dialect.name)
+    cut = select(pid, some.first_nr).where(some.first_nr > 1).limit(1)
     if row := connection.execute(cut).first():
-        yield compacted(tables.events.fullname, f"entity {row[0]!r} begins with event {row[1]}")
+        entity, number = shortened(repr(as_text(row[0]))), shortened(str(row[1]))
+        yield compacted(tables.events.fullname, f"entity {entity} begins with event {number}")
     if connection.execute(select(state.key).where(state.key == "SYSTEM")).first():
         yield warning(
             "the database takes texts for equal that differ in case only: to the application such "

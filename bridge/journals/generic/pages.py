@@ -1,41 +1,46 @@
 """The statements of a page; `bridge.journals.generic.assembling` makes it of what they find."""
 
-import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from functools import cache, partial
 from typing import Any, Final
 
-from sqlalchemy import Text, literal_column, select, type_coerce
+from sqlalchemy import case, literal_column, select
 from sqlalchemy.sql.elements import ColumnElement
 
 from bridge.core.id_ranges import IdRanges
+from bridge.core.limits import EventLimits
 from bridge.core.rows import JournalRow
-from bridge.errors import OperatorError
 from bridge.journals.base import PageLimits
 from bridge.journals.generic.assembling import IDS_AT_ONCE, Found, page_by_id, portions
 from bridge.journals.generic.session import Session
 from bridge.journals.generic.tables import BridgeTables
+from bridge.journals.generic.values import as_bytes, as_text, size_of, unparsed
 from bridge.journals.layouts import RawRow, row_maker
+from bridge.journals.paging import Content, take_page
 
-__all__ = ["PageReader", "as_text", "lookups"]
+__all__ = ["PageReader", "lookups"]
 
 _FETCHED_AT_ONCE: Final = 50
 """Rows in memory before they are judged: each may be large."""
 
+_TEXTS: Final = ("tags", "event_type", "content_type", "metadata")
+
 
 class PageReader:
-    """Reads `bridge_events`; `shown` names it in errors."""
+    """Reads `bridge_events`."""
 
-    def __init__(self, session: Session, tables: BridgeTables, shown: str) -> None:
+    def __init__(self, session: Session, tables: BridgeTables) -> None:
         self._session = session
         self._events = tables.events.c
-        self._shown = shown
         self._make = row_maker(None)
+        self._selected = cache(self._content_columns)
 
     def by_id(
         self, above: int, missing: IdRanges, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
         """See :meth:`bridge.journals.gaps.database.GapsDatabase.read`."""
-        return self._given(page_by_id(self, above, missing, limits))
+        found = page_by_id(self, above, missing, limits)
+        return found.rows, found.more
 
     def entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
@@ -43,7 +48,8 @@ class PageReader:
         """Events of one entity in the order of their numbers, and whether there are more."""
         number = self._events.sequence_nr
         wanted = (self._events.persistence_id == persistence_id) & number.between(first, last)
-        return self._given(self._read(wanted, number, limits))
+        found = self._read(wanted, number, limits)
+        return found.rows, found.more
 
     def above(self, id_: int, limits: PageLimits) -> Found:
         """See :class:`bridge.journals.generic.assembling.Statements`."""
@@ -61,53 +67,68 @@ class PageReader:
         with self._session.transaction() as connection:
             return [int(one) for one in connection.execute(found).scalars()]
 
-    def _given(self, found: Found) -> tuple[list[JournalRow], bool]:
-        if found.fault is not None and not found.rows:
-            raise found.fault
-        return found.rows, found.more
-
     def _read(
         self, wanted: ColumnElement[bool], order: ColumnElement[Any], limits: PageLimits
     ) -> Found:
-        events = self._events
-        columns = (
-            events.persistence_id,
-            events.sequence_nr,
-            events.payload,
-            type_coerce(events.tags, Text),
-            events.timestamp_ms,
-            events.event_type,
-            events.content_type,
-            type_coerce(events.metadata, Text),
-            order,
-        )
-        # One more than a page tells whether there are more.
-        statement = select(*columns).where(wanted).order_by(order).limit(limits.max_rows + 1)
+        while True:
+            found = self._raw_rows(wanted, order, limits)
+            rows, used = take_page(found, self._make, partial(self._content, limits.event), limits)
+            if len(rows) == used:  # else a row was deleted meanwhile
+                return Found(rows, more=used < len(found))
+
+    def _raw_rows(
+        self, wanted: ColumnElement[bool], order: ColumnElement[Any], limits: PageLimits
+    ) -> list[RawRow]:
+        """Return a page of rows and the next one; some drivers allow one open result only."""
+        events, inline = self._events, max(1024, limits.max_bytes // _FETCHED_AT_ONCE)
+        pid = unparsed(events.persistence_id, self._session.dialect)
+        columns = (pid, events.sequence_nr, events.timestamp_ms, events.ordering)
+        statement = select(*columns, *self._selected(inline, inline)).where(wanted)
+        statement = statement.order_by(order).limit(limits.max_rows + 1)
         options = {"stream_results": True, "max_row_buffer": _FETCHED_AT_ONCE}
-        rows: list[JournalRow] = []
+        rows: list[RawRow] = []
         room = limits.max_bytes
         with (
             self._session.transaction() as connection,
             connection.execute(statement, execution_options=options) as found,
         ):
-            for pid, nr, payload, tags, time, kind, content, metadata, place in found:
-                room -= len(payload or b"")
-                if rows and (room < 0 or len(rows) == limits.max_rows):
-                    return Found(rows, more=True)
-                raw = (pid, nr, None, None, as_text(tags), time, kind, content, as_text(metadata))
-                try:
-                    rows.append(self._make((*raw, place), payload))
-                except (ValueError, TypeError) as e:
-                    return Found(rows, more=True, fault=self._fault(raw, place, e))
-        return Found(rows, more=False)
+            for id_, number, time, place, *selected in found:
+                payload_bytes, metadata_bytes, payload, tags, *rest = _as_content(selected)
+                size = len(text := as_text(id_)) + payload_bytes + metadata_bytes
+                whole = payload if metadata_bytes <= inline else None
+                rows.append((text, number, whole, size, tags, time, *rest, place))
+                room -= size
+                if room < 0 and len(rows) > 1:
+                    break
+        return rows
 
-    def _fault(self, raw: RawRow, place: int, why: Exception) -> OperatorError:
-        return OperatorError(
-            f"journal {self._shown}: row ({place},), event {raw[0]!r}/{raw[1]!r}, cannot be read: "
-            f"{why}",
-            "correct the row; nothing was skipped, everything before it is published",
-            code="event-unreadable",
-        )
+    def _content(self, limits: EventLimits, raw: RawRow) -> Content | None:
+        statement = select(*self._selected(limits.payload_bytes, limits.metadata_bytes))
+        with self._session.transaction() as connection:
+            found = connection.execute(statement.where(self._events.ordering == raw[-1])).first()
+        return None if found is None else _as_content(found)
+
+    def _content_columns(self, payload_bytes: int, text_bytes: int) -> list[ColumnElement[Any]]:
+        """Return the columns of a `Content`, each NULL if it is larger than its limit."""
+        dialect, limits = self._session.dialect, dict.fromkeys(_TEXTS, text_bytes)
+        limits = {"payload": payload_bytes, **limits}
+        sizes = {name: size_of(self._events[name], dialect) for name in limits}
+        first, *others = (sizes[name] for name in _TEXTS)
+        values = [
+            case((sizes[name] <= limit, unparsed(self._events[name], dialect)))
+            for name, limit in limits.items()
+        ]
+        return [sizes["payload"], sum(others, first), *values]
+
+
+def _as_content(selected: Sequence[Any]) -> Content:
+    payload_bytes, metadata_bytes, payload, *texts = selected
+    return Content(
+        int(payload_bytes),
+        int(metadata_bytes),
+        None if payload is None else as_bytes(payload),
+        *(None if text is None else as_text(text) for text in texts),
+    )
 
 
 def lookups(id_: ColumnElement[int], ids: IdRanges) -> Iterator[ColumnElement[bool]]:
@@ -125,8 +146,3 @@ def _is_one_of(id_: ColumnElement[int], ids: IdRanges) -> ColumnElement[bool]:
         return id_.between(first, last)
     numbers = (str(one) for first, last in ids.ranges for one in range(first, last + 1))
     return id_.bool_op("IN")(literal_column(f"({', '.join(numbers)})"))
-
-
-def as_text(value: object) -> str:
-    """JSON of a column, which some drivers have read already."""
-    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)

@@ -15,7 +15,7 @@ class Server:
         driver: taken when an address names none.
         isolation: level at which a reader does not wait for writers, and sees a table as it was at
             one moment; None: the default is one.
-        on_connect: makes our own commits wait for the disk.
+        on_connect: makes our own commits wait for the disk, or lifts time limits of statements.
         on_begin: does the same for one transaction, where a pooler may share the session.
         flushes: tells by a true value that each commit is on the disk; None: it always is.
     """
@@ -27,7 +27,12 @@ class Server:
     on_begin: str | None = None
 
 
-_MYSQL: Final = Server("pymysql", flushes="SELECT @@GLOBAL.innodb_flush_log_at_trx_commit = 1")
+_MYSQL: Final = Server(
+    "pymysql",
+    on_connect="SET /*M! max_statement_time = 0, */ /*!80000 max_execution_time = 0, */ "
+    "sql_big_selects = 1",
+    flushes="SELECT @@GLOBAL.innodb_flush_log_at_trx_commit = 1",
+)
 _SERVERS: Final[Mapping[str, Server]] = {
     "mssql": Server(isolation="SNAPSHOT"),
     "mysql": _MYSQL,

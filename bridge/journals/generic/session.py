@@ -22,6 +22,7 @@ from bridge.drivers.failures import mark_reached, network_error, was_reached
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError
 from bridge.journals.generic.servers import server_of
+from bridge.journals.generic.values import as_text
 from bridge.redact import redact
 
 __all__ = ["Session"]
@@ -68,6 +69,8 @@ class Session:
         mark_reached(url)
 
     def _set_up(self, driver: Any, _: object) -> None:
+        if self._engine.dialect.name == "sqlite":
+            driver.text_factory = as_text  # else invalid UTF-8 fails the statement
         if self.server.on_connect is not None:
             cursor = driver.cursor()
             cursor.execute(self.server.on_connect)

@@ -15,6 +15,7 @@ from bridge.journals.orderings import other_ordering
 from bridge.journals.outbox import CLAIM_KEY
 from bridge.journals.sqlite.claims import ClaimKeeper
 from bridge.journals.sqlite.identity import IdentityKeeper
+from bridge.journals.sqlite.lookups import place_params
 from bridge.journals.sqlite.session import connect, database_errors
 from bridge.journals.sqlite.table import SqliteTable
 
@@ -59,9 +60,8 @@ class SqliteHealth:
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port."""
-        name, params = self._rows_behind(position)
+        statement, params = self._rows_behind(position)
         with self._session() as conn:
-            statement = self._table.sql(_FILE, name)
             found = conn.execute(statement, {**params, "limit": limit}).fetchone()
         rows, oldest_ms, newest_ms = found
         return Lag(rows, rows >= limit, oldest_ms, newest_ms)
@@ -100,15 +100,15 @@ class SqliteHealth:
     def _rows_behind(self, position: Position | None) -> tuple[str, dict[str, Any]]:
         match position:
             case None if self._table.install is None:
-                return "lag_bridge", {"after": 0}
+                return self._rows_behind(SequencePosition(0))
             case None:
                 return self._rows_behind(HistoryPosition(by_entity=True))
             case HistoryPosition(by_entity, after):
-                places = {f"after_{i}": part for i, part in enumerate(after or (None,) * 3)}
-                return f"lag_history_by_{'entity' if by_entity else 'time'}", places
+                condition = self._table.sql(_FILE, "after_entity" if by_entity else "after_time")
+                statement = self._table.sql(_FILE, "lag_history", after=condition if after else "1")
+                return statement, place_params(after or ())
             case SequencePosition(number):
-                own = self._table.shape is None
-                return "lag_bridge" if own else "lag_foreign", {"after": number}
+                return self._table.sql(_FILE, "lag"), {"after": number}
             case _:
                 raise other_ordering(self._table.table, position)
 

@@ -8,6 +8,7 @@ import sqlite3
 from collections.abc import Callable, Mapping
 
 from bridge.core.cursor import JournalIdentity
+from bridge.journals.interruptions import require_uninterrupted
 from bridge.journals.named_sql import named_statements
 from bridge.journals.sqlite.session import immediate
 from bridge.journals.witness import new_token, renewed, require_same
@@ -63,9 +64,14 @@ class IdentityKeeper:
         system = self._system(conn)
         if named is None:
             return self._write(conn, JournalIdentity(system, 0, None))
+        self.require_uninterrupted(conn, named.system)
         witnesses = set(self._witnesses(conn).values())
         require_same(self._relay, named, JournalIdentity(system, 0, None), witnesses)
         return named
+
+    def require_uninterrupted(self, conn: sqlite3.Connection, system: str) -> None:
+        """Raise `OperatorError` if the trigger may have missed rows since the id was `system`."""
+        require_uninterrupted(self._table, system, read_state(conn, "", self._table))
 
     def renew(self, conn: sqlite3.Connection, committed: JournalIdentity) -> JournalIdentity:
         """Write a fresh witness; the one in `committed` stays valid beside it."""

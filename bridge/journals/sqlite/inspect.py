@@ -4,18 +4,23 @@ import json
 import sqlite3
 from collections.abc import Iterator
 
+from bridge.errors import shortened
 from bridge.journals.compaction import LOOKED_AT, compacted
-from bridge.journals.findings import Finding, Inspection, error, warning
+from bridge.journals.findings import Finding, Inspection, error, no_unique_key, warning
 from bridge.journals.named_sql import named_statements
 from bridge.journals.sqlite.shape import (
-    columns,
     is_autoincrement,
+    numeric_columns,
     table_exists,
+    unique_keys,
     without_rowid,
     wrong_columns,
     wrong_copies,
 )
-from bridge.journals.sqlite.table import INSERT_TRIGGER, PURGED_TABLE, STATE_TABLE, SqliteTable
+from bridge.journals.sqlite.source import key_columns
+from bridge.journals.sqlite.table import PURGED_TABLE, STATE_TABLE, SqliteTable
+from bridge.journals.sqlite.trigger import check_trigger
+from bridge.layouts import Layout
 
 __all__ = ["inspect", "installed", "order_problem"]
 
@@ -64,19 +69,20 @@ def _findings(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]
             yield problem_of_order
         if not problems:
             yield from _check_compaction(conn, table)
-    yield from _check_merged_ids(conn, table.table)
+    yield from _check_merged_ids(conn, table)
     yield from _check_mode(conn)
 
 
 def _check_compaction(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
     row = conn.execute(table.sql("inspect", "cut_entity"), {"limit": LOOKED_AT}).fetchone()
     if row is not None:
-        yield compacted(table.table, f"entity {row[0]!r} begins with event {row[1]}")
+        yield compacted(table.table, f"entity {shortened(repr(row[0]))} begins with event {row[1]}")
 
 
-def _check_merged_ids(conn: sqlite3.Connection, name: str) -> Iterator[Finding]:
+def _check_merged_ids(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
+    name, ids = table.table, table.shape.persistence_id if table.shape else ("persistence_id",)
     statement = named_statements(__package__, "inspect")["merging_collation"]
-    row = conn.execute(statement, {"table": name}).fetchone()
+    row = conn.execute(statement, {"table": name, "ids": json.dumps(ids)}).fetchone()
     if row is not None:
         yield warning(
             f"{name}: collation {row[0]} takes ids for equal that are not the same: to the "
@@ -95,24 +101,22 @@ def _check_outbox(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
         yield problem
     for wrong in wrong_copies(conn, table.read_table):
         yield error(f"{table.read_table}: {wrong}", "`bridge uninstall`, then `bridge init`")
-    query = "SELECT tbl_name FROM sqlite_master WHERE type = 'trigger' AND name = ?"
-    row = conn.execute(query, (INSERT_TRIGGER,)).fetchone()
-    if row is None:
-        yield error(f"trigger {INSERT_TRIGGER} does not exist: new events are not seen", _INIT)
-    elif row[0].lower() != table.table.lower():
-        yield error(
-            f"trigger {INSERT_TRIGGER} is on table {row[0]}, not on {table.table}",
-            "name that table, or run `bridge uninstall` for it first",
-        )
-    if not {"persistence_id", "sequence_nr"} <= _key(conn, table.table):
-        yield warning(
-            f"{table.table} has no primary key of persistence_id and sequence_nr",
-            "reading its history may be slow",
-        )
+    yield from check_trigger(conn, table)
+    if table.shape is not None:
+        yield from _check_columns(conn, table.table, table.shape)
 
 
-def _key(conn: sqlite3.Connection, name: str) -> set[str]:
-    return {column for column, place in columns(conn, name).items() if place}
+def _check_columns(conn: sqlite3.Connection, name: str, shape: Layout) -> Iterator[Finding]:
+    key = key_columns(shape)
+    if not any(unique <= set(key) for unique in unique_keys(conn, name)):
+        yield no_unique_key(name, key)
+    for column, declared in numeric_columns(conn, name).items():
+        if column in (*shape.persistence_id, shape.payload):
+            yield warning(
+                f"{name}: column {column} is {declared}, in which SQLite stores a string such as "
+                "'1.10' or '007' as a number, and loses digits",
+                "declare it as TEXT or BLOB",
+            )
 
 
 def _check_mode(conn: sqlite3.Connection) -> Iterator[Finding]:

@@ -12,7 +12,15 @@ from bridge.journals.sqlite.identity import read_state, write_state
 from bridge.journals.sqlite.inspect import inspect, installed, order_problem
 from bridge.journals.sqlite.session import connect, database_errors, immediate
 from bridge.journals.sqlite.shape import table_exists, without_rowid, wrong_columns
+from bridge.journals.sqlite.source import literal
 from bridge.journals.sqlite.table import STATE_TABLE, SqliteTable
+from bridge.journals.sqlite.trigger import (
+    audit,
+    is_audited,
+    is_current,
+    lost_objects,
+    record_interruption,
+)
 from bridge.journals.witness import new_token
 
 __all__ = ["SqliteInstaller"]
@@ -36,16 +44,22 @@ class SqliteInstaller:
         _refuse_role(relay_role)
         with self._connection() as conn:
             self._precheck(conn)
-        return self._statements()
+            return self._statements(conn)
 
     def install(self, relay_role: str | None) -> None:
         """See the port."""
         _refuse_role(relay_role)
         with self._connection() as conn, immediate(conn):
             self._precheck(conn)
-            for statement in self._statements():
+            table = self._table
+            was_installed = table.install is not None and table.table in installed(conn)
+            if was_installed and (lost := lost_objects(conn, table)):
+                record_interruption(conn, table, f"`bridge init` found that {lost}")
+            for statement in self._statements(conn):
                 conn.execute(statement)
             self._record(conn)
+            if table.install is not None and not is_audited(conn, table):
+                audit(conn, table)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         """See the port; `bridge_state` goes only when nothing else is in it."""
@@ -53,8 +67,7 @@ class SqliteInstaller:
         kept = "" if drop_events or self._table.install else " -- only if it is empty"
         *statements, last = self._drops()
         forgets = [
-            f"DELETE FROM {STATE_TABLE} WHERE app = {_literal(app)} AND journal = "
-            f"{_literal(journal)}"
+            f"DELETE FROM {STATE_TABLE} WHERE app = {literal(app)} AND journal = {literal(journal)}"
             for app, journal in self._owners()
         ]
         forgets += [self._sql("forget_claims")] if self._table.install else []
@@ -127,12 +140,14 @@ class SqliteInstaller:
                     code="install-conflict",
                 )
 
-    def _statements(self) -> list[str]:
+    def _statements(self, conn: sqlite3.Connection) -> list[str]:
         own = named_statements(__package__, "bridge")
         if self._table.install is None:
             return [own["create_state"], own["create_events"]]
-        names = ("create_outbox", "create_purged", "drop_trigger", "create_trigger")
-        return [own["create_state"], *map(self._sql, names)]
+        tables = [own["create_state"], self._sql("create_outbox"), self._sql("create_purged")]
+        if is_current(conn, self._table):
+            return tables
+        return [*tables, self._sql("drop_trigger"), self._table.trigger]
 
     def _record(self, conn: sqlite3.Connection) -> None:
         table = self._table
@@ -192,7 +207,3 @@ def _refuse_role(relay_role: str | None) -> None:
             "leave the role out; rights on the file are its folder's matter",
             code="unsupported",
         )
-
-
-def _literal(text: str) -> str:
-    return "'" + text.replace("'", "''") + "'"

@@ -22,8 +22,9 @@ from bridge.journals.sqlite.identity import IdentityKeeper
 from bridge.journals.sqlite.inspect import inspect
 from bridge.journals.sqlite.notes import SqliteNotes
 from bridge.journals.sqlite.pages import PageReader
-from bridge.journals.sqlite.session import connect, database_errors, file_id, path_of
+from bridge.journals.sqlite.session import connect, database_errors, file_id, immediate, path_of
 from bridge.journals.sqlite.table import SqliteTable
+from bridge.journals.sqlite.trigger import audit, is_audited, schema_version
 from bridge.journals.witness import REANCHOR, new_token
 
 __all__ = ["SqliteJournal"]
@@ -69,7 +70,8 @@ class SqliteJournal:
         self._conn: sqlite3.Connection | None = None
         self._pages: PageReader | None = None
         self._numbering: Numbering | None = None
-        self._path = ""
+        self._path = self._system = ""
+        self._schema_version = 0
         self._file: tuple[int, int] | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
@@ -79,8 +81,9 @@ class SqliteJournal:
         self._conn = conn = connect(self._url)
         self._file = file_id(self._path)
         with database_errors(f"attaching journal {self._table.table} in {self._path}"):
-            self._require_sound(conn)
+            self._schema_version = self._check_schema(conn)
             identity = self._identity.establish(conn, cursor.identity if cursor else None)
+            self._system = identity.system
             if self._claims is not None:
                 self._claims.enter(conn, identity.system, cursor)
             self._pages = PageReader(conn, self._table, self._limits)
@@ -104,11 +107,13 @@ class SqliteJournal:
         with database_errors(f"reading journal {self._table.table} in {self._path}"):
             match position:
                 case HistoryPosition():
-                    return self._read_history(pages, position)
+                    page = self._read_history(pages, position)
                 case SequencePosition():
-                    return self._read_rows(conn, pages, numbering, position)
+                    page = self._read_rows(conn, pages, numbering, position)
                 case _:
                     raise other_ordering(self._table.table, position)
+            self._watch_schema(conn)
+            return page
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
@@ -123,6 +128,11 @@ class SqliteJournal:
         conn, _, numbering = self._live()
         with database_errors(f"writing the witness into {self._path}"):
             numbering.renew()
+            self._watch_schema(conn)
+            if self._table.install is not None:
+                with immediate(conn):
+                    audit(conn, self._table)
+                self._identity.require_uninterrupted(conn, self._system)
             return self._identity.renew(conn, committed)
 
     def interrupt(self) -> None:
@@ -138,12 +148,25 @@ class SqliteJournal:
 
     # --- attaching -------------------------------------------------------------------------
 
-    def _require_sound(self, conn: sqlite3.Connection) -> None:
+    def _watch_schema(self, conn: sqlite3.Connection) -> None:
+        """Raise if a change of the schema may have hidden rows."""
+        if schema_version(conn) != self._schema_version:
+            version = self._check_schema(conn)
+            self._identity.require_uninterrupted(conn, self._system)
+            self._schema_version = version
+
+    def _check_schema(self, conn: sqlite3.Connection) -> int:
+        """Inspect the file; return the version of the schema that was found sound."""
+        version = schema_version(conn)
         errors = inspect(conn, self._table).errors
         if errors:
             raise SetupError(
                 "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
             )
+        if self._table.install is not None and not is_audited(conn, self._table):
+            with immediate(conn):
+                audit(conn, self._table)
+        return version
 
     def _first_position(self, conn: sqlite3.Connection) -> Position:
         if self._start == "now":

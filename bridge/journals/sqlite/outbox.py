@@ -49,6 +49,7 @@ class SqliteOutbox:
     ) -> None:
         self._url = url
         self._shown = table.table
+        self._page = table.sql("outbox", "page")
         self._retention_ms = retention_ms
         self._kept = kept
         self._slack = slack
@@ -91,7 +92,7 @@ class SqliteOutbox:
             last = min(released) - self._kept
             params = {"after": self._after, "last": last, "limit": PURGE_ROWS}
             conn.execute(_sql("forget_page"))
-            conn.execute(_sql("page"), params)
+            conn.execute(self._page, params)
             rows, end = conn.execute(_sql("page_end")).fetchone()
             for statement in ("leave_waiting", "note", "delete"):
                 conn.execute(_sql(statement))

@@ -6,24 +6,23 @@ write-ahead log from being reset.
 """
 
 import sqlite3
-from collections.abc import Callable, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import closing
+from functools import cache
 
-from bridge.core.positions import HistoryPosition, Place, SequencePosition
+from bridge.core.positions import HistoryPosition, SequencePosition
 from bridge.core.rows import JournalRow
-from bridge.errors import OperatorError
 from bridge.journals.base import PageLimits
-from bridge.journals.layouts import RawRow
-from bridge.journals.sqlite.rows import CheckedRows
+from bridge.journals.layouts import RawRow, RowMaker
+from bridge.journals.paging import FetchContent, take_page
+from bridge.journals.sqlite.large_rows import LargeRows, small_values_only
+from bridge.journals.sqlite.lookups import entity_lookup, place_params
 from bridge.journals.sqlite.table import SqliteTable
 
 __all__ = ["PageReader"]
 
-_SIZE = 3
-_NUMBER = 9
-_MOMENT = 10
-
-Bounded = SequencePosition | HistoryPosition
+_PLACE = 9
+_ORDERS = {False: "time, id_bytes, nr", True: "id_bytes, nr"}
 
 
 class PageReader:
@@ -37,78 +36,83 @@ class PageReader:
         self._conn = conn
         self._table = table
         self._limits = limits
-        self._rows = CheckedRows(table.row_maker, table.table)
+        self._make = table.row_maker
+        self._sql = cache(table.sql)
+        self._large = LargeRows(conn, table, limits.event)
         self._history_at: HistoryPosition | None = None
         self._history_number = 0
 
-    def read(self, position: Bounded) -> tuple[list[JournalRow], bool]:
-        """Rows behind `position`, and whether there are more behind them."""
+    def read(self, position: SequencePosition | HistoryPosition) -> tuple[list[JournalRow], bool]:
+        """Return the rows after `position`, and whether more follow."""
         if isinstance(position, HistoryPosition):
             return self._read_history(position)
-        params = {"after": position.after}
-        rows, more, _ = self._page("page", params, position.after, lambda _: None)
-        return rows, more
+        return self._page("page", {"after": position.after}, self._make)
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
-        """Events of one entity, and whether there are more behind them."""
+        """Return events of one entity, and whether more follow."""
+        conditions, params = entity_lookup(self._table, persistence_id, first, last)
         statement = "entity" if self._table.install is None else "entity_outbox"
-        params: dict[str, int | str] = {"pid": persistence_id, "first": first, "last": last}
-        rows, more, _ = self._page(statement, params, first, lambda _: None)
-        return rows, more
+        return self._page(statement, params, self._make, **conditions)
 
     def _read_history(self, position: HistoryPosition) -> tuple[list[JournalRow], bool]:
         if self._history_at != position:
             self._sort_history(position)
-        place = _entity_place if position.by_entity else _time_place
-        after = self._history_number
-        rows, more, number = self._page("history_page", {"after": after}, after, place)
+        number = self._history_number
+
+        def make(raw: RawRow, payload: bytes | None) -> JournalRow:
+            nonlocal number
+            _, number, time = raw[_PLACE:]
+            place = raw[:2] if position.by_entity else (time, *raw[:2])
+            return self._make((*raw[:_PLACE], *place), payload)
+
+        rows, more = self._page("history_page", {"after": number}, make)
         self._history_number = number
         self._history_at = position.behind(rows[-1].place) if rows else position
         return rows, more
 
     def _page(
-        self,
-        statement: str,
-        params: Mapping[str, int | str],
-        after: int,
-        place: Callable[[RawRow], Place | None],
-    ) -> tuple[list[JournalRow], bool, int]:
-        """Rows, whether there are more, and the number of the last; `after` when there are none."""
-        rows: list[JournalRow] = []
-        limits = self._limits
-        room = limits.max_bytes
-        # One more than a page tells whether there are more.
-        params = {**params, "limit": limits.max_rows + 1}
-        with closing(self._conn.execute(self._table.sql("read", statement), params)) as found:
+        self, name: str, params: Mapping[str, object], make: RowMaker, **values: str
+    ) -> tuple[list[JournalRow], bool]:
+        params = {**params, "limit": self._limits.max_rows + 1}  # the extra row shows more
+        statement = self._sql("read", name, selected=self._sql("read", "columns"), **values)
+        # SQLite refuses a large value before loading it, so that this block is left early.
+        with (
+            small_values_only(self._conn),
+            closing(self._conn.execute(statement, params)) as found,
+        ):
+            return self._take(found, make, None)
+        keys_only = self._sql("read", "columns_withheld")
+        statement = self._sql("read", name, selected=keys_only, **values)
+        self._conn.execute("BEGIN")  # one snapshot for the rows and their content
+        try:
+            with closing(self._conn.execute(statement, params)) as found:
+                return self._take(map(self._large.sized, found), make, self._large.content)
+        finally:
+            self._conn.rollback()
+
+    def _take(
+        self, found: Iterator[RawRow], make: RowMaker, fetch: FetchContent | None
+    ) -> tuple[list[JournalRow], bool]:
+        stepped = 0
+
+        def counted() -> Iterator[RawRow]:
+            nonlocal stepped
             for raw in found:
-                room -= raw[_SIZE] or 0
-                if rows and (room < 0 or len(rows) == limits.max_rows):
-                    return rows, True, after
-                try:
-                    rows.append(self._rows.row(raw, place(raw)))
-                except OperatorError:
-                    if rows:  # first deliver what lies before it
-                        return rows, True, after
-                    raise
-                after = raw[_NUMBER]
-        return rows, False, after
+                stepped += 1
+                yield raw
+
+        rows, used = take_page(counted(), make, fetch, self._limits)
+        return rows, stepped > used or next(found, None) is not None
 
     def _sort_history(self, position: HistoryPosition) -> None:
-        order = "entity" if position.by_entity else "time"
-        for name in ("history_table_drop", "history_table", f"history_by_{order}"):
-            self._conn.execute(self._table.sql("read", name))
+        order = _ORDERS[position.by_entity]
+        for name in ("history_table_drop", "history_table", "history_sort"):
+            self._conn.execute(self._sql("read", name, order=order))
         self._history_number = 0
         if position.after is not None:
-            params = {f"after_{i}": part for i, part in enumerate(position.after)}
-            behind = self._conn.execute(self._table.sql("read", f"history_behind_{order}"), params)
-            self._history_number = behind.fetchone()[0]
-
-
-def _time_place(raw: RawRow) -> Place:
-    return (raw[_MOMENT], raw[0], raw[1])
-
-
-def _entity_place(raw: RawRow) -> Place:
-    return (raw[0], raw[1])
+            params = place_params(position.after)
+            place = ", ".join(f":{name}" for name in params)
+            statement = self._sql("read", "history_behind", order=order, place=place)
+            self._history_number = self._conn.execute(statement, params).fetchone()[0]

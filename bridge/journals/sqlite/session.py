@@ -8,6 +8,7 @@ from urllib.parse import quote
 
 from bridge.drivers.failures import outage, refused
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.sqlite.functions import add_functions
 
 __all__ = ["connect", "database_errors", "file_id", "immediate", "path_of", "sqlite_error"]
 
@@ -75,8 +76,7 @@ def connect(url: str, patience_s: float | None = None) -> sqlite3.Connection:
             isolation_level=None,
             check_same_thread=False,
         )
-        # Other programs may have stored anything as text; what is not UTF-8 is judged row by row.
-        conn.text_factory = _lenient_text
+        add_functions(conn)
         # EXTRA flushes the folder as well, so that no journal file comes back to undo a commit.
         conn.execute("PRAGMA synchronous = EXTRA")
         return conn
@@ -134,7 +134,3 @@ def sqlite_error(error: sqlite3.Error, doing: str) -> BridgeError:
     return OperatorError(
         what, "`bridge check --connect` inspects the journal", code="database-error"
     )
-
-
-def _lenient_text(data: bytes) -> str:
-    return data.decode("utf-8", "surrogateescape")

@@ -1,15 +1,20 @@
 """What the tables of an SQLite journal look like, and what differs from what they must be."""
 
+import json
 import re
 import sqlite3
 from collections.abc import Iterable
 
+from bridge.journals.named_sql import named_statements
 from bridge.journals.sqlite.table import SqliteTable, quoted
 
 __all__ = [
     "columns",
+    "has_text_ids",
     "is_autoincrement",
+    "numeric_columns",
     "table_exists",
+    "unique_keys",
     "without_rowid",
     "wrong_columns",
     "wrong_copies",
@@ -34,6 +39,7 @@ _COPIES = (
     "event_type",
     "metadata",
 )
+_OTHER_AFFINITY = re.compile("INT|CHAR|CLOB|TEXT|BLOB|^ANY$", re.IGNORECASE)
 _NOT_A_KEYWORD = re.compile(
     r"""--[^\n]* | /\*.*?(?:\*/|\Z) | '(?:[^']|'')*' | "(?:[^"]|"")*" | `[^`]*` | \[[^\]]*\]""",
     re.VERBOSE | re.DOTALL,
@@ -49,6 +55,33 @@ def columns(conn: sqlite3.Connection, name: str) -> dict[str, int]:
     """Columns of a table, each with its place in the primary key, 0 for none."""
     found = conn.execute(f"PRAGMA table_xinfo({quoted(name)})")
     return {row[1]: row[5] for row in found}
+
+
+def unique_keys(conn: sqlite3.Connection, name: str) -> list[set[str]]:
+    """Return the columns of each unique key of a table."""
+    statement = named_statements(__package__, "inspect")["unique_keys"]
+    return [set(json.loads(names)) for (names,) in conn.execute(statement, {"table": name})]
+
+
+def numeric_columns(conn: sqlite3.Connection, name: str) -> dict[str, str]:
+    """Return the declared types of the columns with NUMERIC or REAL affinity, such as JSON."""
+    found = conn.execute(f"PRAGMA table_xinfo({quoted(name)})")
+    return {row[1]: row[2] for row in found if row[2] and not _OTHER_AFFINITY.search(row[2])}
+
+
+def has_text_ids(conn: sqlite3.Connection, table: SqliteTable) -> bool:
+    """Return whether ids are one TEXT column that compares exactly, and numbers an INTEGER one."""
+    shape = table.shape
+    if shape is None or len(shape.persistence_id) > 1:
+        return False
+    found = conn.execute(f"PRAGMA table_xinfo({quoted(table.table)})")
+    declared = {row[1]: row[2].upper() for row in found}
+    text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, table.table) or "")
+    return (
+        re.search("CHAR|CLOB|TEXT", declared.get(shape.persistence_id[0], "")) is not None
+        and "INT" in declared.get(shape.sequence_nr, "")
+        and re.search(r"\bCOLLATE\b", text, re.IGNORECASE) is None
+    )
 
 
 def wrong_columns(conn: sqlite3.Connection, table: SqliteTable) -> list[str]:

@@ -1,15 +1,15 @@
 """What is read from an SQLite journal, and what the objects of an installation are called."""
 
-import json
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from bridge.errors import ConfigError
 from bridge.journals.layouts import RowMaker, row_maker
 from bridge.journals.named_sql import named_statements
-from bridge.journals.sources import Dialect
+from bridge.journals.sqlite.source import expressions, key_columns, quoted
 from bridge.layouts import FOREIGN, Layout
 
-__all__ = ["INSERT_TRIGGER", "OUTBOX", "PURGED_TABLE", "STATE_TABLE", "SqliteTable"]
+__all__ = ["INSERT_TRIGGER", "OUTBOX", "PURGED_TABLE", "STATE_TABLE", "SqliteTable", "quoted"]
 
 OUTBOX = "bridge_outbox"
 PURGED_TABLE = "bridge_purged"
@@ -73,43 +73,73 @@ class SqliteTable:
         """How raw rows of the reading statements become journal rows."""
         return row_maker(self.shape)
 
-    def sql(self, file: str, name: str) -> str:
-        """One statement of this package with the names of the journal filled in."""
-        columns = "columns_bridge" if self.shape is None else "columns_foreign"
-        return named_statements(__package__, file)[name].format(
-            columns=named_statements(__package__, "read")[columns],
-            journal=self.source,
-            journal_table=quoted(self.table),
-            recent=self._source(
-                "raw", f"FROM {quoted(self.table)} AS raw", "raw.rowid > :installed"
-            ),
-            inserted=self._source("NEW", ""),
-            read_table=quoted(self.read_table),
-        )
+    def sql(self, file: str, name: str, **values: str) -> str:
+        """Return a statement of this package with the journal's names and `values` filled in."""
+        return named_statements(__package__, file)[name].format(**self._names, **values)
+
+    @property
+    def trigger(self) -> str:
+        """The statement that creates the trigger."""
+        columns = expressions(self.shape, "NEW") if self.shape else {}
+        template = named_statements(__package__, "install")["create_trigger"]
+        return template.format(journal_table=quoted(self.table), **columns)
 
     @property
     def source(self) -> str:
-        """What applications write to, with columns of our own; needs an alias behind it."""
-        return self._source("raw", f"FROM {quoted(self.table)} AS raw")
+        """The application's table with our column names; `raw_0`, … are its own key columns."""
+        return self._source({})
 
-    def _source(self, raw: str, origin: str, more: str = "1") -> str:
+    @property
+    def source_with_rowid(self) -> str:
+        """The same with a column `row_id`; not for a table WITHOUT ROWID."""
+        return self._source({"row_id": "raw.rowid"})
+
+    @property
+    def indexed_source(self) -> str:
+        """The same with the key columns as they are, so that joins use their index.
+
+        It needs `has_text_ids`. A row with an unusable key does not match its copy here.
+        """
+        pid, *_, number = key_columns(self.shape) if self.shape else ("", "")
+        native = {"persistence_id": pid, "sequence_nr": number}
+        return self._source({name: f"raw.{quoted(column)}" for name, column in native.items()})
+
+    @property
+    def key(self) -> str:
+        """The published id, as an expression of `persistence_id` and `sequence_nr`."""
+        return self._names["key"]
+
+    def _source(self, more: dict[str, str]) -> str:
         if self.shape is None:
             return quoted(self.table)
-        columns = _DIALECT.columns(self.shape, raw)
-        selected = ", ".join(f"{found} AS {quoted(name)}" for name, found in columns.items())
-        return f"(SELECT {selected} {origin} WHERE {_DIALECT.wanted(self.shape, raw)} AND {more})"
+        found = expressions(self.shape, "raw")
+        is_event, stand_in = found.pop("is_event"), found.pop("stand_in")
+        pid, number = found["persistence_id"], found["sequence_nr"]
+        usable = f"CASE WHEN {number} IS NOT NULL THEN {pid} END"
+        found["persistence_id"] = f"coalesce({usable}, {stand_in})"
+        found["sequence_nr"] = f"coalesce({number}, 0)"
+        found |= {f"raw_{i}": f"raw.{quoted(n)}" for i, n in enumerate(key_columns(self.shape))}
+        selected = ", ".join(f"{sql} AS {quoted(name)}" for name, sql in (found | more).items())
+        return f"(SELECT {selected} FROM {quoted(self.table)} AS raw WHERE {is_event})"
 
-
-def quoted(name: str) -> str:
-    """An identifier as SQL text."""
-    return '"' + name.replace('"', '""') + '"'
-
-
-def _literal(value: str | bool | list[str]) -> str:
-    if isinstance(value, bool):
-        return str(int(value))
-    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-    return "'" + text.replace("'", "''") + "'"
-
-
-_DIALECT = Dialect(named_statements(__package__, "source"), quoted, _literal)
+    @cached_property
+    def _names(self) -> dict[str, str]:
+        fragments = named_statements(__package__, "read")
+        utf8 = fragments["utf8"].format
+        key = fragments["key"].format(id_bytes=utf8(value="persistence_id"))
+        raw_key = [f"raw_{i}" for i in range(len(key_columns(self.shape)) if self.shape else 0)]
+        return {
+            "journal": self.source,
+            "journal_with_rowid": self.source_with_rowid,
+            "journal_table": quoted(self.table),
+            "read_table": quoted(self.read_table),
+            "has_no_copy": fragments["has_no_copy"].format(read_table=quoted(self.read_table)),
+            "key": key,
+            "key_bytes": utf8(value=key),
+            "number": fragments["number"],
+            "payload": utf8(value="payload"),
+            "time": '"timestamp"' if self.shape else "timestamp_ms",
+            "content_type": "NULL" if self.shape else "content_type",
+            "raw_key": ", ".join(raw_key),
+            "same_raw_key": " AND ".join(f"journal.{name} IS history.{name}" for name in raw_key),
+        }

@@ -9,7 +9,7 @@ import pytest
 from bridge.core import gaps
 from bridge.core.id_ranges import IdRanges
 from bridge.core.positions import GapsPosition
-from bridge.errors import OperatorError
+from bridge.core.rows import UnreadableRow
 from bridge.journals.base import PageLimits
 from bridge.journals.generic.assembling import IDS_AT_ONCE
 from tests.contracts.journal_subject import WIDE, Reading, keys
@@ -52,7 +52,7 @@ def test_rows_of_many_ranges_come_in_the_order_of_their_ids(
     assert got == [*range(1, _ROWS, 2), _ROWS]
 
 
-def test_a_row_that_cannot_be_read_is_named_behind_those_before_it(
+def test_a_row_that_cannot_be_read_is_delivered_in_its_place(
     subject: GenericSubject,
 ) -> None:
     _insert(subject, range(1, _ROWS + 1))
@@ -61,9 +61,8 @@ def test_a_row_that_cannot_be_read_is_named_behind_those_before_it(
     with closing(subject.database()) as database:
         database.connect()
         rows, more = database.read(2 * _ROWS, missing, WIDE)
-        assert ([row.sequence_nr for row in rows], more) == ([1, 3, 5, 7], True)
-        with pytest.raises(OperatorError, match="'p'/9, cannot be read"):
-            database.read(2 * _ROWS, missing - IdRanges(((1, 14),)), WIDE)
+    assert ([row.sequence_nr for row in rows], more) == (list(range(1, _ROWS, 2)), False)
+    assert [row.sequence_nr for row in rows if isinstance(row, UnreadableRow)] == [9]
 
 
 def test_at_the_bound_it_reads_no_further_and_says_why(

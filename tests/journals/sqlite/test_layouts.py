@@ -145,5 +145,5 @@ def test_columns_that_the_configuration_names(path: Path) -> None:
     assert subject.installer.inspect().errors == ()
     wrong = replace(subject.table, columns=replace(shape, payload="bodies"))
     subject.table = wrong
-    [problem] = subject.installer.inspect().errors
+    problem, _ = subject.installer.inspect().errors  # the other is about the trigger
     assert "column bodies: no such column" in problem.what

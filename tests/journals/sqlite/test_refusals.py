@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.core.positions import SequencePosition, WindowPosition
+from bridge.core.positions import WindowPosition
 from bridge.core.snapshot import GENESIS
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.journals.sqlite.journal import SqliteJournal
@@ -119,34 +119,3 @@ def test_a_writer_that_holds_the_lock_is_an_error_to_be_retried(
         reading.renew_witness()
     writing.commit()
     assert keys(reading.poll()) == [("p", 2)]
-
-
-@pytest.mark.parametrize(
-    ("column", "value", "what"),
-    [
-        ("tags", "not JSON", "cannot be read"),
-        ("tags", "[1", "cannot be read"),
-        ("timestamp_ms", "yesterday", "its time is no integer"),
-        ("persistence_id", b"\xff", "persistence_id is no text"),
-        ("sequence_nr", "seven", "sequence_nr is no integer"),
-    ],
-)
-def test_a_row_that_cannot_be_read_stops_behind_those_before_it(
-    ours: SqliteSubject, column: str, value: object, what: str
-) -> None:
-    ours.commit(("p", 1), ("p", 2), ("p", 3))
-    ours.run(f"UPDATE bridge_events SET {column} = ? WHERE ordering = 2", value)
-    reading = Reading(ours)
-    page = reading.page()
-    assert keys(page.rows) == [("p", 1)]
-    assert not page.drained
-    with pytest.raises(OperatorError, match=what):
-        reading.page()
-    assert reading.cursor.position == SequencePosition(1)
-
-
-def test_an_id_that_is_not_unicode_stops_the_relay(ours: SqliteSubject) -> None:
-    ours.commit(("p", 1))
-    ours.run("UPDATE bridge_events SET persistence_id = CAST(x'ff41' AS TEXT)")
-    with pytest.raises(OperatorError, match="cannot be read"):
-        Reading(ours).page()

@@ -1,35 +1,22 @@
--- Statements of the view from outside the relay. {{journal}}, {{read_table}} are quoted names.
+-- Statements of the view from outside the relay; `read.sql` has the fragments.
 
--- name: lag_bridge
+-- name: lag
 SELECT count(*), min(time), max(time) FROM (
-  SELECT timestamp_ms AS time FROM {read_table} WHERE ordering > :after LIMIT :limit)
+  SELECT CASE typeof({time}) WHEN 'integer' THEN {time} END AS time
+  FROM {read_table} WHERE ordering > :after LIMIT :limit)
 
--- name: lag_foreign
+-- name: lag_history
 SELECT count(*), min(time), max(time) FROM (
-  SELECT "timestamp" AS time FROM {read_table} WHERE ordering > :after LIMIT :limit)
-
--- name: lag_history_by_time
-SELECT count(*), min(time), max(time) FROM (
-  SELECT "timestamp" AS time FROM {journal} AS journal
-  WHERE NOT EXISTS (SELECT 1 FROM {read_table} AS copied
-                    WHERE copied.persistence_id = journal.persistence_id
-                      AND copied.sequence_nr = journal.sequence_nr)
-    AND (:after_0 IS NULL
-         OR (moment, persistence_id, sequence_nr) > (:after_0, :after_1, :after_2))
+  SELECT "timestamp" AS time FROM {journal} AS journal WHERE {has_no_copy} AND {after}
   UNION ALL
-  SELECT "timestamp" FROM {read_table}
+  SELECT CASE typeof("timestamp") WHEN 'integer' THEN "timestamp" END FROM {read_table}
   LIMIT :limit)
 
--- name: lag_history_by_entity
-SELECT count(*), min(time), max(time) FROM (
-  SELECT "timestamp" AS time FROM {journal} AS journal
-  WHERE NOT EXISTS (SELECT 1 FROM {read_table} AS copied
-                    WHERE copied.persistence_id = journal.persistence_id
-                      AND copied.sequence_nr = journal.sequence_nr)
-    AND (:after_0 IS NULL OR (persistence_id, sequence_nr) > (:after_0, :after_1))
-  UNION ALL
-  SELECT "timestamp" FROM {read_table}
-  LIMIT :limit)
+-- name: after_time
+(moment, {key_bytes}, sequence_nr) > (:after_0, :after_1, :after_2)
+
+-- name: after_entity
+({key_bytes}, sequence_nr) > (:after_0, :after_1)
 
 -- name: outbox_rows
 SELECT count(*) FROM (SELECT 1 FROM {read_table} LIMIT :limit)
@@ -39,6 +26,7 @@ SELECT app || '/' || journal FROM bridge_state WHERE key = :key ORDER BY 1
 
 -- name: tag_lists
 -- Some rows of the journal as they lie, for its history, and the newest ones.
-SELECT DISTINCT tags FROM (SELECT tags FROM {journal} AS source LIMIT :rows)
+SELECT * FROM (SELECT substr(CAST(tags AS TEXT), 1, 65536) FROM {journal} AS source LIMIT :rows)
 UNION
-SELECT DISTINCT tags FROM (SELECT tags FROM {read_table} ORDER BY ordering DESC LIMIT :rows)
+SELECT * FROM (SELECT substr(CAST(tags AS TEXT), 1, 65536) FROM {read_table}
+               ORDER BY ordering DESC LIMIT :rows)

@@ -25,15 +25,29 @@ CREATE TABLE IF NOT EXISTS bridge_purged (
 
 -- name: create_trigger
 -- A row deleted and inserted again stays one event, also for a writer that says OR REPLACE, and
--- after its copy was purged.
-CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table} BEGIN
+-- after its copy was purged. The second statement copies a row without a usable key, or with the key
+-- of another event, under a stand-in id. It has no time, so that relays of format 1 stop at it.
+CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table} WHEN {is_event}
+BEGIN /* format 2 */
   INSERT INTO bridge_outbox
     (persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata)
-  SELECT persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata
-  FROM {inserted} AS inserted
-  WHERE NOT EXISTS (SELECT 1 FROM bridge_purged AS noted
-                    WHERE noted.persistence_id = inserted.persistence_id
-                      AND inserted.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
+  SELECT pid, nr, {payload}, {tags}, {timestamp}, {event_type}, {metadata}
+  FROM (SELECT {persistence_id} AS pid, {sequence_nr} AS nr)
+  WHERE pid IS NOT NULL AND nr IS NOT NULL
+    AND NOT EXISTS (SELECT 1 FROM bridge_purged AS noted
+                    WHERE noted.persistence_id = pid AND nr BETWEEN noted.first_nr AND noted.last_nr)
+  ON CONFLICT (persistence_id, sequence_nr) DO NOTHING;
+  INSERT INTO bridge_outbox (persistence_id, sequence_nr, payload, tags, event_type, metadata)
+  SELECT stand_in || CASE WHEN EXISTS (SELECT 1 FROM bridge_outbox AS copied
+                                       WHERE copied.persistence_id = stand_in)
+                          THEN hex(randomblob(8)) ELSE '' END,
+         coalesce(nr, 0), {payload}, {tags}, {event_type}, {metadata}
+  FROM (SELECT {persistence_id} AS pid, {sequence_nr} AS nr, {stand_in} AS stand_in
+        WHERE changes() = 0)
+  WHERE pid IS NULL OR nr IS NULL
+     OR EXISTS (SELECT 1 FROM bridge_outbox AS copied
+                WHERE copied.persistence_id = pid AND copied.sequence_nr = nr
+                  AND CAST(copied.payload AS BLOB) IS NOT CAST({payload} AS BLOB))
   ON CONFLICT (persistence_id, sequence_nr) DO NOTHING;
 END
 
@@ -57,10 +71,8 @@ SELECT coalesce(max(rowid), 0) FROM {journal_table}
 
 -- name: bypassed
 SELECT count(*) FROM (
-  SELECT 1 FROM {recent} AS journal
-  WHERE NOT EXISTS (SELECT 1 FROM bridge_outbox AS copied
-                    WHERE copied.persistence_id = journal.persistence_id
-                      AND copied.sequence_nr = journal.sequence_nr)
+  SELECT 1 FROM {journal_with_rowid} AS journal
+  WHERE row_id > :installed AND {has_no_copy}
     AND NOT EXISTS (SELECT 1 FROM bridge_purged AS noted
                     WHERE noted.persistence_id = journal.persistence_id
                       AND journal.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)

@@ -17,7 +17,8 @@ SELECT coalesce((SELECT min(ordering) FROM bridge_outbox), 0),
 
 -- name: page_table
 CREATE TEMP TABLE IF NOT EXISTS bridge_page (
-  ordering INTEGER PRIMARY KEY, persistence_id TEXT, sequence_nr INTEGER)
+  ordering INTEGER PRIMARY KEY, persistence_id TEXT, sequence_nr INTEGER,
+  published_id TEXT, published_nr INTEGER)
 
 -- name: waiting_table
 CREATE TEMP TABLE IF NOT EXISTS bridge_waiting (
@@ -35,7 +36,7 @@ INSERT INTO temp.bridge_waiting VALUES (?, ?, ?)
 
 -- name: page
 INSERT INTO temp.bridge_page
-SELECT ordering, persistence_id, sequence_nr FROM bridge_outbox
+SELECT ordering, persistence_id, sequence_nr, {key}, {number} FROM bridge_outbox
 WHERE ordering > :after AND ordering <= :last ORDER BY ordering LIMIT :limit
 
 -- name: page_end
@@ -44,8 +45,8 @@ SELECT count(*), max(ordering) FROM temp.bridge_page
 -- name: leave_waiting
 DELETE FROM temp.bridge_page AS page
 WHERE EXISTS (SELECT 1 FROM temp.bridge_waiting AS waiting
-              WHERE waiting.persistence_id = page.persistence_id
-                AND page.sequence_nr BETWEEN waiting.first_nr AND waiting.last_nr)
+              WHERE waiting.persistence_id = page.published_id
+                AND page.published_nr BETWEEN waiting.first_nr AND waiting.last_nr)
 
 -- name: note
 -- Each event joins the run of numbers that ends before it.

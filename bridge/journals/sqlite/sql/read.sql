@@ -1,38 +1,82 @@
--- Statements of the reading side. {journal}, {read_table} are quoted identifiers, {columns}
--- one of the fragments. A length in bytes needs the cast: on text, length() counts characters.
+-- Statements of the reading side. {journal} and {read_table} are tables; the other names in braces
+-- are the fragments below. A length in bytes needs the cast: on text, length() counts characters.
 
--- name: columns_bridge
-persistence_id, sequence_nr, CAST(payload AS BLOB), length(CAST(payload AS BLOB)),
-tags, timestamp_ms, event_type, content_type, nullif(metadata, '{}')
+-- name: utf8
+-- The condition is constant: it is true unless the file is in UTF-16.
+CASE WHEN length(CAST('a' AS BLOB)) = 1 OR typeof({value}) = 'blob' THEN CAST({value} AS BLOB)
+     ELSE bridge_utf8(CAST({value} AS BLOB), CAST('a' AS BLOB)) END
 
--- name: columns_foreign
-persistence_id, sequence_nr, CAST(payload AS BLOB), length(CAST(payload AS BLOB)),
-tags, "timestamp", event_type, NULL, metadata
+-- name: key
+-- The id that is published. Short ids in printable ASCII need no call into Python.
+CASE WHEN typeof(persistence_id) = 'text' AND typeof(sequence_nr) = 'integer'
+      AND length(CAST(persistence_id AS BLOB)) = min(length(persistence_id), 255)
+      AND persistence_id NOT GLOB '*[^ -~]*' AND persistence_id NOT GLOB 'bridge-invalid-key:*'
+     THEN persistence_id
+     ELSE bridge_key({id_bytes}, typeof(persistence_id),
+                     CASE WHEN typeof(sequence_nr) <> 'integer' THEN hex(sequence_nr) END) END
+
+-- name: number
+CASE typeof(sequence_nr) WHEN 'integer' THEN sequence_nr ELSE 0 END
+
+-- name: columns
+{key}, {number}, {payload},
+length(CAST(persistence_id AS BLOB)) + coalesce(length(CAST(payload AS BLOB)), 0)
+  + coalesce(length(CAST(tags AS BLOB)), 0) + coalesce(length(CAST(event_type AS BLOB)), 0)
+  + coalesce(length(CAST({content_type} AS BLOB)), 0) + coalesce(length(CAST(metadata AS BLOB)), 0),
+CAST(tags AS TEXT), {time}, CAST(event_type AS TEXT), CAST({content_type} AS TEXT),
+nullif(CAST(metadata AS TEXT), '{{}}')
+
+-- name: columns_withheld
+{key}, {number}, NULL, 0, NULL, {time}, NULL, NULL, NULL
+
+-- name: has_no_copy
+NOT EXISTS (SELECT 1 FROM {read_table} AS copied
+            WHERE copied.persistence_id = journal.persistence_id
+              AND copied.sequence_nr = journal.sequence_nr)
 
 -- name: page
-SELECT {columns}, ordering FROM {read_table}
+SELECT {selected}, ordering FROM {read_table}
 WHERE ordering > :after ORDER BY ordering LIMIT :limit
 
 -- name: entity
-SELECT {columns}, sequence_nr FROM {read_table}
-WHERE persistence_id = :pid AND sequence_nr BETWEEN :first AND :last
-ORDER BY sequence_nr LIMIT :limit
+SELECT {selected}, ordering FROM {read_table}
+WHERE {of_entity} ORDER BY sequence_nr LIMIT :limit
 
 -- name: entity_outbox
 -- Rows from before the installation are in the journal only.
-SELECT {columns}, sequence_nr FROM {read_table}
-WHERE persistence_id = :pid AND sequence_nr BETWEEN :first AND :last
+SELECT {selected}, ordering FROM {read_table} WHERE {of_entity}
 UNION ALL
-SELECT {columns}, sequence_nr FROM {journal} AS journal
-WHERE persistence_id = :pid AND sequence_nr BETWEEN :first AND :last
-  AND NOT EXISTS (SELECT 1 FROM {read_table} AS copied
-                  WHERE copied.persistence_id = journal.persistence_id
-                    AND copied.sequence_nr = journal.sequence_nr)
+SELECT {selected}, NULL FROM {journal} AS journal WHERE {rows_of_entity} AND {has_no_copy}
 ORDER BY 2 LIMIT :limit
+
+-- name: of_entity
+persistence_id = :pid AND sequence_nr BETWEEN :first AND :last AND {key} = :pid
+
+-- name: of_stand_in
+-- No index has stand-in ids.
+{key} = :pid AND {number} BETWEEN :first AND :last
+
+-- name: by_index
+-- Lets an index of the application's table find the entity, whichever type its ids have.
+raw_0 IN (:pid, :raw_id) AND raw_1 BETWEEN :first AND :last
+
+-- name: size
+SELECT coalesce(length(CAST({column} AS BLOB)), 0) FROM {row} LIMIT 1
+
+-- name: row_id
+SELECT row_id FROM {row} LIMIT 1
+
+-- name: payload
+SELECT {payload} FROM {row} LIMIT 1
+
+-- name: texts
+SELECT CAST(tags AS TEXT), CAST(event_type AS TEXT), CAST({content_type} AS TEXT),
+       CAST(metadata AS TEXT)
+FROM {row} LIMIT 1
 
 -- name: recent
 -- Events published last, newest first.
-SELECT persistence_id, sequence_nr FROM {read_table}
+SELECT {key}, {number} FROM {read_table}
 WHERE ordering <= :after ORDER BY ordering DESC LIMIT :limit
 
 -- name: highest
@@ -41,57 +85,35 @@ SELECT max(coalesce((SELECT seq FROM sqlite_sequence WHERE name = :read_table), 
            coalesce((SELECT max(ordering) FROM {read_table}), 0))
 
 -- name: newest
--- As text, for a column may hold a value of any type.
-SELECT ordering, CAST(persistence_id AS TEXT), CAST(sequence_nr AS TEXT) FROM {read_table}
-ORDER BY ordering DESC LIMIT :limit
+-- Stored notes have the sequence number as a string.
+SELECT ordering, {key}, CAST({number} AS TEXT) FROM {read_table} ORDER BY ordering DESC LIMIT :limit
 
 -- name: with_ids
-SELECT ordering, CAST(persistence_id AS TEXT), CAST(sequence_nr AS TEXT) FROM {read_table}
+SELECT ordering, {key}, CAST({number} AS TEXT) FROM {read_table}
 WHERE ordering IN (SELECT value FROM json_each(:ids))
 
 -- name: history_table
 -- The history is sorted once per attachment, keys only, into a temporary file.
-CREATE TEMP TABLE bridge_history (
-  number INTEGER PRIMARY KEY, moment, persistence_id, sequence_nr)
+CREATE TEMP TABLE bridge_history (number INTEGER PRIMARY KEY, time, id_bytes, nr, pid, {raw_key})
 
 -- name: history_table_drop
 DROP TABLE IF EXISTS temp.bridge_history
 
--- name: history_by_time
-INSERT INTO temp.bridge_history (moment, persistence_id, sequence_nr)
-SELECT moment, persistence_id, sequence_nr FROM {journal} AS journal
-WHERE NOT EXISTS (SELECT 1 FROM {read_table} AS copied
-                  WHERE copied.persistence_id = journal.persistence_id
-                    AND copied.sequence_nr = journal.sequence_nr)
-ORDER BY moment, persistence_id COLLATE BINARY, sequence_nr
+-- name: history_sort
+INSERT INTO temp.bridge_history (time, id_bytes, nr, pid, {raw_key})
+SELECT moment AS time, {key_bytes} AS id_bytes, sequence_nr AS nr, persistence_id, {raw_key}
+FROM {journal} AS journal WHERE {has_no_copy} ORDER BY {order}
 
--- name: history_by_entity
-INSERT INTO temp.bridge_history (moment, persistence_id, sequence_nr)
-SELECT moment, persistence_id, sequence_nr FROM {journal} AS journal
-WHERE NOT EXISTS (SELECT 1 FROM {read_table} AS copied
-                  WHERE copied.persistence_id = journal.persistence_id
-                    AND copied.sequence_nr = journal.sequence_nr)
-ORDER BY persistence_id COLLATE BINARY, sequence_nr
-
--- name: history_behind_time
+-- name: history_behind
 -- How many rows of the sorted history lie at or before a place.
-SELECT coalesce(max(number), 0) FROM temp.bridge_history
-WHERE (moment, persistence_id, sequence_nr) <= (:after_0, :after_1, :after_2)
-
--- name: history_behind_entity
-SELECT coalesce(max(number), 0) FROM temp.bridge_history
-WHERE (persistence_id, sequence_nr) <= (:after_0, :after_1)
+SELECT coalesce(max(number), 0) FROM temp.bridge_history WHERE ({order}) <= ({place})
 
 -- name: history_page
 -- A row deleted meanwhile is gone; one that was inserted again is in the outbox.
-SELECT {columns}, history.number, moment
-FROM (SELECT number, persistence_id AS pid, sequence_nr AS nr
-      FROM temp.bridge_history WHERE number > :after) AS history
-CROSS JOIN {journal} AS journal
-  ON journal.persistence_id = history.pid COLLATE BINARY AND journal.sequence_nr = history.nr
-WHERE NOT EXISTS (SELECT 1 FROM {read_table} AS copied
-                  WHERE copied.persistence_id = journal.persistence_id
-                    AND copied.sequence_nr = journal.sequence_nr)
+SELECT {selected}, NULL, history.number, history.time
+FROM temp.bridge_history AS history
+CROSS JOIN {journal} AS journal ON {same_raw_key} AND journal.persistence_id = history.pid
+WHERE history.number > :after AND {has_no_copy}
 ORDER BY history.number LIMIT :limit
 
 -- name: times_go_back
@@ -99,8 +121,5 @@ SELECT EXISTS (
   SELECT 1 FROM (
     SELECT moment < lag(moment) OVER (PARTITION BY persistence_id ORDER BY sequence_nr)
            AS back
-    FROM {journal} AS journal
-    WHERE NOT EXISTS (SELECT 1 FROM {read_table} AS copied
-                      WHERE copied.persistence_id = journal.persistence_id
-                        AND copied.sequence_nr = journal.sequence_nr)
+    FROM {journal} AS journal WHERE {has_no_copy}
   ) WHERE back)

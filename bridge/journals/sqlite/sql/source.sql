@@ -1,11 +1,18 @@
--- Columns of a journal that somebody else writes, under names of our own.
+-- Columns of a journal that somebody else writes, under names of our own. A column can hold a value
+-- of any type, and none of these expressions may fail: they run in the application's INSERT.
 
 -- name: id
-{column}
+CASE typeof({column}) WHEN 'blob' THEN CASE length({column}) WHEN 16 THEN {uuid} END
+     ELSE CAST({column} AS TEXT) END
 
 -- name: id_part
 -- Escaped as in a JSON pointer, so that no two ids become one.
-replace(replace({column}, '~', '~0'), '/', '~1')
+replace(replace({id}, '~', '~0'), '/', '~1')
+
+-- name: uuid
+lower(hex(substr({column}, 1, 4)) || '-' || hex(substr({column}, 5, 2)) || '-' ||
+      hex(substr({column}, 7, 2)) || '-' || hex(substr({column}, 9, 2)) || '-' ||
+      hex(substr({column}, 11)))
 
 -- name: join
 || '/' ||
@@ -14,13 +21,21 @@ replace(replace({column}, '~', '~0'), '/', '~1')
 {parts}
 
 -- name: number
-{column}
+-- The comparison converts '7' and 7.0, as a column of type INTEGER would.
+CASE WHEN CAST({column} AS INTEGER) = {column} THEN CAST({column} AS INTEGER) END
+
+-- name: stand_in
+-- SQLite has no hash function. Readers hash this string, which a row and its copy have in common.
+{prefix} || {values} || '/' || coalesce(length(CAST({payload} AS BLOB)), '') || '/' ||
+hex(substr(CAST({payload} AS BLOB), 1, 128)) || hex(substr(CAST({payload} AS BLOB), -128))
 
 -- name: text
 CAST({column} AS TEXT)
 
 -- name: header
-CAST({column} AS TEXT)
+CASE typeof({column})
+     WHEN 'blob' THEN CASE length({column}) WHEN 16 THEN {uuid} ELSE lower(hex({column})) END
+     ELSE CAST({column} AS TEXT) END
 
 -- name: payload_text
 {column}
@@ -29,41 +44,65 @@ CAST({column} AS TEXT)
 {column}
 
 -- name: time_ms
-{column}
+CASE WHEN CAST({column} AS INTEGER) = {column} THEN CAST({column} AS INTEGER)
+     WHEN {column} IS NULL THEN 0
+     WHEN CAST({column} AS REAL) = {column} AND abs(CAST({column} AS REAL)) < 9e18
+     THEN CAST({column} AS INTEGER) - (CAST({column} AS REAL) < 0) END
 
 -- name: time_s
-CAST(round({column} * 1000) AS INTEGER)
+-- Multiplying by 1000 is not exact: round, and go back if that was upwards.
+CASE WHEN {column} IS NULL THEN 0
+     WHEN CAST({column} AS REAL) = {column} AND abs(CAST({column} AS REAL)) < 9e15
+     THEN CASE WHEN CAST({column} AS INTEGER) = {column} THEN CAST({column} AS INTEGER) * 1000
+               ELSE CAST(round({column} * 1000) AS INTEGER)
+                    - (round({column} * 1000) / 1000 > CAST({column} AS REAL)) END END
 
 -- name: time_time
-CAST(round((julianday({column}) - 2440587.5) * 86400000) AS INTEGER)
+-- julianday() would round digits after the third.
+CASE WHEN {column} IS NULL THEN 0 ELSE CAST(round((julianday(
+     CASE WHEN substr({column}, 20, 5) GLOB '.[0-9][0-9][0-9][0-9]'
+          THEN substr({column}, 1, 23) || ltrim(substr({column}, 24), '0123456789')
+          ELSE {column} END) - 2440587.5) * 86400000) AS INTEGER) END
 
 -- name: time_none
 CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)
+
+-- name: sort_time_ms
+-- Cursors hold these sort keys of the backfill, so their rounding must never change.
+coalesce(CAST({column} AS INTEGER), 0)
+
+-- name: sort_time_s
+coalesce(CAST(round({column} * 1000) AS INTEGER), 0)
+
+-- name: sort_time_time
+coalesce(CAST(round((julianday({column}) - 2440587.5) * 86400000) AS INTEGER), 0)
 
 -- name: tags_fixed
 {tags}
 
 -- name: tags_commas
-{column}
+CAST({column} AS TEXT)
 
 -- name: tags_value
-json_quote({column})
+json_quote(CAST({column} AS TEXT))
 
 -- name: tags_json
-{column}
+CAST({column} AS TEXT)
 
 -- name: tags_path
-json_quote(json_extract({column}, {path}))
+'raw:' || {column}
 
 -- name: tags_category
-json_quote(CASE instr({column}, '-') WHEN 0 THEN {column}
-           ELSE substr({column}, 1, instr({column}, '-') - 1) END)
+json_quote(substr(CAST({column} AS TEXT), 1, instr({column} || '-', '-') - 1))
 
 -- name: tags_table
-(SELECT json_group_array(tag.{column}) FROM {table} AS tag WHERE {keys})
+(SELECT json_group_array(CAST(tag.{column} AS TEXT)) FROM {table} AS tag WHERE {keys})
 
 -- name: metadata
-json_patch(coalesce({object}, '{{}}'), json_object({headers}))
+json_object({headers})
+
+-- name: headers_and_metadata
+'raw:' || {headers} || coalesce({metadata}, '')
 
 -- name: every
 1
