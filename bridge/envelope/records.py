@@ -118,7 +118,7 @@ class RowEncoder:
         names: tags → topics.
         source: value of ``ce_source``.
         late: room is kept for the headers that a relay adds after the check.
-        max_tags: an event with more tags cannot be sent.
+        limits: an event over one of them cannot be sent.
         stored_in: where a release reads an event again; ends the reason of an unsendable one.
     """
 
@@ -128,10 +128,11 @@ class RowEncoder:
         source: str,
         *,
         late: bool = False,
-        max_tags: int = _LIMITS.tags,
+        limits: EventLimits = _LIMITS,
         stored_in: str | None = None,
     ) -> None:
-        self._max_tags = max_tags
+        self._limits = limits
+        self._max_payload_bytes = limits.payload_bytes
         self._stored_in = f"; it is read from {stored_in}" if stored_in else ""
         self._names = names
         self._headers = HeaderFactory(source)
@@ -166,8 +167,8 @@ class RowEncoder:
         ]
 
     def _tags_problem(self, tags: tuple[str, ...]) -> str | None:
-        if len(tags) > self._max_tags:
-            return f"its {len(tags)} tags exceed relay.max_tags={self._max_tags}"
+        if len(tags) > self._limits.tags:
+            return f"its {len(tags)} tags exceed relay.max_tags={self._limits.tags}"
         try:
             "".join(tags).encode()
         except UnicodeEncodeError:
@@ -179,7 +180,9 @@ class RowEncoder:
             return _unrouted(row)
         return self._unsendable(row, row.payload_bytes, row.reason)
 
-    def _unsendable(self, row: JournalRow, size: int, why: str) -> EncodedRow[OutboundRecord]:
+    def _unsendable(
+        self, row: JournalRow, size: int, why: str | None
+    ) -> EncodedRow[OutboundRecord]:
         event = f"{shortened(repr(row.persistence_id))}/{row.sequence_nr} ({size} bytes)"
         problem = f"event {event} cannot be sent: {why}{self._stored_in}"
         return EncodedRow(
@@ -209,6 +212,8 @@ class RowEncoder:
         if payload is None:
             why = "its payload is NULL, which Kafka would take as a deletion"
             return self._unsendable(row, 0, why)
+        if len(payload) > self._max_payload_bytes:  # SQL readers have not even fetched it
+            return self._unsendable(row, len(payload), self._limits.size_problem(len(payload), 0))
         try:
             key, key_hash, headers, headers_size = self._headers.envelope(row)
         except UnicodeEncodeError as e:

@@ -192,7 +192,7 @@ class RelayShards:
                     names,
                     source,
                     late=True,
-                    max_tags=limits.event.tags,
+                    limits=limits.event,
                     stored_in=_stored_in(config.journals[journal]),
                 ),
                 TopicCatalog(

@@ -4,7 +4,9 @@ from collections.abc import Iterator
 
 from cassandra.cluster import Session
 
+from bridge.errors import shortened
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
+from bridge.journals.compaction import LOOKED_AT, compacted
 from bridge.journals.findings import Finding, Inspection, error, warning
 from bridge.writer.cassandra_driver import bound
 
@@ -55,11 +57,25 @@ def _of_foreign(session: Session, table: CassandraTable) -> Iterator[Finding]:
         if problem := table.misplaced(number, partition):
             yield error(problem, SET_PARTITION_SIZE)
             return
+    yield from _compaction(session, table)
     yield warning(
         "an append that fails for the application may be stored all the same, and is published; "
         "if it then writes other events under the same numbers, those are not",
         "let the application read an entity again after a failed append",
     )
+
+
+def _compaction(session: Session, table: CassandraTable) -> Iterator[Finding]:
+    firsts = (
+        f"SELECT persistence_id, partition_nr, sequence_nr FROM {table.full_name} "
+        f"PER PARTITION LIMIT 1 LIMIT {LOOKED_AT}"
+    )
+    for persistence_id, partition, number in session.execute(firsts):
+        # Akka may put the last events of one partition at the start of the next.
+        if number and number > partition * table.partition_size + 1:
+            entity = shortened(repr(persistence_id))
+            yield compacted(f"table {table.table}", f"entity {entity} lacks event {number - 1}")
+            return
 
 
 def _columns(session: Session, table: CassandraTable, name: str) -> set[str]:

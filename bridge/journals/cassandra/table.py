@@ -8,6 +8,7 @@ from bridge.core.rows import JournalRow
 from bridge.core.store_questions import EventRange
 from bridge.journals.layouts import manifest
 from bridge.journals.named_sql import named_statements
+from bridge.journals.watermark.events import converted
 
 __all__ = ["SET_PARTITION_SIZE", "CassandraTable", "Slice"]
 
@@ -30,14 +31,16 @@ def _own_row(raw: Sequence[Any]) -> JournalRow:
     pid, number, payload, tags, time_ms, kind, content_type, metadata = raw
     pairs = tuple(sorted((metadata or {}).items()))
     tags = tuple(tags or ())
-    return JournalRow(pid, number, payload, tags, time_ms, kind, content_type, pairs, ())
+    return JournalRow(pid, number, payload, tags, time_ms or 0, kind, content_type, pairs, ())
 
 
 def _actor_ts_row(raw: Sequence[Any]) -> JournalRow:
     pid, number, text, tags, time_ms = raw
     data = None if text is None else text.encode()
     tags = tuple(filter(None, tags or ()))
-    return JournalRow(pid, number, data, tags, time_ms, manifest(data), "application/json", (), ())
+    return JournalRow(
+        pid, number, data, tags, time_ms or 0, manifest(data), "application/json", (), ()
+    )
 
 
 def _akka_row(raw: Sequence[Any]) -> JournalRow:
@@ -126,10 +129,9 @@ class CassandraTable:
         }
         return {table: {"persistence_id", *some.split()} for table, some in named.items() if some}
 
-    @property
-    def row(self) -> Callable[[Sequence[Any]], JournalRow]:
-        """Makes an event of the columns of the statement `events`."""
-        return _LAYOUTS[self.layout].row
+    def row(self, raw: Sequence[Any]) -> JournalRow:
+        """Make an event of the columns of the statement `events`."""
+        return converted(raw[0], raw[1], lambda: _LAYOUTS[self.layout].row(raw))
 
     @property
     def full_name(self) -> str:

@@ -20,6 +20,7 @@ class TableDescription:
         keys: attributes by which items are found, with their types: the hash key first.
         stream: ARN of its stream; None: it is switched off.
         indexes: names of its global indexes.
+        has_images: its stream carries the items, not only their keys.
     """
 
     arn: str
@@ -27,6 +28,7 @@ class TableDescription:
     keys: tuple[tuple[str, str], ...]
     stream: str | None
     indexes: frozenset[str]
+    has_images: bool = False
 
 
 def find(client: Any, table: DynamodbTable) -> TableDescription | None:
@@ -38,7 +40,8 @@ def find(client: Any, table: DynamodbTable) -> TableDescription | None:
             return None
     types = {one["AttributeName"]: one["AttributeType"] for one in found["AttributeDefinitions"]}
     names = [key["AttributeName"] for key in found["KeySchema"]]
-    streams = found.get("StreamSpecification", {}).get("StreamEnabled", False)
+    stream = found.get("StreamSpecification", {})
+    streams = stream.get("StreamEnabled", False)
     made_ms = round(found["CreationDateTime"].timestamp() * 1_000)
     return TableDescription(
         arn=found["TableArn"],
@@ -46,6 +49,7 @@ def find(client: Any, table: DynamodbTable) -> TableDescription | None:
         keys=tuple((name, types[name]) for name in names),
         stream=found["LatestStreamArn"] if streams else None,
         indexes=frozenset(one["IndexName"] for one in found.get("GlobalSecondaryIndexes", ())),
+        has_images=streams and stream.get("StreamViewType", "").startswith("NEW_"),
     )
 
 

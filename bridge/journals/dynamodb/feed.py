@@ -1,8 +1,9 @@
 """The stream of a table as an index of events by their time in the table.
 
-It only helps to find events soon. So nobody keeps its place: a relay that starts reads it from its
-oldest record on, and leaves out what is older than its cursor. Sweeps wait behind the index, so the
-stream must never hold that up for long: they are what makes delivery certain.
+It helps to find events soon, and has those that were deleted meanwhile. Its place is not kept: a
+relay that starts reads it from its oldest record on, and leaves out what is older than its cursor.
+Sweeps wait behind the index, so the stream must never hold that up for long: they are what makes
+delivery certain.
 """
 
 import time
@@ -37,10 +38,14 @@ class StreamFeed:
 
     Args:
         now_ms: the store's clock.
+
+    Attributes:
+        images: of the events whose keys it keeps.
     """
 
     def __init__(self, shards: StreamShards, now_ms: Callable[[], int]) -> None:
         self._shards = shards
+        self.images = shards.images
         self._now_ms = now_ms
         self._keys: list[IndexKey] = []
         self._heard: list[IndexKey] = []
@@ -93,7 +98,9 @@ class StreamFeed:
         self._keys += [(told[0] + 1, *k[1:]) if cursor < k <= told else k for k in self._heard]
         self._heard.clear()
         self._keys.sort()
-        del self._keys[: max(0, bisect_right(self._keys, told) - _KEPT)]
+        old = max(0, bisect_right(self._keys, told) - _KEPT)
+        self.images.forget(key[1:] for key in self._keys[:old])
+        del self._keys[:old]
 
     def _answer(self, after: IndexKey, until_ms: int, limit: int) -> IndexRead:
         """While a relay catches up the slowest shard sets the pace: so events come by time."""

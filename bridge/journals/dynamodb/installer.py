@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from bridge.errors import SetupError
+from bridge.journals.compaction import compacted
 from bridge.journals.dynamodb.changes import STREAM_TAG, Change, drop, make, stream_off, stream_on
 from bridge.journals.dynamodb.description import TableDescription, describe, find, wrong_keys
 from bridge.journals.dynamodb.session import Clients
@@ -14,6 +15,8 @@ from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb_items import HEADS_INDEX
 
 __all__ = ["DynamodbInstaller"]
+
+_SAMPLED = 1_000
 
 
 class DynamodbInstaller:
@@ -60,7 +63,11 @@ class DynamodbInstaller:
     def inspect(self) -> Inspection:
         """See the port."""
         with self._client(None) as client:
-            return Inspection(tuple(self._findings(find(client, self._table))))
+            found = find(client, self._table)
+            inspection = Inspection(tuple(self._findings(found)))
+            if found is None or inspection.errors or self._table.layout != "actor-ts":
+                return inspection
+            return Inspection((*inspection.findings, *self._compaction(client, found)))
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
         """See the port: events are read where writers write them, nothing can pass by."""
@@ -112,6 +119,21 @@ class DynamodbInstaller:
                 "entities, which is slow and dear",
                 "run `bridge init`",
             )
+
+    def _compaction(self, client: Any, found: TableDescription) -> Iterator[Finding]:
+        name = self._table.name
+        sample = client.scan(TableName=name, Limit=_SAMPLED, ProjectionExpression="deletedTo")
+        if not any(sample["Items"]):
+            return
+        if not found.has_images:
+            hint = "let the table's stream carry NEW_IMAGE: deleted events are published from it"
+            yield compacted(f"table {name}", "an item has deletedTo", hint)
+            return
+        yield warning(
+            f"table {name} is compacted (an item has deletedTo): a deleted event is published from "
+            "the stream, and is lost if the relay has not read that part of it",
+            "keep a relay running, and alert on `stream_skipped` and `stream_trimmed` in its log",
+        )
 
     @contextmanager
     def _client(self, relay_role: str | None) -> Iterator[Any]:

@@ -6,19 +6,16 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-import structlog
-
 from bridge.core.paging import PageLimits
 from bridge.core.rows import JournalRow
 from bridge.core.store_questions import EventRange, EventsRead
 from bridge.journals.aws.reading import read_in_groups
+from bridge.journals.dynamodb.images import StreamImages
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb_items import Item
 
 __all__ = ["EventReader"]
-
-_log = structlog.get_logger("bridge.journals.dynamodb")
 
 
 class EventReader:
@@ -26,9 +23,17 @@ class EventReader:
 
     Args:
         threads: for requests side by side.
+        images: of events that the table no longer has; None: there is no stream.
     """
 
-    def __init__(self, client: Any, table: DynamodbTable, threads: Executor) -> None:
+    def __init__(
+        self,
+        client: Any,
+        table: DynamodbTable,
+        threads: Executor,
+        images: StreamImages | None = None,
+    ) -> None:
+        self._images = images
         self._client = client
         self._table = table
         self._threads = threads
@@ -36,11 +41,7 @@ class EventReader:
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> list[EventsRead]:
-        """See :class:`bridge.journals.watermark.store.UnorderedStore`.
-
-        An entity with an item that is no event of the layout has no events from there on: it waits,
-        and nobody else does.
-        """
+        """See :class:`bridge.journals.watermark.store.UnorderedStore`."""
         compacts = self._table.layout == "actor-ts"
         read = self._read_compacted if thorough and compacts else self._read_one
         with dynamodb_errors("reading events"):
@@ -55,15 +56,12 @@ class EventReader:
         return replace(self._read_one(limits, wanted), deleted_to=deleted_to)
 
     def _read_one(self, limits: PageLimits, wanted: EventRange) -> EventsRead:
+        items = self._items(wanted, limits.max_rows + 1)
+        if self._images is not None:
+            items = self._images.with_deleted(wanted, items)
         rows: list[JournalRow] = []
         room = limits.max_bytes
-        for item in self._items(wanted, limits.max_rows + 1):
-            try:
-                row = self._table.row(item)
-            except (AttributeError, KeyError, TypeError, ValueError) as e:
-                pid, number = self._table.key(item)
-                _log.error("entity_cannot_be_read", entity=pid, number=number, error=repr(e))
-                break
+        for row in map(self._table.row, items):
             room -= len(row.payload or b"")
             if rows and (room < 0 or len(rows) == limits.max_rows):
                 return EventsRead(rows, True)

@@ -12,6 +12,7 @@ from botocore.exceptions import ClientError
 from bridge.core.backoff import Backoff
 from bridge.core.store_questions import IndexKey
 from bridge.errors import UnavailableError
+from bridge.journals.dynamodb.images import StreamImages
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import THROTTLED, error_code
 
@@ -63,6 +64,9 @@ class StreamShards:
     Args:
         client: for streams.
         arn: of the stream.
+
+    Attributes:
+        images: of the events whose keys were read.
     """
 
     def __init__(self, client: Any, arn: str, table: DynamodbTable) -> None:
@@ -72,6 +76,7 @@ class StreamShards:
         self._followed: dict[str, _Shard] = {}
         self._ended: set[str] = set()
         self._list_at_ms = 0
+        self.images = StreamImages(client, arn, table)
 
     @property
     def behind_ms(self) -> int | None:
@@ -149,6 +154,7 @@ class StreamShards:
             persistence_id, number = self._table.key(entry["Keys"])
             if number > 0 and record["eventName"] != "REMOVE":
                 keys.append((stored_ms, persistence_id, number))
+                self.images.note(shard.name, entry)
         if shard.iterator is None:
             self._ended.add(shard.name)
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 
 from bridge.core.cursor import JournalIdentity
 from bridge.core.paging import PageLimits
@@ -57,7 +56,8 @@ class DynamodbStore:
         if self._feed is not None:
             self._feed.connected(self._threads)
         self._lister = EntityLister(self._clients.tables, self._table, self._threads)
-        self._events = EventReader(self._clients.tables, self._table, self._threads)
+        images = self._feed.images if self._feed else None
+        self._events = EventReader(self._clients.tables, self._table, self._threads, images)
         self._found = found
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
@@ -105,8 +105,7 @@ class DynamodbStore:
             found = self._clients.tables.scan(TableName=self._table.name, Limit=row_limit)
         for item in found["Items"]:
             if self._table.key(item)[1] > 0:
-                with suppress(KeyError, ValueError):  # the relay will name it
-                    yield self._table.row(item).tags
+                yield self._table.row(item).tags
 
     def interrupt(self) -> None:
         """See the protocol; every request has a short time limit."""

@@ -2,10 +2,12 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from decimal import Decimal
 from typing import Any
 
 from bridge.core.rows import JournalRow
 from bridge.journals.layouts import manifest
+from bridge.journals.watermark.events import converted
 from bridge.writer.dynamodb_items import Item
 
 __all__ = ["DynamodbTable"]
@@ -44,15 +46,15 @@ class DynamodbTable:
 
     def key(self, item: Item) -> tuple[str, int]:
         """Persistence id and number of an item."""
-        return item[self.entity]["S"], int(item[self.number]["N"])
+        return item[self.entity]["S"], int(Decimal(item[self.number]["N"]))
 
     def key_of(self, persistence_id: str, number: int) -> Item:
         """The other way round."""
         return {self.entity: {"S": persistence_id}, self.number: {"N": str(number)}}
 
     def row(self, item: Item) -> JournalRow:
-        """An event from all of its attributes."""
-        return _SHAPES[self.layout].row(item)
+        """An event from all of its attributes; an `UnreadableRow` if they are none's."""
+        return converted(*self.key(item), lambda: _SHAPES[self.layout].row(item))
 
 
 def _optional(item: Item, name: str, kind: str) -> Any:
@@ -88,7 +90,7 @@ def _actor_ts_row(item: Item) -> JournalRow:
         int(item["seq"]["N"]),
         data,
         tuple(sorted(tag for tag in tags if tag)),
-        int(item["ts"]["N"]),
+        int(Decimal(item["ts"]["N"])),
         manifest(data),
         "application/json",
         (),

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from typing import Any
 from urllib.parse import urlsplit
 
+from bson import DatetimeConversion
 from dns.exception import DNSException
 from pymongo import MongoClient
 from pymongo.collection import Collection
@@ -75,6 +76,11 @@ class MongodbClient:
             with mongodb_errors("connecting"), _url_errors():
                 self._client = MongoClient(self._url, event_listeners=[_Heartbeats()], **options)
         return self._client.get_default_database(
+            # An invalid string or a date beyond year 9999 would fail a whole response.
+            codec_options=self._client.codec_options.with_options(
+                unicode_decode_error_handler="surrogateescape",
+                datetime_conversion=DatetimeConversion.DATETIME_AUTO,
+            ),
             read_concern=ReadConcern("majority"),
             read_preference=ReadPreference.PRIMARY,
             write_concern=WriteConcern("majority", wtimeout=_REQUEST_MS),

@@ -2,13 +2,18 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from bridge.core.rows import JournalRow
 from bridge.core.store_questions import EventRange
 from bridge.journals.layouts import manifest
+from bridge.journals.watermark.events import converted
 
 __all__ = ["Fields", "MongodbCollection"]
+
+_MAX_APPEND = 1_000_000
+"""More events than a document of 16 MB can hold."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,31 +78,50 @@ class MongodbCollection:
         return {self.fields.persistence_id: wanted.persistence_id, self.fields.last: numbers}
 
     def rows(self, document: dict[str, Any]) -> Iterator[JournalRow]:
-        """The events of a document.
+        """The events of a document; an `UnreadableRow` for each that is none of this layout.
 
         Raises:
-            KeyError, TypeError, ValueError, AttributeError: it is none of this layout.
+            KeyError, TypeError, ValueError, ArithmeticError: it names no entity or no numbers.
         """
+        fields = self.fields
+        pid, first, last = (
+            document[key] for key in (fields.persistence_id, fields.first, fields.last)
+        )
+        if not isinstance(pid, str) or not 0 <= last - first < _MAX_APPEND:
+            raise ValueError("its entity or its numbers are unusable")
         if self.layout == "actor-ts":
-            yield _foreign_row(document)
+            yield converted(pid, int(last), partial(_foreign_row, document))
             return
-        for number, event in enumerate(document["events"], document["first"]):
-            yield JournalRow(
-                document["persistence_id"],
-                number,
-                event["payload"],
-                tuple(event["tags"]),
-                event["timestamp_ms"],
-                event["event_type"],
-                event["content_type"],
-                tuple(sorted((pair["name"], pair["value"]) for pair in event["metadata"])),
-                (),
-            )
+        for number in range(first, last + 1):
+            yield converted(pid, number, partial(_own_row, document, number))
 
     def tags(self, document: dict[str, Any]) -> Iterator[Sequence[str]]:
-        """The tags of each event of a document."""
-        events = [document] if self.layout == "actor-ts" else document["events"]
-        return (event.get("tags") or () for event in events)
+        """The tags of each event of a document, as far as they are strings."""
+        events = [document] if self.layout == "actor-ts" else document.get("events")
+        for event in events if isinstance(events, list) else ():
+            tags = event.get("tags") if isinstance(event, dict) else None
+            yield [tag for tag in tags if isinstance(tag, str)] if isinstance(tags, list) else ()
+
+
+def _own_row(document: dict[str, Any], number: int) -> JournalRow:
+    event = document["events"][number - document["first"]]
+    return JournalRow(
+        document["persistence_id"],
+        number,
+        event["payload"],
+        _tags(event["tags"]),
+        event["timestamp_ms"],
+        event["event_type"],
+        event["content_type"],
+        tuple(sorted((pair["name"], pair["value"]) for pair in event["metadata"])),
+        (),
+    )
+
+
+def _tags(found: object) -> tuple[str, ...]:
+    if not isinstance(found, list | None):
+        raise TypeError("its tags are no array")
+    return tuple(dict.fromkeys(tag for tag in found or () if tag))
 
 
 def _foreign_row(document: dict[str, Any]) -> JournalRow:
@@ -108,7 +132,7 @@ def _foreign_row(document: dict[str, Any]) -> JournalRow:
         document["persistenceId"],
         int(document["sequenceNr"]),
         data,
-        tuple(dict.fromkeys(tag for tag in document.get("tags") or () if tag)),
+        _tags(document.get("tags")),
         int(document["timestamp"]),
         manifest(data),
         "application/json",

@@ -45,8 +45,8 @@ class EventReader:
     ) -> Sequence[EventsRead]:
         """See :class:`bridge.journals.watermark.store.UnorderedStore`.
 
-        An entity with a document that is no event of the layout has no events from there on: it
-        waits, and nobody else does.
+        An entity with a document whose numbers are unusable has no events from there on: it waits,
+        and nobody else does.
         """
         documents = self._thorough if thorough else self._usual
         with mongodb_errors("reading events"):
@@ -117,10 +117,10 @@ class EventReader:
 
 
 def events_of(collection: MongodbCollection, document: dict[str, Any]) -> list[JournalRow] | None:
-    """The events of a document; None, and an error in the log, if it is none of this layout."""
+    """The events of a document; None, and an error in the log, if its key is unusable."""
     try:
         return list(collection.rows(document))
-    except (AttributeError, KeyError, TypeError, ValueError) as e:
+    except (ArithmeticError, KeyError, TypeError, ValueError) as e:
         pid = document.get(collection.fields.persistence_id)
         reason = f"{type(e).__name__}: {e}"
         _log.error("entity_cannot_be_read", entity=pid, document=document["_id"], error=reason)

@@ -6,9 +6,11 @@ from datetime import UTC, datetime
 from itertools import chain
 from typing import Any
 
+from bson import Decimal128
 from pymongo.database import Database
 
 from bridge.core.cursor import JournalIdentity
+from bridge.core.limits import MAX_ID_BYTES
 from bridge.core.paging import PageLimits
 from bridge.core.store_questions import (
     EntitiesListed,
@@ -18,7 +20,8 @@ from bridge.core.store_questions import (
     IndexRead,
 )
 from bridge.drivers.failures import not_connected
-from bridge.errors import OperatorError, SetupError
+from bridge.errors import OperatorError, SetupError, shortened
+from bridge.journals.layouts import usable_id
 from bridge.journals.mongodb.change_stream import ChangeStream
 from bridge.journals.mongodb.client import Document, Documents, MongodbClient, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
@@ -32,6 +35,9 @@ _LISTED = 5_000
 """Keys of one answer of a sweep; an entity has at least one."""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
+_EARLIEST_MS = -(2**62)
+"""Events with a time below, such as minus infinity, are left to the sweep."""
 
 
 class MongodbStore:
@@ -105,7 +111,7 @@ class MongodbStore:
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
         """See the protocol."""
         time, pid, last = (key for key, _ in self._collection.time_index)
-        wanted: dict[str, Any] = {time: {"$lte": until_ms}}
+        wanted: dict[str, Any] = {time: {"$gte": _EARLIEST_MS, "$lte": until_ms}}
         if after is not None:
             wanted[time]["$gte"] = after[0]
             of_same_time = [{pid: {"$gt": after[1]}}, {pid: after[1], last: {"$gt": after[2]}}]
@@ -114,7 +120,7 @@ class MongodbStore:
             events = self._documents()
             found = events.find(wanted, {"_id": 0, time: 1, pid: 1, last: 1})
             found = found.sort(self._collection.time_index).limit(limit)
-            keys = [(int(one[time]), *self._key(one)) for one in found]
+            keys = [(_whole(one[time]), *self._key(one)) for one in found]
         return IndexRead(keys, keys[-1] if len(keys) == limit else None)
 
     def entities(self, after: str) -> EntitiesListed:
@@ -176,12 +182,15 @@ class MongodbStore:
     def _key(self, document: Document) -> tuple[str, int]:
         """The entity and the last number of a document; without them nobody knows who waits."""
         pid, last = self._collection.fields.persistence_id, self._collection.fields.last
-        if isinstance(document.get(pid), str) and isinstance(document.get(last), int | float):
-            return document[pid], int(document[last])
+        entity, number = document.get(pid), document.get(last)
+        is_number = isinstance(number, int | float) and abs(number) < 2**63
+        if isinstance(entity, str) and usable_id(entity) == entity and is_number:
+            return entity, int(document[last])
         raise OperatorError(
-            f"journal {self.shown}: {self._collection.name} has a document without a text in {pid} "
-            f"or a number in {last}: {dict(document)}",
-            "mend it, or move it to another collection",
+            f"journal {self.shown}: {self._collection.name} has a document without a valid id of "
+            f"at most {MAX_ID_BYTES} bytes in {pid}, or a number in {last}: "
+            f"{shortened(str(dict(document)))}",
+            "fix it, or move it to another collection",
             code="event-unreadable",
         )
 
@@ -192,3 +201,7 @@ class MongodbStore:
         if self._database is None:
             raise not_connected(self.shown)
         return self._database
+
+
+def _whole(number: float | Decimal128) -> int:
+    return int(number.to_decimal() if isinstance(number, Decimal128) else number)

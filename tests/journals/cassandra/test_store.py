@@ -217,3 +217,16 @@ def test_events_behind_more_tombstones_than_a_read_may_pass_are_read(
         store.connect()
         [found] = store.read([EventRange("p", 1, last)], _LIMITS, thorough=thorough)
     assert keys(found.rows) == [("p", 1), ("p", last)]
+
+
+def test_an_event_without_a_time_is_read_with_time_zero(
+    journal: ActorTsSubject, store: CassandraStore
+) -> None:
+    journal.insert("events", persistence_id="timeless", partition_nr=0, sequence_nr=1, payload="{}")
+    [found] = store.read([EventRange("timeless", 1, 1)], _LIMITS, thorough=False)
+    assert [(row.timestamp_ms, row.payload) for row in found.rows] == [(0, b"{}")]
+
+
+def test_check_warns_of_a_journal_whose_first_events_were_deleted(journal: ActorTsSubject) -> None:
+    journal.commit(("compacted", 2))
+    assert any("is compacted" in one.what for one in journal.installer().inspect().warnings)

@@ -1,13 +1,14 @@
 """What is particular to DynamoDB: sweeps, streams, throttling, items that are no events."""
 
 from collections.abc import Iterator
+from contextlib import closing
 from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
-from structlog.testing import capture_logs
 
 from bridge.core.paging import PageLimits
+from bridge.core.rows import UnreadableRow
 from bridge.core.store_questions import EventRange
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.dynamodb.feed import StreamFeed
@@ -94,17 +95,29 @@ def test_throttled_reads_say_so(journal: DynamodbSubject, monkeypatch: pytest.Mo
         store.read([EventRange("a", 1, 1)], _LIMITS, thorough=False)
 
 
-def test_an_item_that_is_no_event_holds_up_its_entity_only(
+def test_an_item_that_is_no_event_is_read_as_one_to_park(
     journal: DynamodbSubject,
 ) -> None:
     journal.commit(("a", 1), ("a", 3), ("b", 1))
     journal.put(journal.table.key_of("a", 2))
     store = _connected(journal)
-    wanted = [EventRange("a", 1, 3), EventRange("a", 2, 3), EventRange("b", 1, 1)]
-    with capture_logs() as logs:
-        found = [keys(answer.rows) for answer in store.read(wanted, _LIMITS, thorough=True)]
-    assert found == [[("a", 1)], [], [("b", 1)]]
-    assert {log["event"] for log in logs} == {"entity_cannot_be_read"}
+    [found] = store.read([EventRange("a", 1, 3)], _LIMITS, thorough=True)
+    assert [isinstance(row, UnreadableRow) for row in found.rows] == [False, True, False]
+    assert "it lacks" in found.rows[1].reason
+
+
+def test_compacted_events_are_published_from_the_stream(dynamodb: DynamodbServer) -> None:
+    with closing(ActorTsSubject(dynamodb)) as journal:
+        events = [("kept", n) for n in (1, 2, 3, 4)] + [("wiped", 1), ("wiped", 2)]
+        journal.commit(*events)
+        journal.compact("kept", 3)
+        journal.compact("wiped", 2)
+        reading, found = Reading(journal), []
+        wait_until(lambda: found.extend(reading.poll()) or len(found) >= 6, 60, "all events")
+        assert sorted(keys(found)) == events
+        assert all(row.payload for row in found)
+        [warned] = journal.installer().inspect().warnings
+        assert "is compacted" in warned.what
 
 
 def test_the_stream_is_switched_on_and_off_again(dynamodb: DynamodbServer) -> None:
@@ -143,7 +156,7 @@ def test_the_last_event_of_an_entity_is_found_though_the_stream_kept_silent(
 def test_a_compacted_entity_goes_on(dynamodb: DynamodbServer) -> None:
     """The item of its compaction is no event."""
     journal = ActorTsSubject(dynamodb)
-    journal.commit(("p", 1), ("p", 2), ("p", 3))
+    journal.commit(("p", 3))  # the others were deleted before the stream began
     journal.compact("p", 2)
     store = _connected(journal)
     assert _sweep(store) == {"p": 3}
@@ -203,7 +216,5 @@ def test_an_attribute_of_another_type_does_not_pass_for_none(
     journal.commit(("p", 1))
     found = journal.client.get_item(TableName=journal.table.name, Key=journal.table.key_of("p", 1))
     journal.put({**found["Item"], name: {"N": "1"}})
-    with capture_logs() as logs:
-        [read] = _connected(journal).read([EventRange("p", 1, 1)], _LIMITS, thorough=False)
-    assert not read.rows
-    assert f"{name} is of type N" in logs[0]["error"]
+    [read] = _connected(journal).read([EventRange("p", 1, 1)], _LIMITS, thorough=False)
+    assert f"{name} is of type N" in read.rows[0].reason

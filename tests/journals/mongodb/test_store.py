@@ -1,13 +1,16 @@
 """What is special about MongoDB: partial appends, foreign documents, long entities, restores."""
 
-from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 
+import bson
 import pytest
+from bson import DatetimeMS
+from bson.raw_bson import RawBSONDocument
 from pymongo.errors import BulkWriteError
 
 from bridge.core.paging import PageLimits
+from bridge.core.rows import UnreadableRow
 from bridge.core.store_questions import EventRange
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.journals.mongodb.client import MongodbClient
@@ -84,20 +87,27 @@ def test_every_entity_is_in_a_sweep_however_it_is_cut(
     assert found == [(f"swept-{n}", 2 * n + 1) for n in range(4)]
 
 
-def test_a_document_that_is_no_event_holds_up_nobody_else(
-    journal: ActorTsSubject, store: MongodbStore
-) -> None:
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"payload": 7},
+        {"payload": "INVALID"},
+        {"tags": "one"},
+        {"tags": [1]},
+        {"timestamp": float("-inf")},
+        {"timestamp": DatetimeMS(2**62)},
+    ],
+    ids=str,
+)
+def test_a_document_that_is_no_event_is_read_as_one_to_park(journal: ActorTsSubject, wrong) -> None:
     journal.commit(("broken", 1), ("sound", 1))
-    foreign = {"persistenceId": "broken", "sequenceNr": 2, "payload": 7, "timestamp": 1}
-    journal.database["events"].insert_one(foreign)
+    document = {"persistenceId": "broken", "sequenceNr": 2, "payload": "{}", "timestamp": 1}
+    raw = bson.encode({"_id": 1} | document | wrong).replace(b"INVALID", b"\xffNVALID")
+    journal.database["events"].insert_one(RawBSONDocument(raw))
     journal.commit(("broken", 3))
-
-    def read(*entities: str) -> Sequence[list[tuple[str, int]]]:
-        ranges = [EventRange(pid, 1, 3) for pid in entities]
-        return [keys(answer.rows) for answer in store.read(ranges, _LIMITS, thorough=True)]
-
-    assert read("broken", "sound") == [[("broken", 1)], [("sound", 1)]]
-    assert read("broken") == [[("broken", 1)]]
+    rows = Reading(journal).poll()
+    assert sorted(keys(rows)) == [("broken", 1), ("broken", 2), ("broken", 3), ("sound", 1)]
+    assert keys([row for row in rows if isinstance(row, UnreadableRow)]) == [("broken", 2)]
 
 
 def test_without_its_index_by_time_events_are_found_all_the_same(journal: ActorTsSubject) -> None:
@@ -136,7 +146,7 @@ def test_errors_hold_no_password() -> None:
 
 def test_a_document_of_no_entity_is_named(journal: ActorTsSubject, store: MongodbStore) -> None:
     journal.database["events"].insert_one({"sequenceNr": 77})
-    with pytest.raises(OperatorError, match=r"without a text in persistenceId.*77"):
+    with pytest.raises(OperatorError, match=r"without a valid id .* in persistenceId.*77"):
         store.entities("")
 
 
