@@ -283,7 +283,8 @@ class Applier:
         return OperatorError(
             f"projection {self._projection.name}: {_name(record)} (topic {record.topic}, partition "
             f"{record.partition}, offset {record.offset}) could not be applied: {why}",
-            "nothing behind it is applied; correct the handler or the read model, start again",
+            f"the projection resumes at {_name(record)}: correct the handler or the read model, "
+            "and start it again",
             code="projection-handler",
         )
 

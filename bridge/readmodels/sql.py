@@ -1,10 +1,11 @@
 """Read models in PostgreSQL and SQLite, through SQLAlchemy's asyncio engine."""
 
+import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext
 from typing import Any
 
-from sqlalchemy import URL, Connection, Table, delete, select, text, update
+from sqlalchemy import URL, Connection, StaticPool, Table, delete, select, text, update
 from sqlalchemy.dialects.postgresql import Insert as PostgresInsert
 from sqlalchemy.dialects.sqlite import Insert as SqliteInsert
 from sqlalchemy.exc import ArgumentError, DBAPIError, InvalidRequestError
@@ -63,6 +64,7 @@ class SqlStore:
         self._max_idle_ms = int(max_idle_s * 1000)
         self._guards: dict[AsyncConnection, TransactionGuard] = {}
         self._pooled = False
+        self._turn: AbstractAsyncContextManager[None] = nullcontext()
 
     async def open(self) -> None:
         """Connect; missing tables are made."""
@@ -73,6 +75,8 @@ class SqlStore:
                 f"read models in {self._engine.dialect.name} are not supported",
                 "use PostgreSQL or SQLite",
             )
+        if isinstance(self._engine.pool, StaticPool):  # SQLite in memory has one connection
+            self._turn = asyncio.Lock()
         server = self._engine.url.render_as_string()
         with translated("opening the read model", reached=was_reached(server)):
             async with self._engine.begin() as connection:
@@ -209,7 +213,7 @@ class SqlStore:
         """Commit after the block, or roll back. A failed rollback does not hide its cause."""
         failure: BaseException | None = None
         try:
-            async with self._engine.begin() as connection:
+            async with self._turn, self._engine.begin() as connection:
                 try:
                     await self._prepare_nothing_if_pooled(connection)
                     yield connection

@@ -96,15 +96,19 @@ def _record(number: int, partition: int) -> InboundRecord:
     return InboundRecord(TOPIC, partition, number - 1, record.key, record.value, headers)
 
 
+def _applier(projection: Projection) -> Applier:
+    async def go_on(_: float) -> bool:
+        return False
+
+    return Applier(projection, subscription_of(projection, CONFIG), go_on)
+
+
 def project(handler: Any, store: Any, partitions: int = 1, **options: Any) -> None:
     """Apply ten events of each partition as a worker does, claiming again after a lost claim."""
     projection = Projection("totals", ["orders"], handler, store, attempts=2, **options)
 
-    async def go_on(_: float) -> bool:
-        return False
-
     async def work() -> None:
-        applier = Applier(projection, subscription_of(projection, CONFIG), go_on)
+        applier = _applier(projection)
         await store.open()
         try:
             for _ in range(20):
@@ -403,6 +407,26 @@ def test_an_autocommit_engine_is_refused(model: Model) -> None:
     ):
         with pytest.raises(ConfigError, match="commits each statement"):
             project(apply, SqlStore(engine))
+
+
+def test_reading_offsets_does_not_end_a_batch_on_a_shared_connection() -> None:
+    store, reads = SqlStore("sqlite:///:memory:"), []
+
+    async def handler(event: Event, tx: AsyncConnection) -> None:
+        if event.sequence_nr == 1:
+            reads.append(asyncio.create_task(store.stored("totals")))
+        await tx.execute(text("SELECT 1"))
+
+    async def work() -> None:
+        await store.open()
+        claim = await store.claim(PartitionKey("totals", TOPIC, 0), "id", 0)
+        applier = _applier(Projection("totals", ["orders"], handler, store, attempts=1))
+        await applier.apply(claim, [_record(n, 0) for n in ALL])
+        [stored] = await asyncio.gather(*reads)
+        assert stored[TOPIC, 0].next_offset == len(ALL)
+        await store.close()
+
+    asyncio.run(work())
 
 
 def test_mariadb_is_refused_because_its_ddl_commits() -> None:

@@ -14,7 +14,7 @@ from tests.waiting import wait_until
 pytestmark = [pytest.mark.stores, pytest.mark.timeout(1_000)]  # the server may have to be installed
 
 _IDLE_SINCE = "SELECT inactive_since FROM pg_replication_slots WHERE NOT temporary"
-_INVALID = "SELECT FROM pg_replication_slots WHERE invalidation_reason = 'idle_timeout'"
+_INVALID = "SELECT 1 FROM pg_replication_slots WHERE invalidation_reason = 'idle_timeout'"
 
 
 def test_an_idle_relay_uses_its_slot_and_a_stopped_one_is_told_why_it_is_lost() -> None:
