@@ -95,7 +95,7 @@ def test_every_entity_is_in_a_sweep_however_it_is_cut(
         {"tags": "one"},
         {"tags": [1]},
         {"timestamp": float("-inf")},
-        {"timestamp": DatetimeMS(2**62)},
+        {"tags": DatetimeMS(2**62)},
     ],
     ids=str,
 )
