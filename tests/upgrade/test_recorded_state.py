@@ -1,0 +1,74 @@
+"""A journal and its topics, recorded from the release that wrote format 1, are carried on.
+
+Event a/1 is from before `init`; a/1 and a/2 are published; parked/1 has no payload and holds
+parked/2; a/3, parked/3 and b/1 wait in the outbox.
+"""
+
+import json
+import secrets
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+from confluent_kafka import Producer
+
+from bridge.config import load_config
+from bridge.kafka.from_config import kafka_topics
+from bridge.kafka.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
+from tests.hostile.consumer import TopicReader
+from tests.hostile.relays import Bridge, Relay, write_config
+
+_HERE = Path(__file__).parent
+_RECORDED_APP = "format1-app0"
+
+
+def _restore_topics(bridge, servers, app):
+    """Create the recorded topics. Names and ids keep their lengths, so Avro values stay valid."""
+    recorded = json.loads((_HERE / "format_1.json").read_text().replace(_RECORDED_APP, app))
+    topics = kafka_topics(load_config(bridge.config, {}))
+    renamed = {_RECORDED_APP: app}
+    for name, topic in recorded.items():
+        compacted = name.endswith(("--cursors", "--parked"))
+        topics.create([name], 1, COMPACTED_TOPIC_CONFIG if compacted else TAG_TOPIC_CONFIG)
+        renamed[topic["id"]] = topics.identities([name])[name].topic_id
+    producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True})
+    for name, topic in recorded.items():
+        for record in topic["records"]:
+            value = bytes.fromhex(record["value"])
+            for old, new in renamed.items():
+                value = value.replace(old.encode(), new.encode())
+            producer.produce(name, value, record["key"], 0, headers=record["headers"])
+            assert producer.flush(30) == 0
+
+
+def test_cursor_trigger_waiting_rows_and_parked_entities_are_carried_on(tmp_path, kafka):
+    app, file, servers = f"u{secrets.token_hex(6)}"[:12], tmp_path / "j.db", kafka.bootstrap_servers
+    bridge = Bridge(tmp_path / "bridge.yaml", tmp_path / "relay.log")
+    journal = {"url": f"sqlite:///{file}", "layout": "actor-ts"}
+    write_config(bridge.config, app=app, bootstrap_servers=servers, journal=journal, partitions=1)
+    _restore_topics(bridge, servers, app)
+
+    def published():
+        records = TopicReader(servers, f"{app}.").read()
+        return [dict(record.headers)["ce_id"].decode() for record in records]
+
+    with closing(sqlite3.connect(file, isolation_level=None)) as db:
+        db.execute("PRAGMA journal_mode = wal")
+        db.executescript((_HERE / "format_1.sql").read_text().replace(_RECORDED_APP, app))
+
+        assert "bridge init" in bridge.call("check", "--connect")
+        bridge.call("relay", "--until-caught-up")
+        assert published() == ["a/1", "a/2", "a/3", "b/1"]
+
+        db.execute("INSERT INTO events VALUES ('a', 4, '{}', 'red', 1700000000000)")
+        bridge.call("init")
+        assert "bridge init" not in bridge.call("check", "--connect")
+        db.execute("INSERT INTO events VALUES ('a', 5, '{}', 'red', 1700000000000)")
+        for table in ("events", "bridge_outbox"):
+            db.execute(f"UPDATE {table} SET payload = '{{}}' WHERE payload IS NULL")
+
+    bridge.call("relay", "--until-caught-up")
+    with Relay(bridge):
+        bridge.call("dlq", "replay", "parked")
+    assert published()[4:] == ["a/4", "a/5", "parked/1", "parked/2", "parked/3"]
+    bridge.verify()
