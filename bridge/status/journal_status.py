@@ -122,7 +122,7 @@ def bypassed_problem(journal: str, rows: int) -> tuple[str, str]:
         f"journal {journal}: {at_least(rows, rows >= BYPASSED_LIMIT)} rows were written past the "
         "installation and will not be relayed",
         "see whether a trigger is or was disabled; `bridge init` repairs it, the rows themselves "
-        "have to be written again",
+        "have to be written again unless the relay then asks for `bridge cursors reanchor`",
     )
 
 

@@ -257,7 +257,7 @@ def test_a_history_row_moved_after_its_publication_is_not_published_again(place:
 @pytest.mark.parametrize(
     "target", [ACTOR_TS_OUTBOX, pytest.param(ACTOR_TS_COLUMNS, marks=_SLOW)], ids=_name
 )
-def test_rows_written_while_triggers_are_disabled_are_counted_and_named(
+def test_rows_written_while_triggers_are_disabled_are_named_and_recovered(
     target: Target, place: Place
 ) -> None:
     with foreign_stage(place, target) as stage:
@@ -268,28 +268,25 @@ def test_rows_written_while_triggers_are_disabled_are_counted_and_named(
         stage.catch_up()
         stage.execute("ALTER TABLE events DISABLE TRIGGER ALL")
         stage.append(rows("past-the-trigger", 5))
-        _require_named(stage, bypassed=5, disabled=True)
+        _require_named(stage, bypassed=5)
         refused = stage.bridge.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "disabled" in refused.err) == (_SETUP, True), refused
-        stage.attach()  # repairs the trigger; what was written past it stays counted
-        later = rows("p", 2, start=4)
-        stage.append(later)
+        stage.attach()  # repairs the trigger, and finds the rows
+        stage.append(rows("p", 2, start=4))
+        refused = stage.bridge.end_of_run("relay", "--until-caught-up")
+        assert (refused.code, "cursors reanchor" in refused.err) == (_OPERATOR, True), refused
+        stage.bridge.run("cursors", "reanchor", "--yes")
         stage.catch_up()
-        _require_named(stage, bypassed=5, disabled=False)
-        published = {event.id.persistence_id for event in seen} | {"old"}
-        ids = event_ids(stage.records(TAG))
-        assert {event_id.persistence_id for event_id in ids} == published
-        assert len(ids) == 2 + len(seen) + len(later)
-        verified = stage.bridge.end_of_call("verify", "--json")
-        assert (verified.code, verified.json["missing"]) == (1, 5), verified
+        assert len(set(ids := event_ids(stage.records(TAG)))) == len(ids) == 2 + 3 + 5 + 2
+        stage.bridge.verify()
 
 
-def _require_named(stage: ForeignStage, *, bypassed: int, disabled: bool) -> None:
+def _require_named(stage: ForeignStage, *, bypassed: int) -> None:
     """`status` asks for a decision, `check` calls it an error of the setup."""
     status = stage.bridge.end_of_call("status", "--json")
     assert status.code == _OPERATOR, status
     checked = stage.bridge.end_of_call("check", "--connect", "--json")
     assert checked.code == _SETUP, checked
     errors = [c["what"] for c in checked.json["checks"] if c["level"] == "error"]
-    assert any("disabled" in what for what in errors) == disabled, errors
+    assert any("disabled" in what for what in errors), errors
     assert status.json["journals"][0]["bypassed"] == {"rows": bypassed, "at_least": False}
