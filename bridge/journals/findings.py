@@ -4,7 +4,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-__all__ = ["Finding", "Inspection", "Severity", "error", "no_unique_key", "warning"]
+from bridge.errors import SetupError, shortened
+
+__all__ = [
+    "Finding",
+    "Inspection",
+    "Severity",
+    "duplicate_key",
+    "error",
+    "no_unique_key",
+    "warning",
+]
 
 Severity = Literal["error", "warning"]
 
@@ -48,6 +58,16 @@ def error(what: str, hint: str) -> Finding:
 def warning(what: str, hint: str) -> Finding:
     """A finding that bears a risk."""
     return Finding("warning", what, hint)
+
+
+def duplicate_key(table: str, persistence_id: object, sequence_nr: object) -> SetupError:
+    """Return the error for a table that holds two events with one id and sequence number."""
+    return SetupError(
+        f"{table} holds several rows of event {shortened(repr(persistence_id))}/{sequence_nr}, "
+        "of which only one could be published",
+        "name the columns that identify an event under `columns`, or delete the extra rows",
+        code="journal-unfit",
+    )
 
 
 def no_unique_key(table: str, key: Sequence[str]) -> Finding:

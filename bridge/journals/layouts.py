@@ -152,8 +152,8 @@ def _id_problem(value: object) -> str:
         return "the trigger could not read its row after a column changed; the payload is that row"
     if isinstance(value, str) and value.startswith(STAND_IN_PREFIX):
         return (
-            f"its persistence id is NULL, invalid or longer than {MAX_ID_BYTES} bytes, "
-            "or its sequence number is NULL or no integer"
+            f"its persistence id is NULL, invalid or longer than {MAX_ID_BYTES} bytes "
+            "(255 characters in an outbox on MySQL), or its sequence number is NULL or no integer"
         )
     shown = "NULL" if value is None else _shown(value)
     return f"its persistence id {shown} is no valid string of at most {MAX_ID_BYTES} bytes"

@@ -20,7 +20,7 @@ from bridge.errors import OperatorError, shortened
 from bridge.journals.layouts import usable_id
 from bridge.journals.witness import REANCHOR
 
-__all__ = ["NOTE_KEY", "NotedEvent", "Notes", "Numbering"]
+__all__ = ["NOTE_KEY", "NotedEvent", "Notes", "Numbering", "require_same_event"]
 
 NOTE_KEY = "numbering"
 """Key of the note in `bridge_state`."""
@@ -78,17 +78,13 @@ class Numbering:
         if self._handed_out is not None:
             last = self._notes.handed_out()
             if last is not None and last < self._handed_out:
-                raise self._anew(f"ids go on behind {last}, and had come to {self._handed_out}")
+                raise _reused(
+                    self._shown, f"ids go on behind {last}, and had come to {self._handed_out}"
+                )
         if not self._events:
             return
-        for id_, *event in self._notes.events_with(list(self._events)):
-            # An operator may have corrected an unusable key.
-            if self._events[id_] != event and _is_usable(self._events[id_][0]):
-                (pid, nr), (old_pid, old_nr) = event, self._events[id_]
-                raise self._anew(
-                    f"id {id_} belongs to event {shortened(repr(pid))}/{nr} now, and belonged to "
-                    f"{shortened(repr(old_pid))}/{old_nr}"
-                )
+        for found in self._notes.events_with(list(self._events)):
+            require_same_event(self._shown, (found[0], *self._events[found[0]]), found)
 
     def renew(self) -> None:
         """Check, and note how things are now."""
@@ -104,13 +100,26 @@ class Numbering:
         self._handed_out = found["handed_out"]
         self._events = {id_: event for id_, *event in found["events"]}
 
-    def _anew(self, what: str) -> OperatorError:
-        return OperatorError(
-            f"journal {self._shown}: {what}",
-            "the table was emptied or made anew, or its numbering was set back, and ids were "
-            f"handed out again: events may lie below the cursor, unpublished; {REANCHOR}",
-            code="ids-reused",
+
+def require_same_event(shown: str, noted: NotedEvent, found: NotedEvent) -> None:
+    """Raise `OperatorError` if an id now belongs to another event than the noted one."""
+    (id_, old_pid, old_nr), (_, pid, nr) = noted, found
+    # An operator may have corrected an unusable key.
+    if (pid, nr) != (old_pid, old_nr) and _is_usable(old_pid):
+        raise _reused(
+            shown,
+            f"id {id_} belongs to event {shortened(repr(pid))}/{nr} now, and belonged to "
+            f"{shortened(repr(old_pid))}/{old_nr}",
         )
+
+
+def _reused(shown: str, what: str) -> OperatorError:
+    return OperatorError(
+        f"journal {shown}: {what}",
+        "the table was emptied or made anew, or its numbering was set back, and ids were "
+        f"handed out again: events may lie below the cursor, unpublished; {REANCHOR}",
+        code="ids-reused",
+    )
 
 
 def _is_usable(pid: object) -> bool:

@@ -6,9 +6,9 @@ from typing import Any, ClassVar
 
 from bridge.core.cursor import Cursor
 from bridge.core.positions import GapsPosition, HistoryPosition, Position
+from bridge.journals.mysql.catalog import INTEGER_TYPES, columns, engine_of
 from bridge.journals.mysql.server import exact_collation
 from bridge.journals.mysql.session import connect
-from bridge.journals.mysql.shape import columns, engine_of
 from bridge.journals.mysql.statements import Statements
 from bridge.journals.mysql.table import MysqlTable, quoted
 from bridge.journals.orderings import other_ordering
@@ -21,7 +21,7 @@ BLOCK_ROWS = 5_000
 """Rows fetched at a time."""
 
 _FILE = "verify"
-_AMONG = "persistence_id IN %(entities)s"
+_AMONG = {"chosen": "persistence_id IN %(entities)s", "chosen_rows": "raw_id IN %(raw_ids)s"}
 
 _Raw = tuple[Any, ...]
 """Persistence id, sequence number, tags, id, time, whether the row is gone, and whether its copy
@@ -47,7 +47,9 @@ class MysqlSource:
                 raise other_ordering(table.table, position)
         self._session = connect(url, f"verifying journal {table.table}")
         try:
-            self._sql = Statements(table, exact_collation(self._session))
+            found = columns(self._session, table.table)
+            self._sql = Statements(table, exact_collation(self._session), columns=found)
+            self._id_column = found.get(table.shape.persistence_id[0]) if table.shape else None
             self._native_id = self._id_as_in_journal()
             self._begin()
         except BaseException:
@@ -91,8 +93,8 @@ class MysqlSource:
         with_meta = self._table.layout == "actor-ts" and engine_of(self._session, meta) is not None
         with_marks = self._table.shape is not None and self._table.shape.skip is not None
         name = "kept_with_meta" if with_meta else "kept_with_marks" if with_marks else "kept"
-        statement = self._sql.get(_FILE, name, meta=quoted(meta), chosen=_AMONG)
-        for pid, first in self._session.rows(statement, {"entities": texts}):
+        statement = self._sql.get(_FILE, name, meta=quoted(meta), **_AMONG)
+        for pid, first in self._session.rows(statement, self._among(texts)):
             if pid.encode() in wanted:
                 yield pid.encode(), int(first)
 
@@ -102,8 +104,8 @@ class MysqlSource:
         if self._table.install is None or not texts:
             return
         name = "purged" if with_rows else "purged_and_deleted"
-        statement = self._sql.get(_FILE, name, chosen=_AMONG)
-        for pid, first, last in self._session.rows(statement, {"entities": texts}):
+        statement = self._sql.get(_FILE, name, **_AMONG)
+        for pid, first, last in self._session.rows(statement, self._among(texts)):
             if pid.encode() in wanted:
                 yield pid.encode(), int(first), int(last)
 
@@ -122,11 +124,19 @@ class MysqlSource:
         if self._table.install is None:
             yield from self._by_id(entities=entities)
             return
-        beginning = {"pid": "", "seq": -1}
-        yield from self._pages(
-            "journal", beginning, lambda row: {"pid": row[0], "seq": row[1]}, entities
-        )
+        yield from self._by_key("journal", entities)
         yield from (row for row in self._by_id(entities=entities) if row[5])
+
+    def _by_key(self, name: str, entities: Sequence[str] | None) -> Iterator[_Raw]:
+        """The rows of the journal that have a usable key."""
+
+        def place_of(row: _Raw) -> dict[str, object]:
+            return {"pid": self._sql.raw_id(row[0]), "seq": row[1]}
+
+        return self._pages(name, {"pid": None, "seq": 0}, place_of, entities)
+
+    def _among(self, entities: Sequence[str]) -> dict[str, object]:
+        return {"entities": entities, "raw_ids": [self._sql.raw_id(one) for one in entities]}
 
     def _by_id(self, after: int = 0, entities: Sequence[str] | None = None) -> Iterator[_Raw]:
         """The rows with an id greater than `after`."""
@@ -142,10 +152,10 @@ class MysqlSource:
     ) -> Iterator[_Raw]:
         if entities is not None and not entities:
             return
-        chosen = "TRUE" if entities is None else _AMONG
-        statement = self._sql.get(_FILE, name, chosen=chosen, native_id=self._native_id)
+        chosen = dict.fromkeys(_AMONG, "TRUE") if entities is None else _AMONG
+        statement = self._sql.get(_FILE, name, native_id=self._native_id, **chosen)
         while True:
-            params = {**place, "entities": entities, "limit": BLOCK_ROWS}
+            params = {**place, **self._among(entities or ()), "limit": BLOCK_ROWS}
             found = self._session.rows(statement, params)
             yield from found
             if len(found) < BLOCK_ROWS:
@@ -157,11 +167,14 @@ class MysqlSource:
 
     def _id_as_in_journal(self) -> str:
         """The id of a copy in the journal's own character set and collation."""
-        shape = self._table.shape
-        id_column = shape.persistence_id[0] if shape else "persistence_id"
-        collation = columns(self._session, self._table.table)[id_column].collation
-        character_set = str(collation).partition("_")[0]
-        return f"CONVERT(copied.persistence_id USING {character_set}) COLLATE {collation}"
+        column, text = self._id_column, "copied.persistence_id"
+        if column is not None and column.is_binary_uuid:
+            return f"UNHEX(REPLACE({text}, '-', ''))"
+        if column is not None and column.kind in INTEGER_TYPES:
+            return f"CAST({text} AS {'UNSIGNED' if 'unsigned' in column.declared else 'SIGNED'})"
+        if column is None or column.collation is None:
+            return text
+        return f"CONVERT({text} USING {column.charset}) COLLATE {column.collation}"
 
 
 def _texts(entities: Sequence[bytes]) -> list[str]:

@@ -16,6 +16,7 @@ from bridge.errors import OperatorError
 from bridge.journals.mysql.binlog.beginning import began_at
 from bridge.journals.mysql.binlog.behind import rows_behind
 from bridge.journals.mysql.binlog.extent import end_at_snapshot
+from bridge.journals.mysql.source import stored_id
 from bridge.journals.mysql.statements import load
 from bridge.journals.mysql.table import MysqlTable
 from bridge.verify.mysql import BLOCK_ROWS, MysqlSource, state_in_history
@@ -65,7 +66,7 @@ class BinlogSource(MysqlSource):
         rows = rows_behind(self._session, self._url, self._table, place, self._until)
         while block := list(islice(rows, BLOCK_ROWS)):
             keys = [
-                (row[0], row[1], GtidState.parse(str(row.place[0])).size, row.place[1])
+                (stored_id(row[0]), row[1], GtidState.parse(str(row.place[0])).size, row.place[1])
                 for row in block
             ]
             self._session.rows(load("binlog", "list"), {"rows": json.dumps(keys)})
@@ -79,10 +80,7 @@ class BinlogSource(MysqlSource):
         return BinlogPosition(began or self._until)
 
     def _raw(self, entities: Sequence[str] | None = None) -> Iterator[_Raw]:
-        beginning = {"pid": "", "seq": -1}
-        return self._pages(
-            "listed_events", beginning, lambda row: {"pid": row[0], "seq": row[1]}, entities
-        )
+        return self._by_key("listed_events", entities)
 
     def _state(self, cursor: Cursor | None, row: _Raw) -> int:
         pid, seq, _, place, time, _, is_history = row

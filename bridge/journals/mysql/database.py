@@ -11,22 +11,23 @@ from bridge.core.id_ranges import IdRange, IdRanges
 from bridge.core.positions import HistoryPosition
 from bridge.core.rows import JournalRow, RowKey
 from bridge.drivers.failures import not_connected
-from bridge.errors import BridgeError, SetupError
+from bridge.errors import BridgeError
 from bridge.journals.base import PageLimits
 from bridge.journals.mysql.barrier import make_durable
 from bridge.journals.mysql.claims import ClaimKeeper
 from bridge.journals.mysql.fence import Fence
 from bridge.journals.mysql.history import History
 from bridge.journals.mysql.identity import IdentityKeeper, read_state, write_state
-from bridge.journals.mysql.inspect import inspect
+from bridge.journals.mysql.inspect import require_fit
 from bridge.journals.mysql.purged import MysqlPurgedEvents
-from bridge.journals.mysql.rows import RowReader
-from bridge.journals.mysql.server import exact_collation
+from bridge.journals.mysql.rows import RowReader, reading_statements
 from bridge.journals.mysql.session import Session, connect
 from bridge.journals.mysql.statements import Statements
 from bridge.journals.mysql.table import MysqlTable
 from bridge.journals.mysql.transactions import TransactionList, may_look
-from bridge.journals.numbering import NOTE_KEY, NotedEvent
+from bridge.journals.mysql.unnumbered import warn_of_lost_rows
+from bridge.journals.mysql.watch import OutboxWatch
+from bridge.journals.numbering import NOTE_KEY, NotedEvent, require_same_event
 from bridge.journals.repetitions import Repetitions
 from bridge.journals.witness import new_token
 
@@ -47,6 +48,7 @@ class _Open:
     rows: RowReader
     history: History
     transactions: TransactionList | None
+    watch: OutboxWatch | None
 
 
 class MysqlDatabase:
@@ -75,11 +77,13 @@ class MysqlDatabase:
         self._relay = relay
         self._url = url
         self._table = table
-        self._inline_bytes = max(1024, 4 * limits.max_bytes // limits.max_rows)
+        self._limits = limits
         self._identity = IdentityKeeper(relay, table.table, token, shard)
         claims = claims and table.install == "outbox"
         self._claims = ClaimKeeper(relay, table.table, token) if claims else None
         self._open: _Open | None = None
+        self._system = ""
+        self._last_row: NotedEvent | None = None
 
     def connect(self) -> None:
         """See the protocol."""
@@ -91,33 +95,34 @@ class MysqlDatabase:
             raise
 
     def _prepare(self, session: Session) -> _Open:
-        errors = inspect(session, self._table).errors
-        if errors:
-            raise SetupError(
-                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
-            )
-        sql = Statements(self._table, exact_collation(session), self._inline_bytes)
-        payloads = [sql.get("read", "payload")]
-        if self._table.install is not None:
-            payloads.append(sql.get("read", "payload_history"))
-        rows = RowReader(session, self._table.row_maker, payloads, self.shown)
+        watch = OutboxWatch(session, self._table) if self._table.install else None
+        if watch is None:
+            require_fit(session, self._table)
+        sql = reading_statements(session, self._table, self._limits)
+        rows = RowReader(session, self._table.row_maker, sql)
+        self._last_row = None
         transactions = TransactionList(session) if may_look(session) else None
-        return _Open(session, sql, rows, History(session, sql, rows), transactions)
+        return _Open(session, sql, rows, History(session, sql, rows), transactions, watch)
 
     def history_beginning(self) -> HistoryPosition:
         """Where the rows from before the installation begin."""
-        return self._live().history.beginning()
+        live = self._live()
+        warn_of_lost_rows(live.session, self._table)
+        return live.history.beginning()
 
     def read_history(
         self, position: HistoryPosition, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
         """Rows from before the installation behind `position`, and whether there are more."""
-        return self._live().history.read(position, limits)
+        page = self._live().history.read(position, limits)
+        self._watch(has_rows=True)
+        return page
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         """See the protocol."""
         live = self._live()
         identity = self._identity.establish(live.session, cursor.identity if cursor else None)
+        self._system = identity.system
         if self._claims is not None:
             self._claims.enter(live.session, identity.system, cursor)
         return identity
@@ -174,27 +179,37 @@ class MysqlDatabase:
     ) -> tuple[list[JournalRow], bool]:
         """See the protocol."""
         live = self._live()
+        params: dict[str, object] = {}
         if len(missing.ranges) > WRITTEN_OUT:
             params = {"above": above, "ranges": json.dumps(missing.ranges)}
-            return live.rows.page(live.sql.get("read", "page_of_many"), params, limits)
-        ranges = [f"ordering BETWEEN {first} AND {last}" for first, last in missing.ranges]
-        wanted = " OR ".join([f"ordering > {above}", *ranges])
-        return live.rows.page(live.sql.get("read", "page", wanted=wanted), {}, limits)
+            statement = live.sql.get("read", "page_of_many")
+        else:
+            ranges = [f"ordering BETWEEN {first} AND {last}" for first, last in missing.ranges]
+            wanted = " OR ".join([f"ordering > {above}", *ranges])
+            statement = live.sql.get("read", "page", wanted=wanted)
+        rows, more = live.rows.page(statement, params, limits)
+        self._watch(has_rows=bool(rows))
+        if rows:
+            self._require_same_ids(rows[-1])
+        return rows, more
 
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
     ) -> tuple[Sequence[JournalRow], bool]:
         """See the protocol."""
         live = self._live()
-        statement = "entity" if self._table.install is None else "entity_outbox"
-        params = {"pid": persistence_id, "first": first, "last": last}
-        return live.rows.page(live.sql.get("read", statement), params, limits)
+        name = "entity" if self._table.install is None else "entity_outbox"
+        if self._table.is_unnumbered:  # its table need not have an index on the id
+            purged = live.sql.for_entity("entity_was_purged", persistence_id, first, last)
+            name = name if live.session.value(*purged) else "entity"
+        return live.rows.page(*live.sql.for_entity(name, persistence_id, first, last), limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
         """See the protocol."""
         live = self._live()
         params = {"up_to": up_to, "limit": limit}
         found = live.session.rows(live.sql.get("read", "recent"), params)
+        self._last_row = found[0] if found else None
         return [RowKey(pid, nr) for id_, pid, nr in reversed(found) if id_ not in left_out]
 
     def make_durable(self) -> None:
@@ -223,6 +238,17 @@ class MysqlDatabase:
         if self._open is not None:
             self._open.session.close()
             self._open = None
+
+    def _watch(self, *, has_rows: bool) -> None:
+        if watch := self._live().watch:
+            watch.check(self._system, has_rows=has_rows)
+
+    def _require_same_ids(self, row: JournalRow) -> None:
+        """Stop if the table was recreated since the last page, and its ids began again."""
+        if self._last_row is not None:
+            for found in self.events_with([self._last_row[0]]):
+                require_same_event(self.shown, self._last_row, found)
+        self._last_row = (*row.place, *row[:2])
 
     def _live(self) -> _Open:
         if self._open is None:

@@ -1,18 +1,19 @@
 """The statements of an installation and of its removal."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bridge.journals.mysql.binlog.checks import log_rights
+from bridge.journals.mysql.catalog import columns
 from bridge.journals.mysql.server import exact_collation
 from bridge.journals.mysql.session import Session
+from bridge.journals.mysql.source import literal
 from bridge.journals.mysql.statements import Statements, load
 from bridge.journals.mysql.table import (
     BEFORE_TABLE,
-    INSERT_TRIGGER,
+    KEYS_TABLE,
     PURGED_TABLE,
     STATE_TABLE,
-    TAG_TRIGGER,
     TAGS_TABLE,
     MysqlTable,
     quoted,
@@ -22,7 +23,6 @@ from bridge.journals.outbox import CLAIM_KEY
 __all__ = ["Ddl", "Step"]
 
 _STATE_RIGHTS = "SELECT, INSERT, UPDATE"
-_CREATE = {INSERT_TRIGGER: "create_trigger", TAG_TRIGGER: "create_tag_trigger"}
 
 
 @dataclass(frozen=True)
@@ -33,13 +33,11 @@ class Step:
         text: as it is executed, with ``%%`` for a percent sign.
         on_journal: it needs the journal to itself for a moment.
         may_fail: its purpose may be reached already.
-        locks: from now on nobody else writes to the journal.
     """
 
     text: str
     on_journal: bool = False
     may_fail: bool = False
-    locks: bool = False
 
     @property
     def shown(self) -> str:
@@ -54,46 +52,46 @@ class Ddl:
         self._table = table
         self._to_see = "PROCESS" if session.is_mariadb else "PROCESS, XA_RECOVER_ADMIN"
         self._to_read_log = ", ".join(log_rights(session))
-        self.statements = Statements(table, exact_collation(session))
+        found = columns(session, table.table)
+        self.statements = Statements(table, exact_collation(session), columns=found)
 
-    def installation(self, triggers: Collection[str], *, with_copies: bool) -> list[Step]:
-        """What `bridge init` executes.
+    def tables(self) -> list[Step]:
+        """Return the statements that create our tables, unless they exist."""
+        table = self._table
+        needed = {
+            "state": True,
+            "before": table.reader is not None,
+            "events": table.is_own,
+            "outbox": table.install is not None,
+            "purged": table.install is not None,
+            "tags": table.tag_table is not None,
+            "keys": table.has_keys,
+        }
+        return [self._own(f"create_{name}") for name, wanted in needed.items() if wanted]
 
-        Args:
-            triggers: those that are not there yet.
-            with_copies: nor are copies of the events without numbers that are in the journal.
-        """
-        if self._table.install is None:
-            names = ("state", *(["before"] if self._table.reader else []))
-            own = [self._own("create_events")] if self._table.is_own else []
-            return [*(self._own(f"create_{name}") for name in names), *own]
-        names = ("state", "outbox", "purged", *(["tags"] if self._table.tag_table else []))
-        tables = [self._own(f"create_{name}") for name in names]
-        made = [  # with copies the journal is locked already
-            Step(self.statements.get("install", _CREATE[trigger]), on_journal=not with_copies)
-            for trigger in self._table.triggers
-            if trigger in triggers
-        ]
-        if not with_copies:
-            return [*tables, *made]
-        lock = Step(self.statements.get("install", "lock_for_copy"), on_journal=True, locks=True)
-        copying = [
-            Step(self.statements.get("install", name))
-            for name in ("empty_outbox", "copy_waiting", "number_copies")
-        ]
-        return [*tables, lock, *copying, *made, Step(load("install", "unlock"))]
+    def lock(self) -> Step:
+        """Return the statement that keeps writers and relays waiting until UNLOCK TABLES."""
+        tags = self._table.tag_table
+        more = [f"{quoted(tags.table)} WRITE"] if tags else []
+        if self._table.has_keys:
+            more += [f"{KEYS_TABLE} WRITE", f"{KEYS_TABLE} AS known READ"]
+        text = self.statements.get("install", "lock", more="".join(f", {one}" for one in more))
+        return Step(text, on_journal=True)
+
+    def drop_trigger(self, name: str, *, locked: bool = False) -> Step:
+        """Return the statement that drops a trigger; `locked`: its table is locked already."""
+        text = self.statements.get("install", "drop_trigger", trigger=name)
+        return Step(text, on_journal=not locked)
 
     def removal(self) -> list[Step]:
         """What `bridge uninstall` executes, without what concerns `bridge_state`."""
         table = Step(self.statements.get("install", "drop_read_table"))
         if self._table.install is None:
             return [table] if self._table.is_own else []
-        triggers = [
-            Step(self.statements.get("install", "drop_trigger", trigger=trigger), on_journal=True)
-            for trigger in reversed(self._table.triggers)
-        ]
+        triggers = [self.drop_trigger(name) for name in reversed(self._table.triggers)]
+        keys = [Step(load("install", "drop_keys"))] if self._table.is_unnumbered else []
         tags = [Step(load("install", "drop_tags"))] if self._table.tag_table else []
-        return [*triggers, *tags, Step(load("install", "drop_purged")), table]
+        return [*triggers, *tags, *keys, Step(load("install", "drop_purged")), table]
 
     def drop_state(self) -> Step:
         """For when nothing is left in it."""
@@ -102,7 +100,7 @@ class Ddl:
     def forgetting(self, relay: tuple[str, str]) -> list[Step]:
         """Takes a journal's rows out of `bridge_state`, and what was claimed of its outbox."""
         steps = [
-            Step(f"DELETE FROM {STATE_TABLE} WHERE app = '{app}' AND journal = {_literal(journal)}")
+            Step(f"DELETE FROM {STATE_TABLE} WHERE app = '{app}' AND journal = {literal(journal)}")
             for app, journal in (("", self._table.table), relay)
         ]
         if self._table.install:
@@ -146,7 +144,9 @@ class Ddl:
         journals = [(quoted(name), "SELECT, TRIGGER") for name in table.triggers.values()]
         outbox = (quoted(table.read_table), "SELECT, DELETE")
         tags = [(quoted(TAGS_TABLE), "SELECT, DELETE")] if table.tag_table else []
-        return [*journals, *tags, outbox, (quoted(PURGED_TABLE), "SELECT, INSERT, UPDATE"), state]
+        keys = [(quoted(KEYS_TABLE), "SELECT")] if table.has_keys else []
+        purged = (quoted(PURGED_TABLE), "SELECT, INSERT, UPDATE")
+        return [*journals, *tags, *keys, outbox, purged, state]
 
     def _own(self, name: str) -> Step:
         return Step(self.statements.get("bridge", name))
@@ -155,8 +155,4 @@ class Ddl:
 def _account(account: str) -> str:
     """``user``, ``role`` or ``user@host`` as SQL text."""
     name, at, host = account.rpartition("@")
-    return f"{_literal(name)}@{_literal(host)}" if at else _literal(account)
-
-
-def _literal(text: str) -> str:
-    return "'" + text.replace("\\", "\\\\").replace("'", "''").replace("%", "%%") + "'"
+    return f"{literal(name)}@{literal(host)}" if at else literal(account)

@@ -13,6 +13,7 @@ from bridge.journals.layouts import readable_tags
 from bridge.journals.mysql.blockers import blockers
 from bridge.journals.mysql.claims import ClaimKeeper
 from bridge.journals.mysql.identity import IdentityKeeper
+from bridge.journals.mysql.rows import decoded, reading_statements
 from bridge.journals.mysql.server import exact_collation
 from bridge.journals.mysql.session import Session, connect
 from bridge.journals.mysql.statements import Statements
@@ -23,7 +24,7 @@ from bridge.journals.outbox import CLAIM_KEY
 __all__ = ["MysqlHealth"]
 
 _BEHIND_TIME = (
-    "(journal.{time}, {exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s, %(after_2)s)"
+    "(journal.moment, {exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s, %(after_2)s)"
 )
 _BEHIND_ENTITY = "({exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s)"
 
@@ -63,9 +64,7 @@ class MysqlHealth:
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port."""
         session = self._connected()
-        statement, params = self._rows_behind(
-            Statements(self._table, exact_collation(session)), position
-        )
+        statement, params = self._rows_behind(reading_statements(session, self._table), position)
         rows, oldest_ms, newest_ms = session.rows(statement, {**params, "limit": limit})[0]
         return Lag(rows, rows >= limit, oldest_ms, newest_ms)
 
@@ -92,10 +91,11 @@ class MysqlHealth:
         session = self._connected()
         has_ids = self._table.is_own or self._table.reader is None
         name = "tag_lists" if has_ids else "some_tag_lists"
-        statement = Statements(self._table, exact_collation(session)).get("health", name)
+        statement = reading_statements(session, self._table).get("health", name)
         lists = session.rows(statement, {"rows": row_limit})
         shape = self._table.shape
-        found = chain.from_iterable(readable_tags(shape, text) for (text,) in lists if text)
+        texts = filter(None, (decoded(data) for (data,) in lists))
+        found = chain.from_iterable(readable_tags(shape, text) for text in texts)
         return sorted(islice(dict.fromkeys(found), tag_limit))
 
     def close(self) -> None:

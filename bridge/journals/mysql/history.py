@@ -1,14 +1,16 @@
 """The rows from before the installation of the outbox, page by page."""
 
-from bridge.core.positions import HistoryPosition, Place
+from bridge.core.positions import HistoryPosition
 from bridge.core.rows import JournalRow
 from bridge.journals.base import PageLimits
+from bridge.journals.layouts import RawRow
 from bridge.journals.mysql.rows import RowReader
 from bridge.journals.mysql.session import Session
 from bridge.journals.mysql.statements import Statements
 
 __all__ = ["History"]
 
+_PLACE = 9
 _ORDERS = {False: "time, exact_pid, nr", True: "exact_pid, nr"}
 _PLACES = {False: "%(after_0)s, %(after_1)s, %(after_2)s", True: "%(after_0)s, %(after_1)s"}
 
@@ -33,11 +35,17 @@ class History:
         if self._at != position:
             self._sort(position)
         statement = self._statements.get("history", "page")
-        found, more = self._rows.page(statement, {"after": self._number}, limits)
-        rows = [row._replace(place=_place(row, position.by_entity)) for row in found]
+        number = self._number
+
+        def make(raw: RawRow, payload: bytes | None) -> JournalRow:
+            nonlocal number
+            _, number, time = raw[_PLACE:]
+            place = raw[:2] if position.by_entity else (time, *raw[:2])
+            return self._rows.make((*raw[:_PLACE], *place), payload)
+
+        rows, more = self._rows.page(statement, {"after": number}, limits, make)
         if rows:
-            self._number = int(found[-1].place[0])
-            self._at = position.behind(rows[-1].place)
+            self._at, self._number = position.behind(rows[-1].place), number
         return rows, more
 
     def _sort(self, position: HistoryPosition) -> None:
@@ -54,8 +62,3 @@ class History:
             )
             params = {f"after_{i}": part for i, part in enumerate(position.after)}
             self._number = int(self._session.value(behind, params))
-
-
-def _place(row: JournalRow, by_entity: bool) -> Place:
-    key = (row.persistence_id, row.sequence_nr)
-    return key if by_entity else (row.timestamp_ms, *key)

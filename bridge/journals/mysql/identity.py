@@ -9,6 +9,7 @@ import hashlib
 from collections.abc import Callable, Mapping
 
 from bridge.core.cursor import JournalIdentity
+from bridge.journals.interruptions import require_uninterrupted
 from bridge.journals.mysql.session import Session
 from bridge.journals.mysql.statements import load
 from bridge.journals.witness import new_token, renewed, require_same
@@ -75,6 +76,7 @@ class IdentityKeeper:
         found = JournalIdentity(self._system(session), timeline(session), None)
         if named is None:
             return self.renew(session, found)
+        require_uninterrupted(self._table, named.system, read_state(session, "", self._table))
         require_same(self._relay, named, found, set(self._witnesses(session).values()))
         return named
 

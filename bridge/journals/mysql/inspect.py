@@ -2,17 +2,18 @@
 
 from collections.abc import Callable, Iterator
 
+from bridge.errors import SetupError, shortened
 from bridge.journals.compaction import LOOKED_AT, compacted
-from bridge.journals.findings import Finding, Inspection, error, warning
+from bridge.journals.findings import Finding, Inspection, error, no_unique_key, warning
 from bridge.journals.mysql.barrier import log_positions
 from bridge.journals.mysql.binlog.checks import check_log
+from bridge.journals.mysql.catalog import Column, columns, engine_of
 from bridge.journals.mysql.fence import replication_runs
 from bridge.journals.mysql.server import check_server, server_variables
 from bridge.journals.mysql.session import Session
 from bridge.journals.mysql.shape import (
-    Column,
-    columns,
-    engine_of,
+    has_unique_key,
+    lossy_columns,
     merges_ids,
     wrong_columns,
     wrong_copies,
@@ -27,8 +28,10 @@ from bridge.journals.mysql.table import (
     quoted,
 )
 from bridge.journals.mysql.transactions import may_look
+from bridge.journals.mysql.triggers import Triggers
+from bridge.journals.mysql.unnumbered import check_keys
 
-__all__ = ["inspect"]
+__all__ = ["inspect", "require_fit"]
 
 _INIT = "run `bridge init`"
 
@@ -36,6 +39,12 @@ _INIT = "run `bridge init`"
 def inspect(session: Session, table: MysqlTable) -> Inspection:
     """Look at everything that the relay depends on, as the current user; changes nothing."""
     return Inspection(tuple(_findings(session, table)))
+
+
+def require_fit(session: Session, table: MysqlTable) -> None:
+    """Raise `SetupError` if the inspection finds an error."""
+    if errors := inspect(session, table).errors:
+        raise SetupError("; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit")
 
 
 def _findings(session: Session, table: MysqlTable) -> Iterator[Finding]:
@@ -52,13 +61,15 @@ def _findings(session: Session, table: MysqlTable) -> Iterator[Finding]:
         yield error(f"table {STATE_TABLE} does not exist", _INIT)
     ids = table.shape.persistence_id[0] if table.shape else "persistence_id"
     yield from _check_table(session, table.table, ids, lambda found: wrong_columns(found, table))
+    yield from _check_columns(session, table)
     if table.install is not None:
         yield from _check_table(session, table.read_table, "persistence_id", wrong_copies)
         for name in (PURGED_TABLE, *([TAGS_TABLE] if table.tag_table else [])):
             if engine_of(session, name) is None:
                 yield error(f"table {name} does not exist", _INIT)
-        for trigger, name in table.triggers.items():
-            yield from _check_trigger(session, trigger, name)
+        triggers = Triggers(session, table)
+        yield from triggers.findings()
+        yield from check_keys(session, table, triggers)
     elif table.reader is None and not wrong_columns(columns(session, table.table), table):
         yield from _check_compaction(session, table)
 
@@ -92,7 +103,7 @@ def _check_table(
         yield error(f"table {name} is in {engine}, which has no transactions", "move it to InnoDB")
     found = columns(session, name)
     for problem in wrong(found):
-        yield error(f"{name}: {problem}", "correct layout and table, or mend the table")
+        yield error(f"{name}: {problem}", "correct layout and table, or fix the table")
     ids = found.get(id_column)
     if ids is not None and merges_ids(ids):
         yield warning(
@@ -106,19 +117,12 @@ def _check_compaction(session: Session, table: MysqlTable) -> Iterator[Finding]:
     statement = load("catalog", "cut_entity").format(journal=quoted(table.table))
     found = session.rows(statement, {"limit": LOOKED_AT})
     if found:
-        yield compacted(table.table, f"entity {found[0][0]!r} begins with event {found[0][1]}")
+        entity = shortened(repr(found[0][0]))
+        yield compacted(table.table, f"entity {entity} begins with event {found[0][1]}")
 
 
-def _check_trigger(session: Session, trigger: str, table: str) -> Iterator[Finding]:
-    found = session.rows(load("catalog", "trigger"), {"trigger": trigger})
-    if not found:
-        yield error(
-            f"trigger {trigger} does not exist, or the user may not see it: it needs the "
-            f"right TRIGGER on {table}",
-            _INIT,
-        )
-    elif found[0][0] != table:
-        yield error(
-            f"trigger {trigger} is on table {found[0][0]}, not on {table}",
-            "name that table, or run `bridge uninstall` for it first",
-        )
+def _check_columns(session: Session, table: MysqlTable) -> Iterator[Finding]:
+    shape, found = table.shape, columns(session, table.table)
+    yield from lossy_columns(found, table)
+    if found and shape and not has_unique_key(session, table):
+        yield no_unique_key(table.table, (*shape.persistence_id, str(shape.sequence_nr)))

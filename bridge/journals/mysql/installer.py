@@ -7,18 +7,21 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from bridge.errors import SetupError
-from bridge.journals.findings import Inspection
+from bridge.journals.findings import Inspection, duplicate_key
 from bridge.journals.mysql.binlog.beginning import forget, renew_beginning
 from bridge.journals.mysql.binlog.checks import check_log
+from bridge.journals.mysql.catalog import columns, engine_of
 from bridge.journals.mysql.ddl import Ddl, Step
 from bridge.journals.mysql.identity import read_state, write_state
 from bridge.journals.mysql.inspect import inspect
 from bridge.journals.mysql.patience import execute
 from bridge.journals.mysql.session import Session, connect
-from bridge.journals.mysql.shape import columns, engine_of, wrong_columns
+from bridge.journals.mysql.shape import has_unique_key, wrong_columns
 from bridge.journals.mysql.statements import load
-from bridge.journals.mysql.table import BEFORE_TABLE, INSERT_TRIGGER, STATE_TABLE, MysqlTable
-from bridge.journals.mysql.unnumbered import are_waiting, require_copyable
+from bridge.journals.mysql.table import BEFORE_TABLE, STATE_TABLE, MysqlTable
+from bridge.journals.mysql.trigger_change import TriggerChange, require_own_triggers
+from bridge.journals.mysql.triggers import Triggers
+from bridge.journals.mysql.unnumbered import record_keys
 from bridge.journals.patience import Patience, random_pause
 from bridge.journals.witness import new_token
 
@@ -28,6 +31,7 @@ LOCK_LIMIT_S = 60.0
 """How long the lock on the journal is tried for."""
 
 _INSTALLED_TIME = "installed_time"
+_UNLOCK = Step(load("install", "unlock"))
 
 
 class MysqlInstaller:
@@ -42,12 +46,24 @@ class MysqlInstaller:
     def plan(self, relay_role: str | None) -> Sequence[str]:
         """See the port."""
         with self._connection() as (session, ddl):
-            return [step.shown for step in self._steps(session, ddl, relay_role)]
+            self._precheck(session, ddl)
+            change = TriggerChange(session, self._table, ddl)
+            locked = [ddl.lock(), *change.steps(), _UNLOCK] if change.needs_lock else change.steps()
+            steps = [*change.preparation(), *ddl.tables(), *locked, *ddl.grants(relay_role)]
+            return [step.shown for step in steps]
 
     def install(self, relay_role: str | None) -> None:
         """See the port."""
         with self._connection() as (session, ddl):
-            self._execute(session, ddl, self._steps(session, ddl, relay_role))
+            self._precheck(session, ddl)
+            change = TriggerChange(session, self._table, ddl)
+            steps = change.steps()  # refuses what cannot work before anything is touched
+            self._execute(session, [*change.preparation(), *ddl.tables()])
+            if change.needs_lock:
+                self._execute(session, [ddl.lock()])
+                # Others may have written since the first look.
+                steps = [*TriggerChange(session, self._table, ddl, change.cause).steps(), _UNLOCK]
+            self._execute(session, [*steps, *ddl.grants(relay_role)])
             self._record(session, ddl)
             if self._table.reader is not None:
                 renew_beginning(session, self._url, self._table, ddl.statements)
@@ -66,19 +82,19 @@ class MysqlInstaller:
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         """See the port."""
         with self._connection() as (session, ddl):
-            self._missing_triggers(session)
+            require_own_triggers(Triggers(session, self._table), self._table)
             if not drop_events:
                 self._require_no_events(session, ddl)
-            self._execute(session, ddl, [*ddl.revocation(relay_role), *ddl.removal()])
+            self._execute(session, [*ddl.revocation(relay_role), *ddl.removal()])
             if engine_of(session, STATE_TABLE) is None:
                 return
             if self._table.reader is not None and engine_of(session, BEFORE_TABLE) is not None:
                 forget(session, self._relay)
                 if session.value(load("binlog", "before_is_empty")):
                     session.rows(load("binlog", "drop_before"))
-            self._execute(session, ddl, ddl.forgetting(self._relay))
+            self._execute(session, ddl.forgetting(self._relay))
             if session.value(load("state", "is_empty")):
-                self._execute(session, ddl, [ddl.drop_state()])
+                self._execute(session, [ddl.drop_state()])
 
     def inspect(self) -> Inspection:
         """See the port."""
@@ -100,8 +116,8 @@ class MysqlInstaller:
 
     # --- installing ------------------------------------------------------------------------
 
-    def _steps(self, session: Session, ddl: Ddl, relay_role: str | None) -> list[Step]:
-        """What is left to do; refuses what cannot work before anything is touched."""
+    def _precheck(self, session: Session, ddl: Ddl) -> None:
+        """Refuse a table or server that cannot work."""
         table = self._table
         found = columns(session, table.table)
         if not table.is_own and not found:
@@ -117,35 +133,16 @@ class MysqlInstaller:
                 "correct layout and table in the configuration",
                 code="journal-unfit",
             )
+        if not has_unique_key(session, table) and "install" not in Triggers(session, table).state:
+            for key in session.rows(ddl.statements.get("install", "duplicate_key")):
+                raise duplicate_key(table.table, *key)
         faults = list(check_log(session, table)) if table.reader else []
         if faults:
             raise SetupError(faults[0].what, faults[0].hint, code="journal-unfit")
-        triggers = self._missing_triggers(session)
-        with_copies = INSERT_TRIGGER in triggers and are_waiting(session, table)
-        if with_copies:
-            require_copyable(session, table, ddl.statements)
-        return [*ddl.installation(triggers, with_copies=with_copies), *ddl.grants(relay_role)]
 
-    def _missing_triggers(self, session: Session) -> list[str]:
-        """Those that are not there; their names are fixed, so one may be another journal's."""
-        missing = []
-        for trigger, table in self._table.triggers.items():
-            found = session.rows(load("catalog", "trigger"), {"trigger": trigger})
-            if not found:
-                missing.append(trigger)
-            elif found[0][0] != table:
-                raise SetupError(
-                    f"the database has install outbox for table {found[0][0]}",
-                    "uninstall that first; a database has room for one such journal",
-                    code="install-conflict",
-                )
-        return missing
-
-    def _execute(self, session: Session, ddl: Ddl, steps: Sequence[Step]) -> None:
+    def _execute(self, session: Session, steps: Sequence[Step]) -> None:
         for step in steps:
             execute(session, step, self._table.table, self._patience)
-            if step.locks:  # others may have written since it was looked at first
-                require_copyable(session, self._table, ddl.statements)
 
     def _record(self, session: Session, ddl: Ddl) -> None:
         table = self._table
@@ -156,6 +153,8 @@ class MysqlInstaller:
             newest = session.value(ddl.statements.get("install", "newest_time"))
             values[_INSTALLED_TIME] = str(newest)
         write_state(session, ("", table.table), values, once=True)
+        Triggers(session, table).record()
+        record_keys(session, table, ddl.statements)
 
     def _require_no_events(self, session: Session, ddl: Ddl) -> None:
         table = self._table

@@ -78,11 +78,12 @@ def _try_again(session: Session, text: str, journal: str, patience: Patience) ->
 
 @contextmanager
 def _limited(session: Session, limit: str, seconds: str) -> Iterator[None]:
+    before = session.value(f"SELECT @@{limit}")
     session.rows(f"SET SESSION {limit} = {seconds}")
     try:
         yield
     finally:
-        session.rows(f"SET SESSION {limit} = DEFAULT")
+        session.rows(f"SET SESSION {limit} = {before}")
 
 
 def _done(session: Session, text: str) -> bool:

@@ -1,85 +1,112 @@
-"""Pages of rows from statements that withhold large payloads."""
+"""Pages of rows from statements that withhold large values."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
+from bridge.core.limits import EventLimits
 from bridge.core.rows import JournalRow
-from bridge.errors import OperatorError
 from bridge.journals.base import PageLimits
 from bridge.journals.layouts import RawRow, RowMaker
+from bridge.journals.mysql.catalog import columns, engine_of
+from bridge.journals.mysql.server import exact_collation
 from bridge.journals.mysql.session import Session
+from bridge.journals.mysql.statements import INLINE_BYTES, Statements
+from bridge.journals.mysql.table import KEYS_TABLE, MysqlTable
+from bridge.journals.paging import Content, take_page
 
-__all__ = ["RowReader"]
+__all__ = ["RowReader", "decoded", "reading_statements"]
 
-_PAYLOAD = 2
-_SIZE = 3
 _PLACE = 9
 
 
-class _DeletedError(Exception):
-    """A row was deleted between being found and being read."""
+def reading_statements(
+    session: Session, table: MysqlTable, limits: PageLimits | None = None
+) -> Statements:
+    """Return the statements for the journal as it is now, and for pages within `limits`."""
+    inline = max(1024, 4 * limits.max_bytes // limits.max_rows) if limits else INLINE_BYTES
+    keyed = table.has_keys and engine_of(session, KEYS_TABLE) is not None
+    found = columns(session, table.table)
+    return Statements(table, exact_collation(session), inline, found, keyed=keyed)
+
+
+def decoded(data: bytes | None) -> str | None:
+    """Return a string that was selected as bytes, because drivers fail at invalid UTF-8."""
+    return None if data is None else data.decode("utf-8", "surrogateescape")
 
 
 class RowReader:
-    """Executes statements and makes pages of what they find.
+    """Executes statements that select `{columns}` or `{history_columns}`, and makes pages.
+
+    The first place column is the row's `ordering`. For a row of the application's table it is NULL,
+    and a second place column may give the row's number in the sorted history.
 
     Args:
-        session: for all of them.
         make: the layout's own mapping.
-        payload_statements: find one payload by ``pid`` and ``seq``; tried in turn.
-        shown: the journal as errors name it.
     """
 
-    def __init__(
-        self, session: Session, make: RowMaker, payload_statements: Sequence[str], shown: str
-    ) -> None:
+    def __init__(self, session: Session, make: RowMaker, statements: Statements) -> None:
+        self.make = make
         self._session = session
-        self._make = make
-        self._payload_statements = payload_statements
-        self._shown = shown
+        self._sql = statements
 
     def page(
-        self, statement: str, params: Mapping[str, object], limits: PageLimits
+        self,
+        statement: str,
+        params: Mapping[str, object],
+        limits: PageLimits,
+        make: RowMaker | None = None,
     ) -> tuple[list[JournalRow], bool]:
-        """Rows of a statement with a parameter ``limit``, and whether there are more behind them.
-
-        Raises:
-            OperatorError: the first row cannot be read; a later one ends the page before it.
-        """
+        """Return the rows of a statement with a parameter ``limit``, and whether more follow."""
         while True:
             # One more than a page tells whether there are more.
             found = self._session.rows(statement, {**params, "limit": limits.max_rows + 1})
-            try:
-                return self._cut(found, limits)
-            except _DeletedError:
-                continue  # it is not found again; what lies behind it may have moved up
+            rows, used = self._take(found, make or self.make, limits)
+            if len(rows) == used:  # else a row was deleted meanwhile
+                return rows, used < len(found)
 
-    def _cut(self, found: Sequence[RawRow], limits: PageLimits) -> tuple[list[JournalRow], bool]:
-        rows: list[JournalRow] = []
-        room = limits.max_bytes
-        for raw in found:
-            room -= raw[_SIZE] or 0
-            if rows and (room < 0 or len(rows) == limits.max_rows):
-                return rows, True
-            try:
-                rows.append(self._make(raw, self._payload(raw)))
-            except (ValueError, TypeError, AttributeError) as e:
-                if rows:  # everything before it is delivered first
-                    return rows, True
-                raise OperatorError(
-                    f"journal {self._shown}: row {raw[_PLACE:]}, event {raw[0]!r}/{raw[1]!r}, "
-                    f"cannot be read: {e}",
-                    "correct the row; nothing was skipped, everything before it is published",
-                    code="event-unreadable",
-                ) from None
-        return rows, False
+    def _take(
+        self, found: Sequence[RawRow], make: RowMaker, limits: PageLimits
+    ) -> tuple[list[JournalRow], int]:
+        inline = self._sql.inline_bytes
+        content: Content | None = None
 
-    def _payload(self, raw: RawRow) -> bytes | None:
-        """The payload, asked for alone where it was withheld for its size."""
-        payload: bytes | None = raw[_PAYLOAD]
-        if payload is not None or raw[_SIZE] is None:
-            return payload
-        for statement in self._payload_statements:
-            found = self._session.rows(statement, {"pid": raw[0], "seq": raw[1]})
-            if found:
-                return bytes(found[0][0])
-        raise _DeletedError
+        def raw_rows() -> Iterator[RawRow]:
+            nonlocal content
+            for row in found:
+                pid, nr, payload, size, tags, time, kind, media, metadata = row[:_PLACE]
+                texts = 0
+                # Spelled out, because this runs for every event.
+                if tags is not None:
+                    texts, tags = len(tags), tags.decode("utf-8", "surrogateescape")
+                if kind is not None:
+                    texts, kind = texts + len(kind), kind.decode("utf-8", "surrogateescape")
+                if media is not None:
+                    texts, media = texts + len(media), media.decode("utf-8", "surrogateescape")
+                if metadata is not None:
+                    texts += len(metadata)
+                    metadata = None if metadata == b"{}" else decoded(metadata)
+                if size > inline or texts > inline:  # withheld, or cut short
+                    payload, content = None, self._content(row, limits.event)
+                    size, texts = content[:2] if content else (0, 0)
+                elif payload is None:
+                    content = Content(0, texts, None, tags, kind, media, metadata)
+                size += texts + len(pid)
+                yield (pid, nr, payload, size, tags, time, kind, media, metadata, *row[_PLACE:])
+
+        return take_page(raw_rows(), make, lambda _: content, limits)
+
+    def _content(self, raw: RawRow, limits: EventLimits) -> Content | None:
+        ordering, *number = raw[_PLACE:]
+        params: dict[str, Any]
+        if ordering is not None:
+            statement, params = self._sql.get("read", "content_by_id"), {"id": ordering}
+        elif number:
+            statement, params = self._sql.get("history", "content"), {"number": number[0]}
+        else:
+            statement, params = self._sql.for_entity("content_by_key", raw[0], raw[1], raw[1])
+        params |= {"payload_limit": limits.payload_bytes, "text_limit": limits.metadata_bytes}
+        found = self._session.rows(statement, params)
+        if not found:
+            return None
+        payload_bytes, text_bytes, payload, *texts = found[0]
+        return Content(int(payload_bytes), int(text_bytes), payload, *map(decoded, texts))

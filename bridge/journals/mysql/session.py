@@ -1,8 +1,9 @@
 """Connections to MySQL and MariaDB, and the errors of their drivers as ours."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import cached_property
+from importlib import import_module
 from typing import Any
 
 from sqlalchemy.engine import URL
@@ -15,16 +16,22 @@ from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.redact import redact
 
-__all__ = ["BusyError", "Session", "connect", "connect_options"]
+__all__ = ["LENIENT_MODE", "BusyError", "Session", "connect", "connect_options"]
 
 Rows = Sequence[tuple[Any, ...]]
+
+LENIENT_MODE = "SET SESSION sql_mode = 'NO_ENGINE_SUBSTITUTION'"
+"""A strict mode makes an odd value, such as a zero date, fail a statement that copies it. A trigger
+keeps the mode that it was created in."""
 
 _SETTINGS = (
     # The only level at which a server whose binary log has statements lets everybody write.
     "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
-    # A trigger keeps the mode that it was made in: never let it cut a value short.
-    "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'",
-    "SET SESSION innodb_lock_wait_timeout = 5",
+    LENIENT_MODE,
+    # The server's or the account's defaults must not cut a result short, or refuse a long scan.
+    "SET SESSION innodb_lock_wait_timeout = 5, sql_big_selects = 1, sql_safe_updates = 0,"
+    " sql_select_limit = 18446744073709551615, group_concat_max_len = 16777216,"
+    " max_sort_length = 8192",
 )
 
 _NOTHING_THERE = frozenset({1054, 1146})
@@ -76,24 +83,26 @@ class Session:
 
     def rows(self, statement: str, params: Mapping[str, object] | None = None) -> Rows:
         """Execute a statement with ``%(name)s`` parameters; its rows, none of a command."""
-        with self._errors():
-            cursor = self._connection.cursor()
-            try:
-                cursor.execute(statement, params or {})
-                found: Rows = cursor.fetchall()
-                return found
-            finally:
-                cursor.close()
+        with self._executed(statement, params) as cursor:
+            found: Rows = cursor.fetchall()
+            return found
 
     def changed(self, statement: str, params: Mapping[str, object]) -> int:
         """Execute a statement that changes rows; how many it has changed."""
-        with self._errors():
-            cursor = self._connection.cursor()
-            try:
-                cursor.execute(statement, params)
-                return int(cursor.rowcount)
-            finally:
-                cursor.close()
+        with self._executed(statement, params) as cursor:
+            return int(cursor.rowcount)
+
+    def describe(self, statement: str) -> Rows:
+        """Return the names, types and widths of a query's columns."""
+        with self._executed(statement, None) as cursor:
+            return [(name, kind, width) for name, kind, _, width, *_ in cursor.description]
+
+    def blocks(self, statement: str, size: int) -> Iterator[Rows]:
+        """Yield the rows of a query, `size` at a time; the session is busy until the last."""
+        streaming = import_module(f"{self._driver.__name__}.cursors").SSCursor
+        with self._executed(statement, None, streaming) as cursor:
+            while block := cursor.fetchmany(size):
+                yield block
 
     def value(self, statement: str, params: Mapping[str, object] | None = None) -> Any:
         """The first column of the only row."""
@@ -128,6 +137,14 @@ class Session:
         self.close()
 
     @contextmanager
+    def _executed(
+        self, statement: str, params: Mapping[str, object] | None, kind: type | None = None
+    ) -> Iterator[Any]:
+        with self._errors(), closing(self._connection.cursor(kind)) as cursor:
+            cursor.execute(statement, params or {})
+            yield cursor
+
+    @contextmanager
     def _errors(self) -> Iterator[None]:
         """Turn errors of the driver into errors that say what the caller must do."""
         try:
@@ -146,7 +163,8 @@ def connect(url: str, doing: str) -> Session:
     """
     session = Session(_with_driver(sqlalchemy_url(url, "the journal's URL")), doing)
     try:
-        for setting in _SETTINGS:
+        time_limit = "max_statement_time" if session.is_mariadb else "max_execution_time"
+        for setting in (f"SET SESSION {time_limit} = 0", *_SETTINGS):
             session.rows(setting)
     except BaseException:
         session.close()

@@ -1,14 +1,15 @@
 """What the tables of a MySQL journal look like, and what differs from what they must be."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
 
+from bridge.journals.findings import Finding, warning
+from bridge.journals.mysql.catalog import INTEGER_TYPES, Column, unique_keys
 from bridge.journals.mysql.session import Session
-from bridge.journals.mysql.statements import load
+from bridge.journals.mysql.source import MAX_ID_CHARACTERS
 from bridge.journals.mysql.table import MysqlTable
 from bridge.layouts import Layout
 
-__all__ = ["Column", "columns", "engine_of", "merges_ids", "wrong_columns", "wrong_copies"]
+__all__ = ["has_unique_key", "lossy_columns", "merges_ids", "wrong_columns", "wrong_copies"]
 
 _TEXT = frozenset({"char", "varchar", "tinytext", "text", "mediumtext", "longtext"})
 _BYTES = frozenset({"blob", "mediumblob", "longblob", "varbinary"})
@@ -35,33 +36,13 @@ _OUTBOX = {
     "event_type": _TEXT,
     "metadata": _TEXT,
 }
-# A TIMESTAMP column shows each session another time, by its zone.
-_TIMES = {"ms": _NUMBER, "s": _NUMBER | {"decimal", "double"}, "time": frozenset({"datetime"})}
-
-
-@dataclass(frozen=True)
-class Column:
-    """A column: its type, its collation if it is text, and whether it numbers the rows."""
-
-    kind: str
-    collation: str | None
-    numbers_rows: bool
-
-
-def columns(session: Session, table: str) -> dict[str, Column]:
-    """The columns of a table by name; none if there is no such table."""
-    return {
-        name: Column(str(kind).lower(), collation, "auto_increment" in extra and key == "PRI")
-        for name, kind, collation, extra, key in session.rows(
-            load("catalog", "columns"), {"table": table}
-        )
-    }
-
-
-def engine_of(session: Session, table: str) -> str | None:
-    """The storage engine of a table; None if there is no such table."""
-    found = session.rows(load("catalog", "engine"), {"table": table})
-    return str(found[0][0]) if found else None
+_IDS = _TEXT | INTEGER_TYPES | {"binary(16)", "enum", "uuid"}
+_TIMES = {
+    "ms": _NUMBER,
+    "s": _NUMBER | {"decimal", "double", "float"},
+    "time": frozenset({"datetime", "timestamp"}),
+}
+_ALL_OF_UNICODE = frozenset({"utf8mb4", "utf16", "utf16le", "utf32", "gb18030"})
 
 
 def wrong_columns(found: dict[str, Column], table: MysqlTable) -> list[str]:
@@ -79,10 +60,10 @@ def wrong_copies(found: dict[str, Column]) -> list[str]:
 def _foreign(shape: Layout) -> dict[str, frozenset[str]]:
     """The columns that are read; where the set is empty any type will do."""
     wanted = dict.fromkeys(shape.names, frozenset[str]())
-    wanted |= dict.fromkeys(shape.persistence_id, _TEXT)
+    wanted |= dict.fromkeys(shape.persistence_id, _IDS)
     wanted[shape.payload] = _BYTES if shape.binary else _TEXT | {"json"}
     if shape.sequence_nr:
-        wanted[shape.sequence_nr] = _NUMBER
+        wanted[shape.sequence_nr] = INTEGER_TYPES
     if shape.timestamp:
         wanted[shape.timestamp] = _TIMES[shape.time_format]
     return wanted
@@ -94,7 +75,7 @@ def _wrong(found: dict[str, Column], wanted: Mapping[str, frozenset[str]]) -> li
         column = found.get(name)
         if column is None:
             wrong.append(f"column {name}: no such column")
-        elif kinds and column.kind not in kinds:
+        elif kinds and kinds.isdisjoint({column.kind, column.declared}):
             wrong.append(f"column {name} is {column.kind}, not {' or '.join(sorted(kinds))}")
     return wrong
 
@@ -106,6 +87,46 @@ def _wrong_ids(found: dict[str, Column]) -> list[str]:
     return ["column ordering is not the AUTO_INCREMENT primary key"]
 
 
+def has_unique_key(session: Session, table: MysqlTable) -> bool:
+    """Return whether two rows cannot have one id and sequence number."""
+    shape = table.shape
+    if shape is None or shape.sequence_nr is None:
+        return True
+    key = {*shape.persistence_id, shape.sequence_nr}
+    return any(unique <= key for unique in unique_keys(session, table.table))
+
+
+def lossy_columns(found: Mapping[str, Column], table: MysqlTable) -> Iterator[Finding]:
+    """Warn of column types that change a value, or allow one that would be parked."""
+    shape = table.shape
+    if shape is None:
+        return
+    for name, column in found.items():
+        if loss := _loss(name, column, shape, copied=table.install is not None):
+            yield warning(f"{table.table}: column {name} {loss[0]}", loss[1])
+
+
+def _loss(name: str, column: Column, shape: Layout, *, copied: bool) -> tuple[str, str] | None:
+    if name == shape.timestamp and column.kind == "float":
+        return "is FLOAT, which rounds times by up to a minute", "use DATETIME(3) or DOUBLE"
+    if name == shape.payload and column.kind in {"json", "char"}:
+        lost = "trailing spaces" if column.kind == "char" else "key order, white space and digits"
+        return f"is {column.kind.upper()}, which does not keep {lost}", "use LONGTEXT"
+    if name == shape.payload and column.charset not in {None, *_ALL_OF_UNICODE}:
+        return (
+            f"has character set {column.charset}: the server refuses other characters, or "
+            "stores '?' for them",
+            "convert it to utf8mb4",
+        )
+    if name in shape.persistence_id and copied and column.length > MAX_ID_CHARACTERS:
+        return (
+            f"can hold ids of more than {MAX_ID_CHARACTERS} characters, whose events are parked",
+            "keep ids shorter",
+        )
+    return None
+
+
 def merges_ids(column: Column) -> bool:
     """Whether the column takes different ids for equal, such as `Order-1` and `order-1`."""
-    return column.collation is not None and not column.collation.endswith("_bin")
+    collation = None if column.kind == "enum" else column.collation
+    return collation is not None and not collation.endswith("_bin")

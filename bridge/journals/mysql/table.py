@@ -9,6 +9,7 @@ from bridge.layouts import FOREIGN, Layout, TagTable
 __all__ = [
     "BEFORE_TABLE",
     "INSERT_TRIGGER",
+    "KEYS_TABLE",
     "OUTBOX",
     "PURGED_TABLE",
     "STATE_TABLE",
@@ -20,6 +21,7 @@ __all__ = [
 
 OUTBOX = "bridge_outbox"
 BEFORE_TABLE = "bridge_before"
+KEYS_TABLE = "bridge_keys"
 PURGED_TABLE = "bridge_purged"
 STATE_TABLE = "bridge_state"
 TAGS_TABLE = "bridge_tags"
@@ -81,6 +83,16 @@ class MysqlTable:
     def tag_table(self) -> TagTable | None:
         """Where the tags are if they have a table of their own."""
         return self.shape.tags if self.shape and isinstance(self.shape.tags, TagTable) else None
+
+    @property
+    def is_unnumbered(self) -> bool:
+        """Whether events get their sequence numbers as they are copied."""
+        return self.shape is not None and self.shape.sequence_nr is None
+
+    @property
+    def has_keys(self) -> bool:
+        """Whether such events have an identity, under which `bridge_keys` lists their numbers."""
+        return self.shape is not None and self.shape.identity is not None
 
     @property
     def triggers(self) -> dict[str, str]:

@@ -33,4 +33,6 @@ def _key(id_bytes: bytes | None, id_type: str, bad_number: str | None) -> str:
     text = _lenient_text(data)
     if id_type == "text" and bad_number is None and not text.startswith(STAND_IN_PREFIX):
         return usable_id(text) or ""
-    return stand_in_id(data + f"/{id_type}/{bad_number}".encode())
+    found = stand_in_id(data + f"/{id_type}/{bad_number}".encode())
+    is_duplicate = text.startswith(STAND_IN_PREFIX) and "/duplicate" in text  # says the trigger
+    return found.replace(":", ":duplicate ") if is_duplicate else found

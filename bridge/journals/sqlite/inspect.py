@@ -9,10 +9,10 @@ from bridge.journals.compaction import LOOKED_AT, compacted
 from bridge.journals.findings import Finding, Inspection, error, no_unique_key, warning
 from bridge.journals.named_sql import named_statements
 from bridge.journals.sqlite.shape import (
+    has_unique_key,
     is_autoincrement,
     numeric_columns,
     table_exists,
-    unique_keys,
     without_rowid,
     wrong_columns,
     wrong_copies,
@@ -103,13 +103,12 @@ def _check_outbox(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
         yield error(f"{table.read_table}: {wrong}", "`bridge uninstall`, then `bridge init`")
     yield from check_trigger(conn, table)
     if table.shape is not None:
+        if not has_unique_key(conn, table):
+            yield no_unique_key(table.table, key_columns(table.shape))
         yield from _check_columns(conn, table.table, table.shape)
 
 
 def _check_columns(conn: sqlite3.Connection, name: str, shape: Layout) -> Iterator[Finding]:
-    key = key_columns(shape)
-    if not any(unique <= set(key) for unique in unique_keys(conn, name)):
-        yield no_unique_key(name, key)
     for column, declared in numeric_columns(conn, name).items():
         if column in (*shape.persistence_id, shape.payload):
             yield warning(

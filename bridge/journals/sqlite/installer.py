@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from bridge.errors import SetupError
-from bridge.journals.findings import Inspection
+from bridge.journals.findings import Inspection, duplicate_key
 from bridge.journals.named_sql import named_statements
 from bridge.journals.sqlite.identity import read_state, write_state
 from bridge.journals.sqlite.inspect import inspect, installed, order_problem
 from bridge.journals.sqlite.session import connect, database_errors, immediate
-from bridge.journals.sqlite.shape import table_exists, without_rowid, wrong_columns
+from bridge.journals.sqlite.shape import has_unique_key, table_exists, without_rowid, wrong_columns
 from bridge.journals.sqlite.source import literal
 from bridge.journals.sqlite.table import STATE_TABLE, SqliteTable
 from bridge.journals.sqlite.trigger import (
@@ -124,6 +124,9 @@ class SqliteInstaller:
                 "correct layout and table in the configuration",
                 code="journal-unfit",
             )
+        may_repeat = table.table not in installed(conn) and not has_unique_key(conn, table)
+        if may_repeat and (key := conn.execute(self._sql("duplicate_key")).fetchone()):
+            raise duplicate_key(table.table, *key)
         if table_exists(conn, table.read_table) and (
             problem := order_problem(conn, table.read_table)
         ):

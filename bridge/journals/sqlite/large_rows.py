@@ -90,6 +90,8 @@ class LargeRows:
         }
         sql = f"{source} WHERE {conditions['rows_of_entity']}"
         row = _Row(sql, params, table.table, None, stored_in)
+        if self._select("size", row, column="NULL") is None:  # a REAL id with many digits
+            row = row._replace(sql=f"{source} WHERE {conditions['of_entity']}")
         return row._replace(row_id=self._select("row_id", row)[0]) if has_rowid else row
 
     def _sizes(self, row: _Row) -> tuple[int, int]:

@@ -6,15 +6,16 @@ import sqlite3
 from collections.abc import Iterable
 
 from bridge.journals.named_sql import named_statements
+from bridge.journals.sqlite.source import key_columns
 from bridge.journals.sqlite.table import SqliteTable, quoted
 
 __all__ = [
     "columns",
     "has_text_ids",
+    "has_unique_key",
     "is_autoincrement",
     "numeric_columns",
     "table_exists",
-    "unique_keys",
     "without_rowid",
     "wrong_columns",
     "wrong_copies",
@@ -57,10 +58,13 @@ def columns(conn: sqlite3.Connection, name: str) -> dict[str, int]:
     return {row[1]: row[5] for row in found}
 
 
-def unique_keys(conn: sqlite3.Connection, name: str) -> list[set[str]]:
-    """Return the columns of each unique key of a table."""
+def has_unique_key(conn: sqlite3.Connection, table: SqliteTable) -> bool:
+    """Return whether an index keeps two rows from having one id and sequence number."""
+    if table.shape is None:
+        return True
     statement = named_statements(__package__, "inspect")["unique_keys"]
-    return [set(json.loads(names)) for (names,) in conn.execute(statement, {"table": name})]
+    found = conn.execute(statement, {"table": table.table}).fetchall()
+    return any(set(json.loads(names)) <= set(key_columns(table.shape)) for (names,) in found)
 
 
 def numeric_columns(conn: sqlite3.Connection, name: str) -> dict[str, str]:

@@ -96,8 +96,8 @@ def test_columns_come_and_go_and_the_rows_stay_right(journal: MysqlSubject) -> N
     journal.commit(("p", 3))
     journal.run("ALTER TABLE events DROP COLUMN more")
     journal.commit(("p", 4))
-    journal.run("CREATE TABLE events_next LIKE events")
-    journal.run("RENAME TABLE events TO events_before, events_next TO events")
+    journal.run("CREATE TABLE _events_new LIKE events")
+    journal.run("RENAME TABLE events TO events_before, _events_new TO events")
     journal.commit(("p", 5))
     rows = reading.poll()
     assert keys(rows) == [("p", nr) for nr in range(1, 6)]
@@ -186,6 +186,10 @@ _UNREADABLE = {
     "binlog_row_image": ["SET binlog_row_image = MINIMAL", "INSERT"],
     "XA": ["XA START 'bridge'", "INSERT", *(f"XA {step} 'bridge'" for step in _XA_ENDS)],
     "was renamed": ["RENAME TABLE events TO `other ones`", "RENAME TABLE `other ones` TO events"],
+    "was replaced by table next": [
+        "CREATE TABLE next AS SELECT * FROM events",
+        "RENAME TABLE events TO old, next TO events",
+    ],
     "not in the binary log": [
         "CREATE TABLE single LIKE events",
         "ALTER TABLE events PARTITION BY HASH (sequence_nr) PARTITIONS 2",

@@ -93,3 +93,18 @@ def test_an_older_file_that_was_written_to_since_is_gone_on_from(
     assert ids == Counter(once + ["a/2", "a/3"] * 2)
     report = json.loads(_bridge(config, "verify", "--json"))
     assert (report["lost"], report["late"]) == (3, 2)
+
+
+def test_a_parked_event_is_released_once_its_copy_is_corrected(
+    kafka: KafkaBroker, app: str, tmp_path: Path
+) -> None:
+    subject, config = _configured(tmp_path, kafka, app, ACTOR_TS)
+    _bridge(config, "init")
+    subject.run("INSERT INTO events VALUES ('p', 1, '{}', 'a', 'soon')")
+    subject.commit(("p", 2), ("q", 1))
+    _bridge(config, "relay", "--until-caught-up")
+    assert _read(kafka.bootstrap_servers, f"{app}.a") == ["q/1"]
+    subject.run("UPDATE bridge_outbox SET timestamp = 7 WHERE timestamp IS NULL")
+    _bridge(config, "dlq", "replay", "p", "--wait", "0", code=6)  # no relay runs to answer
+    _bridge(config, "relay", "--until-caught-up")
+    assert sorted(_read(kafka.bootstrap_servers, f"{app}.a")) == ["p/1", "p/2", "q/1"]

@@ -5,7 +5,7 @@ in `bridge_before`; all others are in the log behind the place that belongs to t
 """
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import islice
 
 from bridge.core.gtids import GtidState
@@ -18,6 +18,7 @@ from bridge.journals.mysql.binlog.extent import end_at_snapshot, end_now
 from bridge.journals.mysql.binlog.opening import open_log
 from bridge.journals.mysql.identity import read_state, write_state
 from bridge.journals.mysql.session import Session, connect
+from bridge.journals.mysql.source import stored_id
 from bridge.journals.mysql.statements import Statements, load
 from bridge.journals.mysql.table import MysqlTable
 from bridge.journals.witness import REANCHOR
@@ -93,7 +94,7 @@ def _take(session: Session, url: str, table: MysqlTable, sql: Statements) -> Non
         _require_none_prepared(session)
         if not session.is_mariadb:  # the snapshot lies somewhere between the two states
             between = rows_behind(session, url, table, BinlogPosition(seen), began)
-            keys = ((row.persistence_id, row.sequence_nr) for row in between)
+            keys = ((stored_id(row.persistence_id), row.sequence_nr) for row in between)
             while block := list(islice(keys, BLOCK_ROWS)):
                 _add_keys(session, reader, block)
         _copy_keys(looking, session, sql, reader)
@@ -146,17 +147,11 @@ def _require_none_prepared(session: Session) -> None:
 def _copy_keys(
     looking: Session, session: Session, sql: Statements, reader: tuple[str, str]
 ) -> None:
-    place: dict[str, object] = {"pid": "", "nr": -(2**63)}
-    while True:
-        found = looking.rows(sql.get("binlog", "keys"), {**place, "limit": BLOCK_ROWS})
-        if found:
-            _add_keys(session, reader, [(exact, nr) for _, nr, exact in found])
-        if len(found) < BLOCK_ROWS:
-            return
-        place = {"pid": found[-1][0], "nr": found[-1][1]}
+    for block in looking.blocks(sql.get("binlog", "keys"), BLOCK_ROWS):
+        _add_keys(session, reader, block)
 
 
-def _add_keys(session: Session, reader: tuple[str, str], keys: list[tuple[str, int]]) -> None:
+def _add_keys(session: Session, reader: tuple[str, str], keys: Sequence[Sequence[object]]) -> None:
     session.rows(load("binlog", "add_before"), {**_named(reader), "keys": json.dumps(keys)})
 
 

@@ -5,8 +5,10 @@ from collections.abc import Iterator
 from bridge.errors import SetupError
 from bridge.journals.findings import Finding, error
 from bridge.journals.mysql.binlog.extent import end_now, log_status
+from bridge.journals.mysql.binlog.rows import READ_COLUMNS
+from bridge.journals.mysql.binlog.values import CHARSETS
+from bridge.journals.mysql.catalog import BINARY_TYPES, INTEGER_TYPES, Column, columns
 from bridge.journals.mysql.session import Session
-from bridge.journals.mysql.shape import columns
 from bridge.journals.mysql.statements import load
 from bridge.journals.mysql.table import MysqlTable
 
@@ -32,7 +34,8 @@ _HOW = {
     "gtid_mode": ", after enforce_gtid_consistency, by way of OFF_PERMISSIVE and ON_PERMISSIVE",
 }
 
-_CHARSETS = frozenset({"utf8mb4", "utf8mb3", "utf8", "ascii", "latin1", "binary"})
+_TEXT_TYPES = {"char", "varchar", "tinytext", "text", "mediumtext", "longtext", "enum"}
+_DECODED_TYPES = frozenset({*_TEXT_TYPES, *BINARY_TYPES, *INTEGER_TYPES})
 _GLOBAL = " ON *.* "
 _ALL_RIGHTS = "ALL PRIVILEGES"
 
@@ -70,19 +73,24 @@ def check_log(session: Session, table: MysqlTable) -> Iterator[Finding]:
 
 
 def _check_columns(session: Session, table: MysqlTable) -> Iterator[Finding]:
-    for name, found in columns(session, table.table).items():
-        if found.kind == "json" and table.shape and name in table.shape.names:
+    for name, column in columns(session, table.table).items():
+        is_read = name in READ_COLUMNS[table.layout]
+        if problem := _column_problem(column, is_read=is_read, is_mariadb=session.is_mariadb):
             yield error(
-                f"{table.table}: column {name} is JSON, of which the log does not have the text",
-                "convert it to LONGTEXT, or use ordering gaps",
+                f"{table.table}: column {name} {problem}, which is not read from the binary log",
+                "change the column, or use ordering gaps",
             )
-    for column, charset in session.rows(load("binlog", "charsets"), {"table": table.table}):
-        if charset not in _CHARSETS:
-            yield error(
-                f"{table.table}: column {column} has character set {charset}, which is not read "
-                "from the log",
-                "convert it to utf8mb4, or use ordering gaps",
-            )
+
+
+def _column_problem(column: Column, *, is_read: bool, is_mariadb: bool) -> str | None:
+    """Values of other columns are skipped, so only their length must be known."""
+    is_old_fraction = "(" in column.declared and "mariadb-5.3" in column.declared
+    has_unknown_length = is_old_fraction or (column.kind == "vector" and not is_mariadb)
+    if has_unknown_length or (is_read and column.kind not in _DECODED_TYPES):
+        return f"is {column.declared.upper()}"
+    if is_read and column.charset not in {None, *CHARSETS}:
+        return f"has character set {column.charset}"
+    return None
 
 
 def _check_filters(session: Session) -> Iterator[Finding]:

@@ -77,7 +77,8 @@ def end_at_snapshot(session: Session) -> GtidState:
     if gtids is None:
         raise SetupError(
             f"MySQL: the server does not tell the transactions before {file}:{place}",
-            "check log_bin, and run the command again",
+            "check log_bin; if that file has a row larger than max_allowed_packet, run "
+            "FLUSH BINARY LOGS; then run the command again",
             code="database-settings",
         )
     return GtidState.parse(gtids)

@@ -4,6 +4,7 @@ It needs no id and no trigger. What was there before the log began to be read co
 table. Where the relay stands then is kept in the cursor: the server knows nothing of its readers.
 """
 
+import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -23,15 +24,15 @@ from bridge.journals.mysql.binlog.beginning import (
     give_up_beginning,
     require_same_beginning,
 )
+from bridge.journals.mysql.binlog.checks import check_log
 from bridge.journals.mysql.binlog.extent import end_behind
 from bridge.journals.mysql.binlog.opening import open_log
 from bridge.journals.mysql.binlog.reader import LogReader
 from bridge.journals.mysql.binlog.rows import UnreadableError
 from bridge.journals.mysql.history import History
 from bridge.journals.mysql.identity import IdentityKeeper
-from bridge.journals.mysql.inspect import inspect
-from bridge.journals.mysql.rows import RowReader
-from bridge.journals.mysql.server import exact_collation
+from bridge.journals.mysql.inspect import require_fit
+from bridge.journals.mysql.rows import RowReader, reading_statements
 from bridge.journals.mysql.session import Session, connect
 from bridge.journals.mysql.statements import Statements
 from bridge.journals.mysql.table import MysqlTable
@@ -39,6 +40,9 @@ from bridge.journals.orderings import other_ordering
 from bridge.journals.witness import new_token
 
 __all__ = ["BinlogJournal"]
+
+CHECK_PERIOD_S = 2.0
+"""Pause between two checks of the server's settings and the table's columns."""
 
 
 @dataclass(frozen=True)
@@ -89,23 +93,21 @@ class BinlogJournal:
         self._claims = claims
         self._identity = IdentityKeeper(reader, table.table, token, shard)
         self._open: _Open | None = None
+        self._next_check_s = 0.0
 
     def attach(self, cursor: Cursor | None) -> Attached:
         """See the protocol."""
         self.close()
         session = connect(self._url, f"journal {self._table.table}")
         try:
-            errors = inspect(session, self._table).errors
-            if errors:
-                raise SetupError(
-                    "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
-                )
+            require_fit(session, self._table)
             end = end_of_log(session)
             identity = self._identity.establish(session, cursor.identity if cursor else None)
             require_same_log(session, self._reader, self._table.table)
             if cursor is None:
                 note_event(session, self._reader, end)
             self._open = live = self._prepare(session)
+            self._next_check_s = time.monotonic() + CHECK_PERIOD_S
         except BaseException:
             session.close()
             raise
@@ -128,6 +130,7 @@ class BinlogJournal:
                 except UnreadableError as e:
                     give_up_beginning(live.session, self._reader, e.what)
                     raise
+                self._watch_settings(live.session)
                 return Page(page.rows, position, page.end, drained=page.reached)
             case _:
                 raise other_ordering(self._table.table, position)
@@ -137,8 +140,8 @@ class BinlogJournal:
     ) -> tuple[Sequence[JournalRow], bool]:
         """See the protocol."""
         live = self._live()
-        params = {"pid": persistence_id, "first": first, "last": last}
-        return live.rows.page(live.sql.get("read", "entity_journal"), params, self._limits)
+        query = live.sql.for_entity("entity_journal", persistence_id, first, last)
+        return live.rows.page(*query, self._limits)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See the protocol."""
@@ -176,11 +179,8 @@ class BinlogJournal:
                 "run `bridge init`",
                 code="journal-unfit",
             )
-        inline_bytes = max(1024, 4 * self._limits.max_bytes // self._limits.max_rows)
-        sql = Statements(self._table, exact_collation(session), inline_bytes)
-        payload = "payload" if self._table.is_own else "payload_history"
-        make = self._table.row_maker
-        rows = RowReader(session, make, [sql.get("read", payload)], self._table.table)
+        sql = reading_statements(session, self._table, self._limits)
+        rows = RowReader(session, self._table.row_maker, sql)
         log = open_log(session, self._url, self._table, self._limits)
         return _Open(session, sql, rows, History(session, sql, rows), log, began)
 
@@ -200,6 +200,13 @@ class BinlogJournal:
         return ()
 
     # --- reading ---------------------------------------------------------------------------
+
+    def _watch_settings(self, session: Session) -> None:
+        """Repeat the checks of the log; what hides rows at once shows in the log itself."""
+        if time.monotonic() >= self._next_check_s:
+            for fault in check_log(session, self._table):
+                raise SetupError(fault.what, fault.hint, code="journal-unfit")
+            self._next_check_s = time.monotonic() + CHECK_PERIOD_S
 
     def _read_history(self, live: _Open, position: HistoryPosition) -> Page:
         rows, more = live.history.read(position, self._limits)

@@ -3,6 +3,7 @@
 from functools import partial
 
 from bridge.core.gtids import GtidState
+from bridge.errors import SetupError
 from bridge.journals.base import PageLimits
 from bridge.journals.mysql.binlog.extent import end_behind
 from bridge.journals.mysql.binlog.reader import LogReader
@@ -22,11 +23,19 @@ def open_log(session: Session, url: str, table: MysqlTable, limits: PageLimits) 
     Args:
         session: for questions to the server, as long as the reader is used.
     """
-    [(database, name)] = session.rows(load("binlog", "stored_name"), {"table": table.table})
+    found = session.rows(load("binlog", "stored_name"), {"table": table.table})
+    if not found:
+        raise SetupError(
+            f"table {table.table} does not exist",
+            "run `bridge init`, or correct `table`",
+            code="journal-unfit",
+        )
+    [(database, name)], is_mariadb = found, session.is_mariadb
+    charsets: dict[int, str] = dict(session.rows(load("binlog", "collations")))
+    decoder = RowDecoder(table.layout, table.table, limits.event, charsets, is_mariadb=is_mariadb)
 
     def open_stream(state: GtidState) -> BinlogStream:
-        return BinlogStream(url, (database, name), state, is_mariadb=session.is_mariadb)
+        return BinlogStream(url, (database, name), state, decoder, is_mariadb=is_mariadb)
 
-    decoder = RowDecoder(table.layout, table.row_maker, table.table)
-    transactions = Transactions(open_stream, decoder, limits.max_bytes)
+    transactions = Transactions(open_stream, table.row_maker, limits)
     return LogReader(transactions, limits, partial(end_behind, session, table.table))

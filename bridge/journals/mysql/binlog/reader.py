@@ -89,12 +89,12 @@ class LogReader:
         end, room, deadline = position, self._limits.max_bytes, time.monotonic() + READ_S
         try:
             while self._held is not None or not end.taken.covers(until):
-                row, behind = self._held or next(steps)
+                row, size, behind = self._held or next(steps)
                 self._held = None
                 if row is not None:
-                    room -= len(row.payload or b"")
+                    room -= size
                     if rows and (room < 0 or len(rows) == self._limits.max_rows):
-                        self._held = row, behind
+                        self._held = row, size, behind
                         break
                     rows.append(row)
                 end = behind
@@ -131,7 +131,7 @@ class LogReader:
         try:
             steps = self._go(earlier)
             while progress(end) < progress(position) and time.monotonic() < deadline:
-                row, end = next(steps)
+                row, _, end = next(steps)
                 if row is not None:
                     passed.append(RowKey(row.persistence_id, row.sequence_nr))
         except OperatorError:  # it was purged, or cannot be read: nothing of it is to be published

@@ -1,150 +1,175 @@
-"""Rows of the binary log → journal rows, byte by byte.
+"""Rows of the binary log → raw rows, by the description that was logged with them.
 
-The library would decode texts by Python's idea of their character set, which knows less than the
-server's, and payloads, which are bytes to us. So it is told that all texts are latin-1, which keeps
-every byte, and each column is read here by its own character set.
+Only the columns of the layout are decoded, and a value over the limits for an event is skipped.
 """
 
-from codecs import charmap_decode
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+import hashlib
+import zlib
+from collections.abc import Iterator, Mapping, Sequence
+from io import SEEK_CUR
+from typing import NamedTuple
 
-from bridge.core.positions import Place
-from bridge.core.rows import JournalRow
+from bridge.core.limits import EventLimits, stand_in_id
 from bridge.errors import OperatorError
-from bridge.journals.layouts import RowMaker
+from bridge.journals.layouts import RawRow, usable_id
+from bridge.journals.mysql.binlog.table_map import LoggedColumn, logged_columns
+from bridge.journals.mysql.binlog.values import Value, ValueReader, Withheld, skipper, value_reader
+from bridge.journals.mysql.binlog.wire import Event, packed_integer
+from bridge.journals.paging import Content
 
-__all__ = ["LoggedRows", "RowDecoder", "UnreadableError", "keep_bytes"]
+__all__ = ["READ_COLUMNS", "LoggedRow", "RowDecoder", "UnreadableError"]
 
-_KEEPS_BYTES = "latin-1"
-_JSON = 245
-_LEFT_OUT = "cols bitmap"
-
-# MySQL's latin1 is Windows-1252 with control characters where that has none.
-_LATIN1 = "".join(bytes([n]).decode("cp1252", "ignore") or chr(n) for n in range(256))
-
-_COLUMNS = {
-    "bridge": (
-        "persistence_id",
-        "sequence_nr",
-        "payload",
-        "tags",
-        "timestamp_ms",
-        "event_type",
-        "content_type",
-        "metadata",
-    ),
-    "actor-ts": ("persistence_id", "sequence_nr", "payload", "tags", "timestamp"),
+_KEY_AND_PAYLOAD = ("persistence_id", "sequence_nr", "payload", "tags")
+READ_COLUMNS = {
+    "bridge": (*_KEY_AND_PAYLOAD, "timestamp_ms", "event_type", "content_type", "metadata"),
+    "actor-ts": (*_KEY_AND_PAYLOAD, "timestamp"),
 }
+
+_ID, _PAYLOAD, _UNREAD = 0, 2, 8
+_WRITE_ROWS_V2 = 30
+_MAX_HASHED_ID = 16_777_216  # a longer id is skipped, and counts as NULL
+_INT64 = range(-(2**63), 2**63)
 
 
 class UnreadableError(OperatorError):
     """The log does not tell what was committed at a place, and never will."""
 
 
-def keep_bytes(table_map: Any) -> None:
-    """Let the library keep the bytes of texts in the rows that follow."""
-    for column in table_map.columns:
-        if column.character_set_name is not None:
-            column.text_charset = column.character_set_name
-            column.character_set_name = _KEEPS_BYTES
+class LoggedRow(NamedTuple):
+    """A raw row without its place; `content` unless all its values are small."""
 
-
-class LoggedRows:
-    """Rows that were inserted together, not decoded yet: some kilobytes, or one large row."""
-
-    def __init__(self, event: Any) -> None:
-        self._event = event
-        self.size: int = event.packet.event_size
-
-    def __iter__(self) -> Iterator[tuple[Mapping[str, Any], Mapping[str, Any]]]:
-        """Values by column, and why some are None."""
-        for row in self._event.rows:
-            yield row["values"], row["none_sources"]
-
-    @property
-    def json_columns(self) -> set[str]:
-        """Those that are logged in MySQL's binary form of JSON."""
-        return {column.name for column in self._event.columns if column.type == _JSON}
-
-    @property
-    def charsets(self) -> Mapping[str, str]:
-        """The character sets of the text columns."""
-        return {
-            column.name: column.text_charset
-            for column in self._event.columns
-            if hasattr(column, "text_charset")
-        }
+    raw: RawRow
+    content: Content | None
 
 
 class RowDecoder:
-    """Makes journal rows.
+    """Decodes the rows that were inserted into one table.
 
     Args:
         layout: of the table.
-        make: the layout's own mapping.
         shown: the journal as errors name it.
+        charsets: of the server, by the id of a collation.
     """
 
-    def __init__(self, layout: str, make: RowMaker, shown: str) -> None:
-        self._columns = _COLUMNS[layout]
-        self._make = make
+    def __init__(
+        self,
+        layout: str,
+        shown: str,
+        limits: EventLimits,
+        charsets: Mapping[int, str],
+        *,
+        is_mariadb: bool,
+    ) -> None:
+        self._names = READ_COLUMNS[layout]
         self._shown = shown
+        self._limits = limits
+        self._small = min(limits.payload_bytes, limits.metadata_bytes)
+        self._charsets = charsets
+        self._is_mariadb = is_mariadb
+        self._described: tuple[bytes, bytes] | None = None
+        self._readers: list[tuple[int, ValueReader]] = []
 
-    def rows(self, logged: LoggedRows, place: Callable[[], Place]) -> Iterator[JournalRow]:
-        """The rows in the order of their insertion.
+    def rows(self, event: Event, description: bytes) -> list[LoggedRow]:
+        """Return the rows of a write rows event, whose body stands after the table's id.
 
         Args:
-            place: gives the place of the next one.
+            description: the table map that precedes it, from after the table's name.
 
         Raises:
-            UnreadableError: a row cannot be read.
+            UnreadableError: they cannot be decoded.
         """
-        charsets = logged.charsets
         try:
-            if as_json := logged.json_columns.intersection(self._columns):
-                raise TypeError(f"column {min(as_json)} is JSON, not text")
-            for values, sources in logged:
-                yield self._row(values, sources, charsets, place())
-        except (ValueError, TypeError, AttributeError, LookupError, NotImplementedError) as e:
+            return [self._row(values) for values in self._values(event, description)]
+        except (ValueError, LookupError, zlib.error) as e:
             raise UnreadableError(
-                f"journal {self._shown}: a row in the binary log cannot be read: {e!r}",
-                "the log keeps it as it was written: correct the row in the table, run `bridge "
-                "init`, which makes a new beginning, then `bridge cursors reanchor`",
+                f"journal {self._shown}: a row in the binary log cannot be read: {e}",
+                "correct the table or the setting, run `bridge init`, which makes a new beginning, "
+                "then `bridge cursors reanchor`; or use `ordering: gaps`",
                 code="log-unreadable",
             ) from None
 
-    def _row(
-        self,
-        values: Mapping[str, Any],
-        sources: Mapping[str, Any],
-        charsets: Mapping[str, str],
-        place: Place,
-    ) -> JournalRow:
-        found: list[Any] = [None] * 8
-        for at, name in enumerate(self._columns):
-            if name not in values:
-                raise ValueError(f"it has no column {name}; its columns are {', '.join(values)}")
-            if sources.get(name) == _LEFT_OUT:
+    def _values(self, event: Event, description: bytes) -> Iterator[list[Value]]:
+        body = event.body
+        if event.kind == _WRITE_ROWS_V2:
+            body.seek(event.post_header - 8, SEEK_CUR)
+            body.seek(int.from_bytes(body.read(2), "little") - 2, SEEK_CUR)
+        else:
+            body.seek(event.post_header - 6, SEEK_CUR)
+        present = body.read((packed_integer(body) + 7) // 8)
+        if self._described != (description, present):
+            columns = logged_columns(description, self._charsets, is_mariadb=self._is_mariadb)
+            self._readers = self._readers_of(columns, int.from_bytes(present, "little"))
+            self._described = (description, present)
+        readers = self._readers
+        while body.tell() < event.end:
+            values: list[Value] = [None] * (_UNREAD + 1)
+            before = body.tell()
+            nulls = int.from_bytes(body.read((len(readers) + 7) // 8), "little")
+            for at, read in readers:
+                if not nulls & 1:
+                    values[at] = read(body)
+                nulls >>= 1
+            if not before < body.tell() <= event.end:
+                raise ValueError("its length does not match the types of its columns")
+            yield values
+
+    def _readers_of(
+        self, columns: Sequence[LoggedColumn], present: int
+    ) -> list[tuple[int, ValueReader]]:
+        logged = [column for index, column in enumerate(columns) if present >> index & 1]
+        for name in self._names:
+            if all(column.name != name for column in columns):
+                raise ValueError(f"it has no column {name}")
+            if all(column.name != name for column in logged):
                 raise ValueError(f"column {name} is not logged (binlog_row_image is not FULL)")
-            value = values[name]
-            if isinstance(value, str):
-                raw = value.encode(_KEEPS_BYTES)
-                value = _payload(raw, charsets[name]) if at == 2 else _text(raw, charsets[name])
-            found[at] = value
-        pid, nr, payload, tags, time, event_type, content_type, metadata = found
-        size = None if payload is None else len(payload)
-        raw_row = (pid, nr, payload, size, tags, time, event_type, content_type)
-        return self._make((*raw_row, None if metadata == "{}" else metadata, *place), payload)
+        return [self._reader(column) for column in logged]
+
+    def _reader(self, column: LoggedColumn) -> tuple[int, ValueReader]:
+        if column.name not in self._names:
+            return _UNREAD, skipper(column)
+        at, limits = self._names.index(column.name), self._limits
+        limit = limits.payload_bytes if at == _PAYLOAD else limits.metadata_bytes
+        return at, value_reader(column, _MAX_HASHED_ID if at == _ID else limit, is_id=at == _ID)
+
+    def _row(self, values: list[Value]) -> LoggedRow:
+        id_, number, payload, tags, time, event_type, content_type, metadata, _ = values
+        if not isinstance(time, int) or time not in _INT64:
+            time = 0 if time is None else None
+        pid = usable_id(_text(id_))
+        if not isinstance(number, int) or number not in _INT64:
+            pid, number = _content_id(id_, number, time, payload, tags, event_type), 0
+        elif pid is None:
+            pid = _content_id(id_, number, time, payload, tags, event_type)
+        texts = (tags, event_type, content_type, None if metadata == b"{}" else metadata)
+        payload_bytes, text_bytes = _size(payload), sum(map(_size, texts))
+        first, *rest = map(_text, texts)
+        data = _bytes(payload)
+        size = len(pid) + payload_bytes + text_bytes
+        if size <= self._small and data is not None:
+            return LoggedRow((pid, number, data, size, first, time, *rest), None)
+        content = Content(payload_bytes, text_bytes, data, first, *rest)
+        return LoggedRow((pid, number, None, size, None, time, None, None, None), content)
 
 
-def _payload(raw: bytes, charset: str) -> bytes:
-    """Bytes as they are stored, text as UTF-8."""
-    return raw if charset in {"utf8", "ascii", "binary"} else _text(raw, charset).encode()
+def _bytes(value: Value) -> bytes | None:
+    if isinstance(value, bytes):
+        return value
+    return str(value).encode() if isinstance(value, int) else None
 
 
-def _text(raw: bytes, charset: str) -> str:
-    """A text in one of the character sets that `checks` lets pass, as the library calls them."""
-    if charset == "cp1252":
-        return charmap_decode(raw, "strict", _LATIN1)[0]
-    return raw.decode("ascii" if charset == "ascii" else "utf-8")
+def _text(value: Value) -> str | None:
+    data = value if type(value) is bytes else None if value is None else _bytes(value)
+    return None if data is None else data.decode("utf-8", "surrogateescape")
+
+
+def _size(value: Value) -> int:
+    if type(value) is bytes:
+        return len(value)
+    return value.size if isinstance(value, Withheld) else 0
+
+
+def _content_id(*values: Value) -> str:
+    """Return the stand-in that `RowExpressions.content_id` gives the row in the table."""
+    parts = map(_bytes, values)
+    digests = ("" if part is None else hashlib.sha256(part).hexdigest() for part in parts)
+    return stand_in_id("/".join(digests).encode())

@@ -21,7 +21,7 @@ _TARGET = re.compile(
     rf"(?:(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|IGNORE|INTO)\s+)*{_TABLE}",
     _FLAGS,
 )
-_RENAME = re.compile(_BLANK + r"RENAME\s+TABLES?\b", _FLAGS)
+_RENAME = re.compile(_BLANK + rf"RENAME\b{_BLANK}TABLES?\b", _FLAGS)
 _PAIR = re.compile(rf"{_TABLE}\s+(?:WAIT\s+\d+\s+|NOWAIT\s+)?TO\s+{_TABLE}", _FLAGS)
 _ALTER = re.compile(
     _BLANK + rf"ALTER\s+(?:ONLINE\s+|IGNORE\s+)*TABLE\s+(?:IF\s+EXISTS\s+)?{_TABLE}(.*)", _FLAGS
@@ -29,8 +29,9 @@ _ALTER = re.compile(
 _NEW_NAME = re.compile(
     rf"\bRENAME\s+(?:TO\s+|AS\s+|=\s*)?(?!(?:COLUMN|INDEX|KEY)\b){_TABLE}", _FLAGS
 )
+_PARTNER = re.compile(rf"\b(?:WITH|TO)\s+TABLE\s+{_TABLE}", _FLAGS)
 _UNLOGGED = re.compile(
-    r"\b(?:EXCHANGE\s+PARTITION|IMPORT\s+TABLESPACE|CONVERT\s+TABLE)\b", re.IGNORECASE
+    r"\b(?:EXCHANGE\s+PARTITION|IMPORT\s+TABLESPACE|CONVERT\s+(?:TABLE|PARTITION))\b", re.IGNORECASE
 )
 
 
@@ -64,6 +65,8 @@ def undoes_to(statement: str) -> str | None:
 def changes_unseen(statement: str, schema: str, table: tuple[str, str]) -> str | None:
     """Why rows of a table are not all in the log from here on; None if they are.
 
+    The new tables of pt-online-schema-change and gh-ost hold copies only, so they may replace it.
+
     Args:
         schema: the session's database.
         table: database and name, as the server stores them.
@@ -71,10 +74,19 @@ def changes_unseen(statement: str, schema: str, table: tuple[str, str]) -> str |
     renames = list(_renames(statement, schema))
     if table in (old for old, _ in renames) and table not in (new for _, new in renames):
         return "was renamed: what is written under its other name is not read"
+    copies = re.compile(rf"_+{re.escape(table[1])}_(?:new|gho)")
+    for old, new in renames:
+        if new == table and old != table and not copies.fullmatch(old[1]):
+            return f"was replaced by table {old[1]}, whose rows were not read"
     altered = _ALTER.match(statement)
-    if altered and _qualified(altered[1], schema) == table and _UNLOGGED.search(altered[2]):
+    if altered and _UNLOGGED.search(altered[2]) and table in _named(altered, schema):
         return "got rows that are not in the binary log"
     return None
+
+
+def _named(altered: re.Match[str], schema: str) -> set[tuple[str, str]]:
+    """Return the altered table, and one that it exchanges rows with."""
+    return {_qualified(name, schema) for name in (altered[1], *_PARTNER.findall(altered[2]))}
 
 
 def _renames(statement: str, schema: str) -> Iterator[tuple[tuple[str, str], tuple[str, str]]]:

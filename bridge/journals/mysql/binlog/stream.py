@@ -1,7 +1,7 @@
 """The server's binary log, as what it does to one table.
 
-The library decodes the log. It would connect anew by itself, and begin where it once began; and it
-leaves out what it does not know. Neither happens here.
+The library requests the log. Its events are read and decoded here: the library would hold each one
+in memory, fail at column types that it does not know, and connect again from where it began.
 """
 
 import logging
@@ -11,15 +11,16 @@ from typing import Any
 
 import pymysql
 from pymysqlreplication import BinLogStreamReader
-from pymysqlreplication.event import RotateEvent
 from sqlalchemy.engine import make_url
 
 from bridge.core.gtids import GtidState
 from bridge.drivers import mysql
 from bridge.drivers.failures import outage, refused
 from bridge.errors import BridgeError, UnavailableError
-from bridge.journals.mysql.binlog.entries import EVENTS, Entry, Interpreter
+from bridge.journals.mysql.binlog.entries import Entry, Interpreter
 from bridge.journals.mysql.binlog.extent import GoneError
+from bridge.journals.mysql.binlog.rows import RowDecoder
+from bridge.journals.mysql.binlog.wire import EventReader
 from bridge.journals.mysql.session import connect, connect_options
 from bridge.redact import redact
 
@@ -58,40 +59,43 @@ class BinlogStream:
     """
 
     def __init__(
-        self, url: str, table: tuple[str, str], state: GtidState, *, is_mariadb: bool
+        self,
+        url: str,
+        table: tuple[str, str],
+        state: GtidState,
+        decoder: RowDecoder,
+        *,
+        is_mariadb: bool,
     ) -> None:
         self._url = url
         self._shown = ".".join(table)
         self._connections: list[Any] = []
-        self._interpreter = Interpreter(table)
-        database, name = table
-        self._reader = BinLogStreamReader(
+        self._interpreter = Interpreter(table, decoder)
+        library = BinLogStreamReader(
             connection_settings=_settings(url),
             server_id=_server_id(),
             is_mariadb=is_mariadb,
             auto_position=str(state),
             blocking=True,
             slave_heartbeat=HEARTBEAT_S,
-            only_schemas=[database],
-            only_tables=[name],
-            freeze_schema=True,  # a table that is changed gets another number
-            only_events=EVENTS,
-            filter_non_implemented_events=False,
             enable_logging=False,
             pymysql_wrapper=self._connect,
         )
         try:
-            self._fetch()  # the server refuses at once, or names the file
+            self._await_first_event(library)
         except BaseException:
             self.close()
             raise
+        self._events = EventReader(self._connections[0]._read_bytes)
 
     def next(self) -> Entry:
         """What comes next; waits for it."""
-        while True:
-            entry = self._interpreter.entry(self._fetch())
-            if entry is not None:
-                return entry
+        try:
+            while (entry := self._interpreter.entry(self._events.next())) is None:
+                pass
+        except pymysql.Error as e:
+            raise self._error(e) from None
+        return entry
 
     def interrupt(self) -> None:
         """End the session in which another thread waits for the log."""
@@ -111,20 +115,14 @@ class BinlogStream:
         self._connections.append(mysql.connect(pymysql, settings))
         return self._connections[-1]
 
-    def _fetch(self) -> Any:
+    def _await_first_event(self, library: Any) -> None:
+        """The server refuses at once, or names the file."""
         try:
-            event = self._reader.fetchone()
+            first = library.fetchone()
         except pymysql.Error as e:
             raise self._error(e) from None
-        if event is None:
+        if first is None:
             raise self._lost("the server has ended the session")
-        # Event and packet hold each other, with all their bytes, until Python looks for such pairs.
-        event.packet.event = None
-        if isinstance(event, RotateEvent):
-            # In another file a number may be another table's: a server that was started anew
-            # counts anew. The library only thinks of it where the one before had an end.
-            self._reader.table_map = {}
-        return event
 
     def _lost(self, why: str) -> UnavailableError:
         return outage(f"MySQL: reading the binary log for journal {self._shown}: {why}")

@@ -11,16 +11,22 @@ from dataclasses import dataclass, field
 
 from bridge.core.gtids import Gtid, GtidState, SourceGtid
 from bridge.core.id_ranges import NO_IDS, IdRanges
-from bridge.core.positions import BinlogPosition
+from bridge.core.paging import PageLimits
+from bridge.core.positions import BinlogPosition, Place
 from bridge.core.rows import JournalRow
+from bridge.journals.layouts import RowMaker
 from bridge.journals.mysql.binlog.entries import Begins, Ends, Inserts, Saves, Undoes
-from bridge.journals.mysql.binlog.rows import LoggedRows, RowDecoder
+from bridge.journals.mysql.binlog.rows import LoggedRow
 from bridge.journals.mysql.binlog.stream import BinlogStream
+from bridge.journals.paging import take_page
 
 __all__ = ["Step", "Transactions"]
 
-Step = tuple[JournalRow | None, BinlogPosition]
-"""A row, or None at the end of a transaction; and the place behind it."""
+Step = tuple[JournalRow | None, int, BinlogPosition]
+"""A row, or None at the end of a transaction; its size in bytes; and the place behind it."""
+
+_PAYLOAD, _SIZE = 2, 3
+_ROW_OVERHEAD = 100  # bytes that a held row counts for beside its values
 
 
 @dataclass
@@ -36,7 +42,7 @@ class _Outcome:
     committed: bool = False
     inserts: int = 0
     undone: IdRanges = NO_IDS
-    held: list[LoggedRows] | None = field(default_factory=list)
+    held: list[list[LoggedRow]] | None = field(default_factory=list)
 
 
 class Transactions:
@@ -44,18 +50,19 @@ class Transactions:
 
     Args:
         open_stream: begins behind the transactions of a state.
-        max_bytes: how much of a transaction is held in memory.
+        make: the layout's own mapping.
+        limits: a transaction is held in memory up to the bytes of a page.
     """
 
     def __init__(
         self,
         open_stream: Callable[[GtidState], BinlogStream],
-        decoder: RowDecoder,
-        max_bytes: int,
+        make: RowMaker,
+        limits: PageLimits,
     ) -> None:
         self._open = open_stream
-        self._decoder = decoder
-        self._max_bytes = max_bytes
+        self._make = make
+        self._limits = limits
         self._stream: BinlogStream | None = None
         self._next: Gtid | SourceGtid | None = None
 
@@ -89,18 +96,15 @@ class Transactions:
         while True:
             gtid = self._beginning(stream)
             outcome = self._outcome(stream)
-            inserts: Iterator[LoggedRows] = iter(outcome.held or ())
+            inserts: Iterator[list[LoggedRow]] = iter(outcome.held or ())
             if outcome.committed and outcome.held is None:
                 stream = self._begin(taken)
                 self._beginning(stream)
                 inserts = _inserts(stream)
             if outcome.committed:
-                for row in self._rows(inserts, outcome.undone, taken):
-                    number = int(row.place[1])
-                    if number > known:
-                        yield row, BinlogPosition(taken, number)
+                yield from self._rows(inserts, outcome.undone, BinlogPosition(taken, known))
             taken, known = taken.having(gtid), 0
-            yield None, BinlogPosition(taken)
+            yield None, 0, BinlogPosition(taken)
 
     def _beginning(self, stream: BinlogStream) -> Gtid | SourceGtid:
         """The next transaction; it may have begun already, when the one before had no end."""
@@ -117,8 +121,8 @@ class Transactions:
             match stream.next():
                 case Inserts(rows):
                     outcome.inserts += 1
-                    size += rows.size
-                    if size > self._max_bytes:
+                    size += sum(row.raw[_SIZE] + _ROW_OVERHEAD for row in rows)
+                    if size > self._limits.max_bytes:
                         outcome.held = None
                     elif outcome.held is not None:
                         outcome.held.append(rows)
@@ -135,21 +139,24 @@ class Transactions:
                     return outcome
 
     def _rows(
-        self, inserts: Iterator[LoggedRows], undone: IdRanges, taken: GtidState
-    ) -> Iterator[JournalRow]:
-        before, number = str(taken), 0
+        self, inserts: Iterator[list[LoggedRow]], undone: IdRanges, after: BinlogPosition
+    ) -> Iterator[Step]:
+        before = str(after.taken)
+        kept = (row for at, rows in enumerate(inserts) if at not in undone for row in rows)
+        for number, logged in enumerate(kept, start=1):
+            if number > after.rows:
+                row = self._row(logged, (before, number))
+                yield row, logged.raw[_SIZE], BinlogPosition(after.taken, number)
 
-        def place() -> tuple[str, int]:
-            nonlocal number
-            number += 1
-            return before, number
-
-        for at, rows in enumerate(inserts):
-            if at not in undone:
-                yield from self._decoder.rows(rows, place)
+    def _row(self, logged: LoggedRow, place: Place) -> JournalRow:
+        raw, content = (*logged.raw, *place), logged.content
+        if content is None:
+            return self._make(raw, logged.raw[_PAYLOAD])
+        [row], _ = take_page([raw], self._make, lambda _: content, self._limits)
+        return row
 
 
-def _inserts(stream: BinlogStream) -> Iterator[LoggedRows]:
+def _inserts(stream: BinlogStream) -> Iterator[list[LoggedRow]]:
     """The inserts of a transaction that is known to have an end."""
     while not isinstance(entry := stream.next(), Ends):
         if isinstance(entry, Inserts):

@@ -41,9 +41,11 @@ SHOW GRANTS
 SELECT table_schema, table_name FROM information_schema.tables
 WHERE table_schema = DATABASE() AND table_name = %(table)s
 
--- name: charsets
-SELECT column_name, character_set_name FROM information_schema.columns
-WHERE table_schema = DATABASE() AND table_name = %(table)s AND character_set_name IS NOT NULL
+-- name: collations
+-- From 10.10 on, MariaDB lists the ids of some collations in the second table only.
+SELECT id, character_set_name FROM information_schema.collations WHERE id IS NOT NULL
+/*M!101000 UNION SELECT id, character_set_name
+           FROM information_schema.collation_character_set_applicability */
 
 -- name: snapshot
 -- The place in the log that a consistent snapshot belongs to.
@@ -53,9 +55,7 @@ SHOW STATUS WHERE variable_name IN ('Binlog_snapshot_file', 'Binlog_snapshot_pos
 SELECT BINLOG_GTID_POS(%(file)s, %(place)s)
 
 -- name: keys
-SELECT persistence_id, sequence_nr, {exact_id} FROM {journal} AS journal
-WHERE persistence_id > %(pid)s OR (persistence_id = %(pid)s AND sequence_nr > %(nr)s)
-ORDER BY persistence_id, sequence_nr LIMIT %(limit)s
+SELECT {stored_id}, sequence_nr FROM {journal} AS journal
 
 -- name: forget_before
 DELETE FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s LIMIT 10000

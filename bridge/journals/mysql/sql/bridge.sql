@@ -16,8 +16,8 @@ CREATE TABLE IF NOT EXISTS bridge_events (
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
 
 -- name: create_outbox
--- The payload as UTF-8 bytes, whatever character set the journal has. A row without a number gets its id,
--- which is known only behind the insert.
+-- The payload as UTF-8 bytes, whatever character set the journal has. An event without a sequence number
+-- gets its `ordering`.
 CREATE TABLE IF NOT EXISTS bridge_outbox (
   ordering       BIGINT       NOT NULL AUTO_INCREMENT PRIMARY KEY,
   persistence_id VARCHAR(255) NOT NULL,
@@ -38,6 +38,14 @@ CREATE TABLE IF NOT EXISTS bridge_tags (
   tag   LONGTEXT     NOT NULL,
   KEY bridge_tags_event (event)
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
+
+-- name: create_keys
+-- Events without sequence numbers of their own: the number that each one was given.
+CREATE TABLE IF NOT EXISTS bridge_keys (
+  number    BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,
+  event_key BINARY(16),
+  UNIQUE KEY bridge_keys_event (event_key)
+) ENGINE = InnoDB
 
 -- name: create_purged
 -- Which events had a row in the outbox that is purged: runs of their numbers.

@@ -10,7 +10,8 @@ SHOW GLOBAL VARIABLES WHERE variable_name IN (
 SHOW GLOBAL STATUS WHERE variable_name IN ('Innodb_lsn_current', 'Innodb_lsn_flushed')
 
 -- name: columns
-SELECT column_name, data_type, collation_name, extra, column_key FROM information_schema.columns
+SELECT column_name, data_type, collation_name, extra, column_key, column_type, character_maximum_length
+FROM information_schema.columns
 WHERE table_schema = DATABASE() AND table_name = %(table)s
 
 -- name: engine
@@ -22,9 +23,9 @@ WHERE table_schema = DATABASE() AND table_name = %(table)s AND table_type = 'BAS
 SELECT EXISTS (SELECT 1 FROM performance_schema.metadata_locks
                WHERE object_type = 'TABLE' AND object_schema = DATABASE() AND object_name = %(table)s)
 
--- name: trigger
-SELECT event_object_table FROM information_schema.triggers
-WHERE trigger_schema = DATABASE() AND trigger_name = %(trigger)s
+-- name: unique_keys
+SELECT index_name, column_name FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND table_name = %(table)s AND non_unique = 0
 
 -- name: blockers
 -- Open transactions that have changed rows, of whatever table; a prepared one has no session.
@@ -36,7 +37,7 @@ WHERE trx.trx_rows_modified > 0 ORDER BY trx.trx_started LIMIT 100
 
 -- name: cut_entity
 -- An entity whose first events are gone, among some. One look into the index for each.
-SELECT persistence_id, first_nr
+SELECT CONVERT(CONVERT(persistence_id USING utf16) USING utf8mb4), first_nr
 FROM (SELECT persistence_id, MIN(sequence_nr) AS first_nr FROM {journal}
       GROUP BY persistence_id LIMIT %(limit)s) AS heads
 WHERE first_nr > 1 LIMIT 1

@@ -16,18 +16,19 @@ SELECT COUNT(*), MIN(time), MAX(time) FROM (
   (SELECT journal.{time} AS time FROM {journal} AS journal
    WHERE {is_history} AND {behind} LIMIT %(limit)s)
   UNION ALL
-  (SELECT `timestamp` FROM {read_table} LIMIT %(limit)s)
+  (SELECT `timestamp` FROM {read_table} WHERE ordering > 0 LIMIT %(limit)s)
   LIMIT %(limit)s) AS waiting
 
 -- name: tag_lists
 -- Some rows of the journal as they lie, for its history, and the newest ones.
-SELECT tags FROM (SELECT tags FROM {journal} AS source LIMIT %(rows)s) AS some
+SELECT tags FROM (SELECT LEFT(CONVERT(tags USING binary), 65536) AS tags
+                  FROM {journal} AS source LIMIT %(rows)s) AS oldest
 UNION
-SELECT tags FROM (SELECT {copied_tags} AS tags FROM {read_table}
-                  ORDER BY ordering DESC LIMIT %(rows)s) AS newest
+SELECT tags FROM (SELECT LEFT(CONVERT({copied_tags} USING binary), 65536) AS tags
+                  FROM {read_table} ORDER BY ordering DESC LIMIT %(rows)s) AS newest
 
 -- name: some_tag_lists
-SELECT tags FROM {journal} AS source LIMIT %(rows)s
+SELECT LEFT(CONVERT(tags USING binary), 65536) FROM {journal} AS source LIMIT %(rows)s
 
 -- name: outbox_rows
 SELECT COUNT(*) FROM (SELECT 1 FROM {read_table} LIMIT %(limit)s) AS found

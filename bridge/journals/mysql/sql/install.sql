@@ -1,52 +1,67 @@
--- Statements that prepare a database and that clean it up again; `bridge.sql` has the tables.
+-- Statements that prepare a database and that clean it up again; `bridge.sql` has the tables,
+-- `trigger.sql` the triggers.
 
--- name: create_trigger
--- A row deleted and inserted again stays one event. Not INSERT IGNORE, which would also ignore a
--- value that does not fit.
-CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table} FOR EACH ROW
-  IF {is_event} THEN
-    INSERT INTO bridge_outbox
-      (persistence_id, sequence_nr, payload, tags, `timestamp`, event_type, metadata)
-    VALUES ({inserted})
-    ON DUPLICATE KEY UPDATE sequence_nr = bridge_outbox.sequence_nr;
-    {numbering}
-  END IF
-
--- name: create_tag_trigger
--- Tags are written after their event, in its transaction. They are only added to a table: to look for the
--- event's copy would lock where other transactions write theirs.
-CREATE TRIGGER bridge_tags_copy AFTER INSERT ON {tag_table} FOR EACH ROW
-  INSERT INTO bridge_tags (event, tag) VALUES ({tagged_event}, {tag})
-
--- name: number_inserted
-UPDATE bridge_outbox SET sequence_nr = ordering WHERE ordering = LAST_INSERT_ID()
-
--- name: lock_for_copy
--- Events without numbers get them from the outbox. So those that are in the journal already have to be
--- in it before any that the trigger copies, and nobody may write meanwhile.
-LOCK TABLES {journal_table} AS raw WRITE, bridge_outbox WRITE
-
--- name: empty_outbox
--- Without the trigger no relay has read it: it is left from an installation that was broken off.
-DELETE FROM bridge_outbox
-
--- name: copy_waiting
-INSERT INTO bridge_outbox (persistence_id, payload, tags, `timestamp`, event_type, metadata)
-SELECT persistence_id, payload, tags, `timestamp`, event_type, metadata
-FROM {waiting} AS waiting ORDER BY moment
-
--- name: number_copies
-UPDATE bridge_outbox SET sequence_nr = ordering
+-- name: lock
+-- Nobody writes while triggers are replaced. Events without numbers that are in the journal have to be in
+-- the outbox before any that the trigger copies.
+LOCK TABLES {journal_table} AS raw WRITE, bridge_outbox WRITE, bridge_state WRITE,
+  bridge_purged READ{more}
 
 -- name: unlock
 UNLOCK TABLES
 
+-- name: write_state
+REPLACE INTO bridge_state (app, journal, `key`, value) VALUES ('', {table}, {key}, {value})
+
+-- name: empty_table
+-- Without the trigger no relay has read it: it is left from an installation that was broken off.
+DELETE FROM {table}
+
+-- name: last_number
+-- The notes of purged events are scanned only if the outbox is empty.
+SET @bridge_last = GREATEST(0, {known}, COALESCE(
+  (SELECT MAX(ordering) FROM bridge_outbox WHERE ordering > 0),
+  (SELECT MAX(last_nr) FROM bridge_purged), 0))
+
+-- name: last_known
+(SELECT COALESCE(MAX(number), 0) FROM bridge_keys)
+
+-- name: add_keys_of_copies
+-- Copies of format 1 have the event's id among their headers.
+INSERT IGNORE INTO bridge_keys (number, event_key)
+SELECT ordering, {event_key} FROM bridge_outbox
+WHERE ordering > 0 AND LEFT(metadata, 1) = '{{' ORDER BY ordering DESC LIMIT {limit}
+
+-- name: keep_last_number
+INSERT IGNORE INTO bridge_keys (number) SELECT @bridge_last FROM DUAL WHERE @bridge_last > 0
+
+-- name: is_unknown
+waiting.event_key IS NOT NULL
+AND NOT EXISTS (SELECT 1 FROM bridge_keys AS known WHERE known.event_key = waiting.event_key)
+
+-- name: has_unknown
+SELECT EXISTS (SELECT 1 FROM {waiting} AS waiting WHERE {wanted})
+
+-- name: copy_waiting
+INSERT INTO bridge_outbox
+  (ordering, sequence_nr, persistence_id, payload, tags, `timestamp`, event_type, metadata)
+SELECT @bridge_last + ROW_NUMBER() OVER in_order, @bridge_last + ROW_NUMBER() OVER in_order,
+       persistence_id, payload, tags, `timestamp`, event_type, metadata
+FROM {waiting} AS waiting WHERE {wanted} WINDOW in_order AS (ORDER BY moment, event_key)
+
+-- name: add_keys_of_waiting
+-- Of two rows with one key, the second has no key here. Its number must not be handed out again.
+INSERT INTO bridge_keys (number, event_key)
+SELECT @bridge_last + ROW_NUMBER() OVER (ORDER BY moment, event_key),
+       IF(ROW_NUMBER() OVER (PARTITION BY event_key ORDER BY moment) = 1, event_key, NULL)
+FROM {waiting} AS waiting WHERE {wanted}
+
 -- name: count_waiting
-SELECT COUNT(*) FROM (SELECT 1 FROM {waiting} AS waiting LIMIT %(limit)s) AS found
+SELECT COUNT(*) FROM (SELECT 1 FROM {waiting} AS waiting WHERE {wanted} LIMIT %(limit)s) AS found
 
 -- name: without_order
 -- An entity with two events of which nothing tells the first.
-SELECT persistence_id FROM {waiting} AS waiting
+SELECT persistence_id FROM {waiting} AS waiting WHERE {wanted}
 GROUP BY persistence_id, moment HAVING COUNT(*) > 1 LIMIT 1
 
 -- name: drop_trigger
@@ -60,6 +75,9 @@ DROP TABLE IF EXISTS bridge_purged
 
 -- name: drop_tags
 DROP TABLE IF EXISTS bridge_tags
+
+-- name: drop_keys
+DROP TABLE IF EXISTS bridge_keys
 
 -- name: drop_state
 DROP TABLE IF EXISTS bridge_state
@@ -76,6 +94,10 @@ SELECT COUNT(*) FROM (
                       AND copied.sequence_nr = journal.sequence_nr)
     AND NOT {was_purged}
   LIMIT %(limit)s) AS found
+
+-- name: duplicate_key
+SELECT persistence_id, sequence_nr FROM {journal} AS journal
+GROUP BY persistence_id, sequence_nr HAVING COUNT(*) > 1 LIMIT 1
 
 -- name: has_rows
 SELECT EXISTS (SELECT 1 FROM {read_table})

@@ -23,7 +23,7 @@ SELECT ordering FROM bridge_outbox FORCE INDEX (PRIMARY)
 WHERE ordering <= %(highest)s ORDER BY ordering DESC LIMIT %(kept)s, 1
 
 -- name: page
-SELECT ordering, persistence_id, sequence_nr FROM bridge_outbox FORCE INDEX (PRIMARY)
+SELECT ordering, {read_id}, sequence_nr FROM bridge_outbox FORCE INDEX (PRIMARY)
 WHERE ordering > %(after)s AND ordering <= %(last)s ORDER BY ordering LIMIT %(limit)s
 
 -- name: note
@@ -34,7 +34,7 @@ SELECT runs.pid,
        COALESCE((SELECT MIN(earlier.first_nr) FROM bridge_purged AS earlier
                  WHERE earlier.persistence_id = runs.pid COLLATE {collation}
                    AND earlier.first_nr < runs.first_nr
-                   AND earlier.last_nr = runs.first_nr - 1), runs.first_nr),
+                   AND earlier.last_nr = GREATEST(runs.first_nr, -9223372036854775807) - 1), runs.first_nr),
        runs.last_nr
 FROM JSON_TABLE(%(runs)s, '$[*]' COLUMNS (pid VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[0]',
                                           first_nr BIGINT PATH '$[1]',

@@ -1,26 +1,42 @@
--- Statements of the reading side. {columns} is one of the fragments; a payload of more than {inline}
--- bytes is withheld and asked for alone.
+-- Statements of the reading side. {columns} and {content} are the fragments below for the table that is
+-- read by its ids, {history_columns} and {history_content} for the journal.
 
--- name: columns_bridge
-persistence_id, sequence_nr, IF(OCTET_LENGTH(payload) <= {inline}, payload, NULL),
-OCTET_LENGTH(payload), tags, timestamp_ms, event_type, content_type, NULLIF(metadata, '{{}}')
+-- name: columns
+-- A payload of more than {inline} bytes is withheld, and a longer string is cut. A condition on the sum
+-- of their sizes would repeat the subquery for tags.
+{id}, sequence_nr, IF(OCTET_LENGTH(payload) <= {inline}, CONVERT(payload USING binary), NULL),
+COALESCE(OCTET_LENGTH(payload), 0),
+LEFT(CONVERT(CONVERT({tags} USING utf8mb4) USING binary), {inline} + 1), {time},
+LEFT(CONVERT(CONVERT(event_type USING utf8mb4) USING binary), {inline} + 1),
+LEFT(CONVERT(CONVERT({content_type} USING utf8mb4) USING binary), {inline} + 1),
+LEFT(CONVERT(CONVERT(metadata USING utf8mb4) USING binary), {inline} + 1)
 
--- name: columns_foreign
-persistence_id, sequence_nr, IF(OCTET_LENGTH(payload) <= {inline}, payload, NULL),
-OCTET_LENGTH(payload), {copied_tags}, `timestamp`, event_type, NULL, metadata
+-- name: content
+COALESCE(OCTET_LENGTH(payload), 0),
+COALESCE(OCTET_LENGTH({tags}), 0) + COALESCE(OCTET_LENGTH(event_type), 0)
+  + COALESCE(OCTET_LENGTH({content_type}), 0) + COALESCE(OCTET_LENGTH(metadata), 0),
+IF(OCTET_LENGTH(payload) <= %(payload_limit)s, CONVERT(payload USING binary), NULL),
+IF(OCTET_LENGTH({tags}) <= %(text_limit)s,
+   CONVERT(CONVERT({tags} USING utf8mb4) USING binary), NULL),
+IF(OCTET_LENGTH(event_type) <= %(text_limit)s,
+   CONVERT(CONVERT(event_type USING utf8mb4) USING binary), NULL),
+IF(OCTET_LENGTH({content_type}) <= %(text_limit)s,
+   CONVERT(CONVERT({content_type} USING utf8mb4) USING binary), NULL),
+IF(OCTET_LENGTH(metadata) <= %(text_limit)s,
+   CONVERT(CONVERT(metadata USING utf8mb4) USING binary), NULL)
 
--- name: columns_history
--- Whatever character set the journal has: its text becomes UTF-8.
-CONVERT(journal.persistence_id USING utf8mb4), journal.sequence_nr,
-IF(OCTET_LENGTH(journal.payload) <= {inline}, CAST(journal.payload AS BINARY), NULL),
-OCTET_LENGTH(journal.payload), CONVERT(journal.tags USING utf8mb4),
-journal.`timestamp`, journal.event_type, NULL, journal.metadata
+-- name: of_entity
+persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
 
--- name: columns_history_bridge
-CONVERT(journal.persistence_id USING utf8mb4), journal.sequence_nr,
-IF(OCTET_LENGTH(journal.payload) <= {inline}, journal.payload, NULL),
-OCTET_LENGTH(journal.payload), journal.tags, journal.timestamp_ms, journal.event_type,
-journal.content_type, NULLIF(journal.metadata, '{{}}')
+-- name: of_stand_in
+-- No index has the stand-in for an id that is stored with invalid bytes.
+{read_id} = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
+
+-- name: rows_of_entity
+raw_id = %(raw_id)s AND raw_nr BETWEEN %(first)s AND %(last)s AND persistence_id = %(pid)s
+
+-- name: rows_of_stand_in
+persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
 
 -- name: page
 -- The index is named because statistics of a table that grows fast lie.
@@ -44,37 +60,38 @@ FROM (
 STRAIGHT_JOIN {read_table} ON ordering = found.id
 ORDER BY found.id
 
--- name: payload
-SELECT payload FROM {read_table} WHERE persistence_id = %(pid)s AND sequence_nr = %(seq)s
+-- name: content_by_id
+SELECT {content} FROM {read_table} WHERE ordering = %(id)s
 
--- name: payload_history
-SELECT CAST(payload AS BINARY) FROM {journal} AS source
-WHERE persistence_id = %(pid)s AND sequence_nr = %(seq)s
+-- name: content_by_key
+SELECT {history_content} FROM {journal} AS journal WHERE {rows_of_entity} LIMIT 1
 
 -- name: entity
-SELECT {columns}, sequence_nr FROM {read_table}
-WHERE persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
-ORDER BY sequence_nr LIMIT %(limit)s
+SELECT {columns}, ordering FROM {read_table} WHERE {of_entity} ORDER BY sequence_nr LIMIT %(limit)s
 
 -- name: entity_outbox
--- Rows from before the installation are in the journal only.
-(SELECT {columns}, sequence_nr FROM {read_table}
- WHERE persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s)
+-- Rows from before the installation are in the journal only. Of a copy and its row, the copy counts:
+-- an operator may have corrected it.
+(SELECT {columns}, ordering FROM {read_table} WHERE {of_entity} ORDER BY sequence_nr LIMIT %(limit)s)
 UNION ALL
-(SELECT {history_columns}, journal.sequence_nr FROM {journal} AS journal
- WHERE persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
-   AND {exact_id} = %(pid)s AND {is_history})
+(SELECT {history_columns}, NULL FROM {journal} AS journal
+ WHERE {rows_of_entity}
+   AND NOT EXISTS (SELECT 1 FROM {read_table} AS copied
+                   WHERE copied.persistence_id = %(pid)s AND copied.sequence_nr = journal.sequence_nr)
+ ORDER BY raw_nr LIMIT %(limit)s)
 ORDER BY 2 LIMIT %(limit)s
 
 -- name: entity_journal
-SELECT {history_columns}, journal.sequence_nr FROM {journal} AS journal
-WHERE persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
-  AND {exact_id} = %(pid)s
-ORDER BY 2 LIMIT %(limit)s
+SELECT {history_columns}, NULL FROM {journal} AS journal WHERE {rows_of_entity}
+ORDER BY raw_nr LIMIT %(limit)s
+
+-- name: entity_was_purged
+SELECT EXISTS (SELECT 1 FROM bridge_purged
+               WHERE persistence_id = %(pid)s AND first_nr <= %(last)s AND last_nr >= %(first)s)
 
 -- name: recent
-SELECT ordering, persistence_id, sequence_nr FROM {read_table}
-WHERE ordering <= %(up_to)s ORDER BY ordering DESC LIMIT %(limit)s
+SELECT ordering, {read_id}, sequence_nr FROM {read_table}
+WHERE ordering BETWEEN 1 AND %(up_to)s ORDER BY ordering DESC LIMIT %(limit)s
 
 -- name: highest_row
 SELECT COALESCE(MAX(ordering), 0) FROM {read_table}
@@ -85,13 +102,13 @@ SHOW CREATE TABLE {read_table}
 -- name: newest_gaps
 SELECT below + 1, id - 1
 FROM (SELECT id, COALESCE(LAG(id) OVER (ORDER BY id), 0) AS below
-      FROM (SELECT ordering AS id FROM {read_table} WHERE ordering <= %(up_to)s
+      FROM (SELECT ordering AS id FROM {read_table} WHERE ordering BETWEEN 1 AND %(up_to)s
             UNION ALL SELECT %(up_to)s + 1) AS ids) AS pairs
 WHERE id > below + 1 ORDER BY id DESC LIMIT %(limit)s
 
 -- name: newest
-SELECT ordering, persistence_id, sequence_nr FROM {read_table} ORDER BY ordering DESC LIMIT %(limit)s
+SELECT ordering, {read_id}, sequence_nr FROM {read_table} ORDER BY ordering DESC LIMIT %(limit)s
 
 -- name: with_ids
-SELECT ordering, persistence_id, sequence_nr FROM {read_table}
+SELECT ordering, {read_id}, sequence_nr FROM {read_table}
 WHERE ordering IN (SELECT id FROM JSON_TABLE(%(ids)s, '$[*]' COLUMNS (id BIGINT PATH '$')) AS ids)

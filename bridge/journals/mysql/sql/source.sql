@@ -1,81 +1,104 @@
--- Columns of a journal that somebody else writes, under names of our own.
-
--- name: id
-{column}
-
--- name: id_part
-{column}
-
--- name: join
-,
-
--- name: joined
-{parts}
-
--- name: number
-{column}
+-- Columns of a journal under names of our own. These expressions run in the application's INSERT: none
+-- may fail, and none may depend on a setting of the session.
 
 -- name: text
 CONVERT({column} USING utf8mb4)
 
--- name: header
--- Bytes that are no UTF-8 would make the application's insert fail. A BINARY(16) holds a UUID.
-IF(CHARSET(CONCAT({column})) = 'binary',
-   IF(OCTET_LENGTH({column}) = 16,
-      LOWER(CONCAT_WS('-', HEX(SUBSTRING({column}, 1, 4)), HEX(SUBSTRING({column}, 5, 2)),
-                      HEX(SUBSTRING({column}, 7, 2)), HEX(SUBSTRING({column}, 9, 2)),
-                      HEX(SUBSTRING({column}, 11)))),
-      LOWER(HEX({column}))),
-   CONVERT({column} USING utf8mb4))
+-- name: text_of_integer
+-- The addition removes the padding of ZEROFILL.
+CONVERT({column} + 0 USING utf8mb4)
 
--- name: payload_text
-CONVERT({column} USING utf8mb4)
+-- name: text_of_timestamp
+CONVERT(TIMESTAMP '1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP({column}) SECOND USING utf8mb4)
 
--- name: payload_bytes
-{column}
+-- name: text_of_bytes
+IF({is_utf8}, CONVERT({column} USING utf8mb4), HEX({column}))
+
+-- name: is_utf8
+CONVERT(CONVERT({column} USING utf8mb4) USING binary) <=> {column}
+
+-- name: uuid
+LOWER(CONCAT_WS('-', HEX(SUBSTRING({column}, 1, 4)), HEX(SUBSTRING({column}, 5, 2)),
+                HEX(SUBSTRING({column}, 7, 2)), HEX(SUBSTRING({column}, 9, 2)),
+                HEX(SUBSTRING({column}, 11))))
+
+-- name: header_of_bytes
+IF(OCTET_LENGTH({column}) = 16, {uuid}, LOWER(HEX({column})))
+
+-- name: id_of_bytes
+IF({column} IS NULL, NULL, {uuid})
+
+-- name: is_unicode
+-- MariaDB stores encoded surrogates, which become a shorter '?' on the way through UTF-16.
+OCTET_LENGTH(CONVERT(CONVERT({text} USING utf16) USING utf8mb4)) = OCTET_LENGTH({text})
+
+-- name: stand_in
+CONCAT({prefix}, SHA2({text}, 256))
+
+-- name: integer
+IF({column} <= 9223372036854775807, CAST({column} AS SIGNED), NULL)
 
 -- name: time_ms
-{column}
+IF({column} IS NULL, 0, IF({column} <= 9223372036854775807, CAST({column} AS SIGNED), NULL))
 
 -- name: time_s
-FLOOR({column} * 1000)
+-- As a DECIMAL, a DOUBLE has the digits that it was written with.
+IF({column} IS NULL, 0,
+   IF({column} BETWEEN -9223372036854775 AND 9223372036854774,
+      CAST(FLOOR(CAST({column} AS DECIMAL(50, 25)) * 1000) AS SIGNED), NULL))
 
--- name: time_time
-FLOOR(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', {column}) / 1000)
+-- name: time_datetime
+-- A zero date gives NULL. The operator / would round by the session's div_precision_increment.
+IF({column} <=> NULL, 0,
+   (TIMESTAMPDIFF(MICROSECOND, '1970-01-01', {column}) - MICROSECOND({column}) MOD 1000) DIV 1000)
+
+-- name: time_timestamp
+IF({column} <=> NULL, 0, CAST(FLOOR(NULLIF(UNIX_TIMESTAMP({column}), 0) * 1000) AS SIGNED))
 
 -- name: time_none
-FLOOR(UNIX_TIMESTAMP(NOW(3)) * 1000)
-
--- name: tags_fixed
-{tags}
+TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000
 
 -- name: tags_commas
-{column}
-
--- name: tags_value
-JSON_QUOTE(CONVERT({column} USING utf8mb4))
+{text}
 
 -- name: tags_json
-{column}
+{text}
 
--- name: tags_path
-JSON_EXTRACT({column}, {path})
+-- name: tags_value
+-- A result longer than max_allowed_packet is NULL. The value itself is then parked by its size.
+COALESCE(JSON_QUOTE({text}), {text})
 
 -- name: tags_category
-JSON_QUOTE(SUBSTRING_INDEX(CONVERT({column} USING utf8mb4), '-', 1))
+COALESCE(JSON_QUOTE(SUBSTRING_INDEX({text}, '-', 1)), {text})
+
+-- name: tags_path
+COALESCE(CONCAT('raw:', {text}), {text})
 
 -- name: tags_table
-(SELECT JSON_ARRAYAGG(CONVERT(tag.{column} USING utf8mb4)) FROM {table} AS tag WHERE {keys})
+(SELECT CONVERT(JSON_ARRAYAGG(CONVERT(tag.{column} USING utf8mb4)) USING utf8mb4)
+ FROM {table} AS tag WHERE {keys} AND tag.{column} IS NOT NULL)
 
 -- name: tags_copied
-(SELECT JSON_ARRAYAGG(tagged.tag) FROM bridge_tags AS tagged
+-- Without the conversion, MariaDB garbles the array when it is converted to another character set.
+(SELECT CONVERT(JSON_ARRAYAGG(tagged.tag) USING utf8mb4) FROM bridge_tags AS tagged
  WHERE tagged.event = bridge_outbox.tags)
 
--- name: metadata
-JSON_MERGE_PATCH(COALESCE({object}, '{{}}'), JSON_OBJECT({headers}))
+-- name: tagged_event
+IF(CHAR_LENGTH({text}) <= 300, {text}, SHA2({text}, 256))
 
--- name: every
-TRUE
+-- name: headers
+-- Metadata that is no JSON parks the event, with this string in the reason.
+COALESCE(CONVERT(JSON_OBJECT({headers}) USING utf8mb4), 'the headers are too large or invalid')
+
+-- name: headers_and_metadata
+COALESCE(CONCAT('raw:', {headers}, COALESCE({text}, '')), {text})
+
+-- name: checked_metadata
+IF({is_utf8}, {metadata}, {problem})
+
+-- name: event_key
+IF({event_id} IS NULL, NULL, UNHEX(LEFT(SHA2(CONCAT_WS('/', SHA2({event_id}, 256),
+   COALESCE(SHA2({id}, 256), ''), SHA2({payload}, 256)), 256), 32)))
 
 -- name: wanted
 NOT ({column} <=> {value})

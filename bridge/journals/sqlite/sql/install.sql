@@ -42,7 +42,9 @@ BEGIN /* format 2 */
                                        WHERE copied.persistence_id = stand_in)
                           THEN hex(randomblob(8)) ELSE '' END,
          coalesce(nr, 0), {payload}, {tags}, {event_type}, {metadata}
-  FROM (SELECT {persistence_id} AS pid, {sequence_nr} AS nr, {stand_in} AS stand_in
+  FROM (SELECT {persistence_id} AS pid, {sequence_nr} AS nr,
+               {stand_in} || CASE WHEN {sequence_nr} IS NOT NULL AND {persistence_id} IS NOT NULL
+                                  THEN '/duplicate' ELSE '' END AS stand_in
         WHERE changes() = 0)
   WHERE pid IS NULL OR nr IS NULL
      OR EXISTS (SELECT 1 FROM bridge_outbox AS copied
@@ -77,6 +79,10 @@ SELECT count(*) FROM (
                     WHERE noted.persistence_id = journal.persistence_id
                       AND journal.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
   LIMIT :limit)
+
+-- name: duplicate_key
+SELECT persistence_id, sequence_nr FROM {journal} AS journal
+GROUP BY persistence_id, sequence_nr HAVING count(*) > 1 LIMIT 1
 
 -- name: has_rows
 SELECT EXISTS (SELECT 1 FROM {read_table})

@@ -58,7 +58,9 @@ persistence_id = :pid AND sequence_nr BETWEEN :first AND :last AND {key} = :pid
 
 -- name: by_index
 -- Lets an index of the application's table find the entity, whichever type its ids have.
-raw_0 IN (:pid, :raw_id) AND raw_1 BETWEEN :first AND :last
+-- Sequence numbers that are stored as strings sort after all others.
+(raw_0 IN (:pid, :raw_id, CAST(:pid AS REAL)) AND raw_1 BETWEEN :first AND :last
+ OR raw_0 IN (:pid, :raw_id, CAST(:pid AS REAL)) AND raw_1 >= '')
 
 -- name: size
 SELECT coalesce(length(CAST({column} AS BLOB)), 0) FROM {row} LIMIT 1

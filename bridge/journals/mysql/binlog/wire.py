@@ -1,0 +1,144 @@
+"""Events of the binary log as they arrive on a connection, without holding a large one whole.
+
+PyMySQL would assemble each event in memory, also a row of 1 GB of another table.
+"""
+
+import struct
+from collections.abc import Callable
+from io import SEEK_CUR, BytesIO
+from typing import NamedTuple, Protocol
+
+from pymysql.err import OperationalError, raise_mysql_exception
+
+__all__ = ["Body", "Event", "EventReader", "packed_integer"]
+
+WHOLE_BYTES = 1_048_576
+"""An event up to this size is read at once."""
+
+_FULL_FRAME = 0xFFFFFF  # another frame of the same packet follows
+_HEADER = struct.Struct("<x4xBII4xH")  # with the packet's status byte
+_END, _ERROR = 0xFE, 0xFF
+_FORMAT_DESCRIPTION = 15
+_POST_HEADER_LENGTHS = 57  # offset in a format description
+_CHECKSUM_BYTES = 4
+_SERVER_LOST = 2013
+_PACKED_SIZES = {252: 2, 253: 3, 254: 8}
+
+
+class Body(Protocol):
+    """The part of `BytesIO` that parsers may use; they can only skip forwards."""
+
+    def read(self, size: int, /) -> bytes:
+        """Return the next bytes."""
+
+    def seek(self, size: int, whence: int, /) -> int:
+        """Skip bytes; `whence` must be `SEEK_CUR`."""
+
+    def tell(self) -> int:
+        """Return how many bytes were read or skipped."""
+
+
+class Event(NamedTuple):
+    """An event, valid until the next one is read.
+
+    Attributes:
+        body: stands after the common header.
+        end: `body.tell()` after its last byte, without the checksum.
+        post_header: length of the fixed part at the start of the body.
+    """
+
+    kind: int
+    server_id: int
+    flags: int
+    body: Body
+    end: int
+    post_header: int
+
+
+def packed_integer(body: Body) -> int:
+    """Read a length-encoded integer."""
+    first = body.read(1)[0]
+    size = _PACKED_SIZES.get(first)
+    return first if size is None else int.from_bytes(body.read(size), "little")
+
+
+class EventReader:
+    """Reads a dump of the log, starting at a format description; raises PyMySQL's errors.
+
+    Args:
+        receive: returns exactly so many bytes from the connection.
+    """
+
+    def __init__(self, receive: Callable[[int], bytes]) -> None:
+        self._receive = receive
+        self._large: _LargePacket | None = None
+        self._checksum_bytes = 0
+        self._post_headers = b""
+
+    def next(self) -> Event:
+        """Wait for the next event."""
+        if self._large is not None:
+            self._large.finish()
+            self._large = None
+        size = _frame_size(self._receive)
+        body: Body
+        if size > WHOLE_BYTES:
+            body = self._large = _LargePacket(self._receive, size)
+        else:
+            packet = self._receive(size)
+            if packet[0] == _ERROR:
+                raise_mysql_exception(packet)
+            if packet[0] == _END:
+                raise OperationalError(_SERVER_LOST, "the server has ended the session")
+            body = BytesIO(packet)
+        kind, server_id, length, flags = _HEADER.unpack(body.read(_HEADER.size))
+        if kind == _FORMAT_DESCRIPTION:
+            described = body.read(size - _HEADER.size)
+            self._post_headers = b"\0" + described[_POST_HEADER_LENGTHS:-5]
+            self._checksum_bytes = _CHECKSUM_BYTES if described[-5] == 1 else 0
+        post_header = self._post_headers[kind] if kind < len(self._post_headers) else 0
+        return Event(kind, server_id, flags, body, 1 + length - self._checksum_bytes, post_header)
+
+
+class _LargePacket:
+    """A `Body` that is read from the connection as it is parsed."""
+
+    def __init__(self, receive: Callable[[int], bytes], frame_size: int) -> None:
+        self._receive = receive
+        self._left = frame_size
+        self._is_last = frame_size < _FULL_FRAME
+        self._position = 0
+
+    def read(self, size: int, /) -> bytes:
+        parts = []
+        while size and (part := self._part(size)):
+            parts.append(part)
+            size -= len(part)
+        return b"".join(parts)
+
+    def seek(self, size: int, whence: int, /) -> int:
+        if whence != SEEK_CUR:
+            raise ValueError("a connection can only be read forwards")
+        while size and (part := self._part(min(size, WHOLE_BYTES))):
+            size -= len(part)
+        return self._position
+
+    def tell(self) -> int:
+        return self._position
+
+    def finish(self) -> None:
+        while self._part(WHOLE_BYTES):
+            pass
+
+    def _part(self, most: int) -> bytes:
+        if not self._left and not self._is_last:
+            self._left = _frame_size(self._receive)
+            self._is_last = self._left < _FULL_FRAME
+        part = self._receive(min(most, self._left))
+        self._left -= len(part)
+        self._position += len(part)
+        return part
+
+
+def _frame_size(receive: Callable[[int], bytes]) -> int:
+    return int.from_bytes(receive(4)[:3], "little")

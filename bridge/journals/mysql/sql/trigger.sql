@@ -1,0 +1,93 @@
+-- The triggers. They run in the application's INSERT and must never fail it. They are created without a
+-- strict sql_mode, and their warnings do not reach the application.
+
+-- name: create
+-- The label holds the format and a digest of the body, which the catalog does not return verbatim.
+CREATE TRIGGER {trigger} AFTER INSERT ON {table} FOR EACH ROW {label}: {body}
+
+-- name: body
+-- The handler runs after a column was renamed, dropped or given another kind of type. It keeps what it
+-- can under a negative `ordering`, which no relay reads, and which `bridge init` looks for.
+BEGIN
+  DECLARE EXIT HANDLER FOR {errors} BEGIN
+    DECLARE EXIT HANDLER FOR {errors} BEGIN
+      DECLARE EXIT HANDLER FOR {errors} {keep_nothing};
+      {keep_payload};
+    END;
+    {keep_both};
+  END;
+  {copy};
+END
+
+-- name: keep
+INSERT INTO bridge_outbox (ordering, persistence_id, sequence_nr, event_type, payload)
+VALUES (-(UUID_SHORT() & 9223372036854775807), {uncopied}, UUID_SHORT() & 9223372036854775807,
+        {id}, {payload})
+
+-- name: copy_numbered
+-- A row deleted and inserted again stays one event. Another event with the same key gets a stand-in id.
+-- Such copies have no time, so that relays of format 1 stop at them.
+IF {is_event} THEN
+    IF {has_usable_key} THEN BEGIN
+      DECLARE EXIT HANDLER FOR 1062
+        IF NOT EXISTS (SELECT 1 FROM bridge_outbox
+                       WHERE persistence_id = {id_text} COLLATE {collation} AND sequence_nr = {number}
+                         AND payload <=> CONVERT({payload} USING binary) LOCK IN SHARE MODE) THEN
+          INSERT INTO bridge_outbox ({columns})
+          VALUES (REPLACE({content_id}, ':', ':duplicate '), {number}, NULL, {content})
+          ON DUPLICATE KEY UPDATE sequence_nr = bridge_outbox.sequence_nr;
+        END IF;
+      INSERT INTO bridge_outbox ({columns}) VALUES ({id_text}, {number}, {time}, {content});
+    END; ELSE
+      INSERT INTO bridge_outbox ({columns})
+      VALUES ({stand_in_id}, COALESCE({number}, 0), NULL, {content})
+      ON DUPLICATE KEY UPDATE sequence_nr = bridge_outbox.sequence_nr;
+    END IF;
+  END IF
+
+-- name: copy_identified
+-- `bridge_keys` gives each event its number once, and remembers it after the copy is purged.
+IF {is_event} THEN BEGIN
+    DECLARE EXIT HANDLER FOR 1062 BEGIN END;
+    INSERT INTO bridge_keys (event_key) VALUES ({event_key});
+    BEGIN
+      DECLARE EXIT HANDLER FOR 1062 {keep_both};
+      INSERT INTO bridge_outbox (ordering, {columns})
+      VALUES (LAST_INSERT_ID(), {persistence_id}, LAST_INSERT_ID(),
+              IF({has_usable_key}, {time}, NULL), {content});
+    END;
+  END; END IF
+
+-- name: copy_unnumbered
+IF {is_event} THEN
+    INSERT INTO bridge_outbox ({columns})
+    VALUES ({persistence_id}, NULL, IF({has_usable_key}, {time}, NULL), {content});
+    UPDATE bridge_outbox SET sequence_nr = ordering WHERE ordering = LAST_INSERT_ID();
+  END IF
+
+-- name: copy_tag
+-- Tags are written after their event, in its transaction. They are only added to a table: to look for the
+-- event's copy would lock where other transactions write theirs.
+IF {tag} IS NOT NULL THEN
+    INSERT INTO bridge_tags (event, tag) VALUES ({event}, {tag});
+  END IF
+
+-- name: installed
+SELECT trigger_name, event_object_table, UNIX_TIMESTAMP(created), action_statement
+FROM information_schema.triggers
+WHERE trigger_schema = DATABASE() AND trigger_name IN %(triggers)s
+
+-- name: version
+-- Runs after each page. With the table's name the server opens no other table.
+SELECT trigger_name, UNIX_TIMESTAMP(created) FROM information_schema.triggers
+WHERE event_object_schema = DATABASE() AND event_object_table = %(table)s
+
+-- name: has_uncopied
+SELECT EXISTS (SELECT 1 FROM bridge_outbox WHERE persistence_id = %(uncopied)s)
+
+-- name: mark_uncopied
+UPDATE bridge_outbox SET persistence_id = CONCAT(persistence_id, ', reported')
+WHERE persistence_id = {uncopied}
+
+-- name: forget_created
+DELETE FROM bridge_state WHERE app = '' AND journal = {journal} AND `key` LIKE 'triggers %%'

@@ -1,0 +1,61 @@
+"""Notice changes that could hide rows, before a page moves the cursor past them."""
+
+import time
+from contextlib import suppress
+
+from bridge.errors import SetupError
+from bridge.journals.interruptions import require_uninterrupted
+from bridge.journals.mysql.identity import read_state
+from bridge.journals.mysql.inspect import require_fit
+from bridge.journals.mysql.session import Session
+from bridge.journals.mysql.statements import load
+from bridge.journals.mysql.table import MysqlTable, quoted
+from bridge.journals.mysql.triggers import Triggers, has_uncopied
+
+__all__ = ["OutboxWatch"]
+
+IDLE_PERIOD_S = 1.0
+"""Pause between two checks while no rows arrive."""
+
+
+class OutboxWatch:
+    """Inspects a journal with an outbox at first, and again when a table or trigger has changed.
+
+    Raises:
+        SetupError: the journal is not fit to be read.
+    """
+
+    def __init__(self, session: Session, table: MysqlTable) -> None:
+        self._session = session
+        self._table = table
+        self._next_s = 0.0
+        self._version = self._inspect()
+
+    def check(self, system: str, *, has_rows: bool) -> None:
+        """Raise unless the triggers have copied every row since the identifier was `system`."""
+        now_s = time.monotonic()
+        if not has_rows and now_s < self._next_s:
+            return
+        if self._current() != self._version:
+            version = self._inspect()
+            state = read_state(self._session, "", self._table.table)
+            require_uninterrupted(self._table.table, system, state)
+            self._version = version
+        self._next_s = now_s + IDLE_PERIOD_S
+
+    def _inspect(self) -> list[object]:
+        # The transaction's metadata locks keep out `init`, which drops a trigger to replace it.
+        with self._session.transaction():
+            version = self._current()
+            require_fit(self._session, self._table)
+            Triggers(self._session, self._table).record()
+        return version
+
+    def _current(self) -> list[object]:
+        session, found = self._session, list[object]()
+        with suppress(SetupError):  # the inspection names what is missing
+            for name in self._table.triggers.values():
+                found.append(session.describe(f"SELECT * FROM {quoted(name)} LIMIT 0"))
+                found.append(set(session.rows(load("trigger", "version"), {"table": name})))
+            found.append(has_uncopied(session))
+        return found
