@@ -6,7 +6,7 @@ https://github.com/cloudevents/spec/blob/v1.0.2/cloudevents/bindings/kafka-proto
 import json
 from collections.abc import Iterable
 from datetime import date
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 from bridge.core.murmur2 import murmur2
 from bridge.core.rows import JournalRow
@@ -75,28 +75,15 @@ class HeaderNameError(ReservedHeaderError):
     """Metadata of an event has a name with U+0000, which the Kafka client cannot send."""
 
 
-class _Entity(NamedTuple):
-    """What the records of one persistence id share; computed once for many events.
+# Plain tuples, which Python unpacks twice as fast as named ones.
 
-    Attributes:
-        key: UTF-8 bytes of the id, the record key.
-        hash: Kafka's hash of the key, non-negative.
-    """
+_Entity = tuple[bytes, int, Header, Header, bool]
+"""Shared by the records of one persistence id: the key, Kafka's hash of it (non-negative), the
+headers ``ce_subject`` and ``ce_partitionkey``, and whether the id holds U+0000."""
 
-    key: bytes
-    hash: int
-    subject: Header
-    partition_key: Header
-    has_nul: bool
-
-
-class _Kind(NamedTuple):
-    """What events of equal type, content type and tags share, and the bytes it takes."""
-
-    type: Header
-    rest: tuple[Header, ...]
-    size: int
-    has_nul: bool
+_Kind = tuple[Header, tuple[Header, ...], int, bool]
+"""Shared by events of equal type, content type and tags: ``ce_type``, the further headers, their
+bytes, and whether a value holds U+0000."""
 
 
 class HeaderFactory:
@@ -116,14 +103,15 @@ class HeaderFactory:
         key, key_hash, subject, partition_key, nul_in_id = entity
         kind_key = (event_type, content_type, tags)
         type_header, rest, size, has_nul = self._kinds.get(kind_key) or self._kind(kind_key)
+        digits = str(number)
         headers = [
             _SPEC_VERSION,
-            ("ce_id", f"{persistence_id}/{number}"),
+            ("ce_id", f"{persistence_id}/{digits}"),
             self._source,
             type_header,
             subject,
             self._time(timestamp_ms),
-            ("ce_sequence", str(number).zfill(20)),
+            ("ce_sequence", digits.zfill(20)),
             partition_key,
             *rest,
         ]
@@ -141,7 +129,7 @@ class HeaderFactory:
     def _entity(self, persistence_id: str) -> "_Entity":
         key = persistence_id.encode()
         subject, partition_key = ("ce_subject", persistence_id), ("ce_partitionkey", persistence_id)
-        made = _Entity(key, murmur2(key) & 0x7FFFFFFF, subject, partition_key, 0 in key)
+        made = (key, murmur2(key) & 0x7FFFFFFF, subject, partition_key, 0 in key)
         return _remember(self._entities, persistence_id, made, _MAX_ENTITIES)
 
     def _kind(self, key: tuple[str | None, str | None, tuple[str, ...]]) -> _Kind:
@@ -151,9 +139,7 @@ class HeaderFactory:
         if content_type:
             rest = (*rest, ("content-type", content_type))
         fixed = _framed_size([_SPEC_VERSION, self._source, type_header, *rest])
-        made = _Kind(
-            type_header, rest, fixed + _VARIABLE_SIZE, "\0" in f"{event_type}{content_type}"
-        )
+        made = (type_header, rest, fixed + _VARIABLE_SIZE, "\0" in f"{event_type}{content_type}")
         return made if fixed > _MAX_KIND_BYTES else _remember(self._kinds, key, made, _MAX_KINDS)
 
     def _time(self, timestamp_ms: int) -> Header:

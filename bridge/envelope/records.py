@@ -95,18 +95,11 @@ _row: Callable[[tuple[object, ...]], EncodedRow[OutboundRecord]] = partial(
 )
 
 
-class _Target(NamedTuple):
-    """A topic of a row, prepared for many rows.
+_Target = tuple[TopicFacts, str, tuple[tuple[tuple[str, int]], ...], int, bool]
+"""A topic, prepared for many rows: its facts and name, `((topic, partition),)` for each partition,
+the most bytes of a record, and whether it may refuse a record for its time.
 
-    Attributes:
-        partitions: (topic, partition) of each partition, made once.
-        limits_time: whether the topic may refuse a record for its time.
-    """
-
-    facts: TopicFacts
-    partitions: tuple[tuple[str, int], ...]
-    limits_time: bool
-
+A plain tuple, which Python unpacks twice as fast as a named one."""
 
 _Targets = tuple[_Target, ...] | str
 
@@ -199,53 +192,53 @@ class RowEncoder:
             facts = topics.get(name, f"topic {name} is unknown")
             if isinstance(facts, str):
                 return facts
-            pairs = tuple((name, p) for p in range(facts.partitions))
-            targets.append(_Target(facts, pairs, facts.limits_time))
+            singles = tuple(((name, p),) for p in range(facts.partitions))
+            limit = facts.max_message_bytes - self._reserved
+            targets.append((facts, name, singles, limit, facts.limits_time))
         return tuple(targets)
 
     def _encode_row(
         self, row: JournalRow, targets: _Targets, now_ms: int
     ) -> EncodedRow[OutboundRecord]:
-        payload = row.payload
+        # Unpacked once: this runs for every event, and each attribute costs.
+        persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, place = row
         if not targets:
             return _unrouted(row)
         if payload is None:
             why = "its payload is NULL, which Kafka would take as a deletion"
             return self._unsendable(row, 0, why)
-        if len(payload) > self._max_payload_bytes:  # SQL readers have not even fetched it
-            return self._unsendable(row, len(payload), self._limits.size_problem(len(payload), 0))
+        size = len(payload)
+        if size > self._max_payload_bytes:  # SQL readers have not even fetched it
+            return self._unsendable(row, size, self._limits.size_problem(size, 0))
         try:
             key, key_hash, headers, headers_size = self._headers.envelope(row)
         except UnicodeEncodeError as e:
-            return self._unsendable(row, len(payload), f"it holds text that is not Unicode ({e})")
+            return self._unsendable(row, size, f"it holds text that is not Unicode ({e})")
         except HeaderNameError as e:
             why = f"its metadata has the name {shortened(str(e))}, which holds U+0000"
-            return self._unsendable(row, len(payload), why)
+            return self._unsendable(row, size, why)
         except ReservedHeaderError as e:
             why = f"its metadata has the reserved name {shortened(str(e))}"
-            return self._unsendable(row, len(payload), why)
-        size = _OVERHEAD + len(key) + len(payload) + headers_size
+            return self._unsendable(row, size, why)
+        size += _OVERHEAD + len(key) + headers_size
         if isinstance(targets, str):
             return self._unsendable(row, size, targets)
-        timestamp_ms = row.timestamp_ms
         if not 0 < timestamp_ms <= _INT64_MAX:  # 0 would be replaced by now, Java refuses less
             timestamp_ms = 1 if timestamp_ms <= 0 else _INT64_MAX
         records: tuple[OutboundRecord, ...] = ()
         partitions: tuple[tuple[str, int], ...] = ()
-        for facts, pairs, limits_time in targets:
-            pair = pairs[key_hash % len(pairs)]
-            record = _record((*pair, key, payload, timestamp_ms, headers))
-            limit = facts.max_message_bytes - self._reserved
+        for facts, topic, singles, limit, limits_time in targets:
+            partition = key_hash % len(singles)
+            record = _record((topic, partition, key, payload, timestamp_ms, headers))
             if size > limit and (exact := exact_size(record)) > limit:
                 return self._unsendable(
-                    row, exact, f"topic {pair[0]} takes max.message.bytes={facts.max_message_bytes}"
+                    row, exact, f"topic {topic} takes max.message.bytes={facts.max_message_bytes}"
                 )
             if limits_time and (refusal := facts.refusal(timestamp_ms, now_ms)):
-                return self._unsendable(row, size, f"topic {pair[0]}: {refusal}")
+                return self._unsendable(row, size, f"topic {topic}: {refusal}")
             records += (record,)
-            partitions += (pair,)
+            partitions += singles[partition]
         size *= len(records)
-        persistence_id, sequence_nr, _, _, _, _, _, _, place = row
         return _row((persistence_id, sequence_nr, place, records, size, partitions, None, row))
 
 

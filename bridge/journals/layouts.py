@@ -50,7 +50,6 @@ _row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, Journa
 _MAX_CACHED = 10_000
 _MAX_CACHED_LENGTH = 1_000
 _PLACE = 9  # index of the first place column
-_WRAPPER_KEYS = (b'"_t"', b'"__serialized__"')
 _INT64 = range(-(2**63), 2**63)
 _BAD_VALUE = (ValueError, TypeError, AttributeError, RecursionError)
 _DECODER = json.JSONDecoder()
@@ -262,7 +261,7 @@ def _as_headers(metadata: dict[str, Any]) -> _Metadata:
 
 def manifest(payload: bytes | None) -> str | None:
     """Event type of an adapted (``_t``) or custom-serialised event; None for a plain one."""
-    if payload is None or not any(key in payload for key in _WRAPPER_KEYS):
+    if payload is None or not (b'"_t"' in payload or b'"__serialized__"' in payload):
         return None
     try:
         event = json.loads(payload)
