@@ -400,13 +400,14 @@ class RelayMachine(Generic[R]):
             self._end, self.phase = error, Phase.STOPPED
             return
         self._pause(now_ms)
+        if outcome.verdict is not Verdict.RETRY:
+            self._suspect = None  # it may have come from a stale cursor; if not, it comes again
         if outcome.verdict is Verdict.FENCED:
             self.stats.fenced += 1
             self._start_over(Phase.JUDGING)
         elif isinstance(effect, ReadPage | ReadParked | RenewWitness | AttachJournal):
             self._start_over(Phase.ATTACHING)  # the producer and its cursor stay valid
         elif isinstance(effect, OpenPublisher | Publish) or outcome.verdict is Verdict.NEW_PRODUCER:
-            self._suspect = None  # it may have come from a stale cursor; if not, it comes again
             self._start_over(Phase.OPENING)
         # Reading the cursor, comparing topics and judging a fence are simply tried again.
 

@@ -151,7 +151,10 @@ class Aftermath:
         record = OutboundRecord(*place, b"", None, 0, [transaction_header(ENDING)])
         failure = self._publisher.abort_with([record], self.guard.check)
         self.guard.clear()
-        return failure if failure and failure.verdict is Verdict.NEW_PRODUCER else None
+        if failure is None or failure.verdict is Verdict.STOP:
+            return None
+        fenced = failure.verdict is Verdict.FENCED
+        return failure if fenced else Failed(Verdict.NEW_PRODUCER, failure.error)
 
     def confirm(self) -> Failed | None:
         """See to it that readers get the shard's first cursor before there is any record.

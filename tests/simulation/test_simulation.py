@@ -27,6 +27,7 @@ _ONCE_FAILED = {
     "a heartbeat made the simulated member forget to join again": Plan.of_seed(4435),
     "the first heads were left open where no cursor named their topic": Plan.of_seed(3805),
     "a slow beginner took its predecessor's new witness for a restore": Plan.of_seed(4099),
+    "a fenced relay took a deposed leader's empty partition for a lost cursor": Plan.of_seed(2332),
 }
 """Worlds that found a fault, by the fault."""
 

@@ -163,7 +163,7 @@ class World:
             self._look_at_life(process)
 
     def _look_at_life(self, process: Life) -> None:
-        if not self.truth.restored and any(isinstance(e, OperatorError) for e in process.errors):
+        if not self.truth.restored and any(map(self._is_groundless, process.errors)):
             raise BrokenPromiseError(f"{process.name} stopped for no reason: {process.errors}")
         if process.fiber.done:
             self._scheduler.kill(process)
@@ -172,6 +172,11 @@ class World:
             since_ms = max(process.stopped_at_ms, process.frozen_until_ms)
             if self._scheduler.now_ms - since_ms > _STOP_LIMIT_MS:
                 raise BrokenPromiseError(f"{process.name} does not stop")
+
+    def _is_groundless(self, error: BaseException | None) -> bool:
+        """A shard without a cursor cannot test what a deposed leader says of other shards."""
+        misled = "stale_leader" in self._plan.faults and self._plan.shards > 1
+        return isinstance(error, OperatorError) and not (misled and error.code == "cursor-lost")
 
     # --- the end ----------------------------------------------------------------------------
 
