@@ -68,8 +68,8 @@ def _findings(session: Session, table: MysqlTable) -> Iterator[Finding]:
             if engine_of(session, name) is None:
                 yield error(f"table {name} does not exist", _INIT)
         triggers = Triggers(session, table)
-        yield from triggers.findings()
         yield from check_keys(session, table, triggers)
+        yield from triggers.findings()
     elif table.reader is None and not wrong_columns(columns(session, table.table), table):
         yield from _check_compaction(session, table)
 

@@ -9,7 +9,7 @@ from bridge.journals.mysql.statements import load
 from bridge.journals.mysql.table import MysqlTable
 from bridge.journals.mysql.trigger_definitions import UNCOPIED
 from bridge.journals.mysql.triggers import Triggers
-from bridge.journals.mysql.unnumbered import all_have_keys, copying
+from bridge.journals.mysql.unnumbered import KEYED, all_have_keys, copying
 from bridge.journals.witness import new_token
 
 __all__ = ["TriggerChange", "require_own_triggers"]
@@ -89,13 +89,15 @@ class TriggerChange:
         table, state = self._table, self._triggers.state
         if self.cause is None or "system" not in state:
             return []
-        cause = f"`bridge init` found that {self.cause}"
+        cause, values = f"`bridge init` found that {self.cause}", {}
         if table.is_unnumbered and not all_have_keys(self._session, table, state):
             cause += "; events of that time have no sequence numbers, and must be inserted again"
+            values[KEYED] = ""
+        values |= interrupted_state(state["system"], cause, new_token())
         statement = load("install", "write_state")
         return [
             Step(
                 statement.format(table=literal(table.table), key=literal(key), value=literal(text))
             )
-            for key, text in interrupted_state(state["system"], cause, new_token()).items()
+            for key, text in values.items()
         ]

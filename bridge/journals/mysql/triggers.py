@@ -12,7 +12,7 @@ from bridge.journals.mysql.identity import read_state, timeline, write_state
 from bridge.journals.mysql.server import exact_collation
 from bridge.journals.mysql.session import Session
 from bridge.journals.mysql.statements import load
-from bridge.journals.mysql.table import OUTBOX, STATE_TABLE, MysqlTable
+from bridge.journals.mysql.table import KEYS_TABLE, OUTBOX, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.trigger_definitions import FORMAT_LABEL, UNCOPIED, definitions
 
 __all__ = ["Installed", "Triggers", "has_uncopied"]
@@ -75,8 +75,10 @@ class Triggers:
                 return f"trigger {name} is on table {found.table}, not on {table}"
             if recorded.get(name, found.created) != found.created:
                 return f"trigger {name} was dropped and created again, not by `bridge init`"
-        if self._table.triggers and engine_of(self._session, OUTBOX) is None:
-            return f"table {OUTBOX} does not exist"
+        for name in (OUTBOX, KEYS_TABLE):
+            is_used = any(name in one.body for one in self.installed.values())
+            if is_used and engine_of(self._session, name) is None:
+                return f"table {name} does not exist"
         if self._table.triggers and has_uncopied(self._session):
             return f"a trigger could not copy rows after a column of {self._table.table} changed"
         return None

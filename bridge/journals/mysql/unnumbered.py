@@ -17,11 +17,11 @@ from bridge.journals.mysql.table import KEYS_TABLE, OUTBOX, MysqlTable
 from bridge.journals.mysql.triggers import Triggers
 from bridge.journals.outbox import MAX_UNNUMBERED
 
-__all__ = ["all_have_keys", "check_keys", "copying", "record_keys", "warn_of_lost_rows"]
+__all__ = ["KEYED", "all_have_keys", "check_keys", "copying", "record_keys", "warn_of_lost_rows"]
 
 _log = structlog.get_logger("bridge.journals")
 
-_KEYED = "keyed"
+KEYED = "keyed"
 """Key in `bridge_state` of the identity by which `bridge_keys` lists every row of the journal."""
 
 
@@ -59,7 +59,8 @@ def warn_of_lost_rows(session: Session, table: MysqlTable) -> None:
 
 def all_have_keys(session: Session, table: MysqlTable, state: Mapping[str, str]) -> bool:
     """Return whether a row that `bridge_keys` does not list has never been copied."""
-    return table.has_keys and state.get(_KEYED) == _identity(session, table)
+    is_recorded = table.has_keys and state.get(KEYED) == _identity(session, table)
+    return is_recorded and engine_of(session, KEYS_TABLE) is not None
 
 
 def record_keys(session: Session, table: MysqlTable, sql: Statements) -> None:
@@ -67,7 +68,7 @@ def record_keys(session: Session, table: MysqlTable, sql: Statements) -> None:
     if not table.has_keys or all_have_keys(session, table, read_state(session, "", table.table)):
         return
     if not session.value(sql.get("install", "has_unknown", wanted=load("install", "is_unknown"))):
-        write_state(session, ("", table.table), {_KEYED: _identity(session, table)})
+        write_state(session, ("", table.table), {KEYED: _identity(session, table)})
 
 
 def copying(

@@ -9,6 +9,8 @@ import sqlite3
 from collections.abc import Iterator, Mapping
 from contextlib import closing
 from functools import cache
+from itertools import count
+from operator import itemgetter
 
 from bridge.core.positions import HistoryPosition, SequencePosition
 from bridge.core.rows import JournalRow
@@ -95,16 +97,10 @@ class PageReader:
     def _take(
         self, found: Iterator[RawRow], make: RowMaker, fetch: FetchContent | None
     ) -> tuple[list[JournalRow], bool]:
-        stepped = 0
-
-        def counted() -> Iterator[RawRow]:
-            nonlocal stepped
-            for raw in found:
-                stepped += 1
-                yield raw
-
-        rows, used = take_page(counted(), make, fetch, self._limits)
-        return rows, stepped > used or next(found, None) is not None
+        stepped = count()
+        counted = map(itemgetter(0), zip(found, stepped, strict=False))
+        rows, used = take_page(counted, make, fetch, self._limits)
+        return rows, next(stepped) > used or next(found, None) is not None
 
     def _sort_history(self, position: HistoryPosition) -> None:
         order = _ORDERS[position.by_entity]

@@ -80,9 +80,10 @@ class SqliteTable:
     @property
     def trigger(self) -> str:
         """The statement that creates the trigger."""
-        columns = expressions(self.shape, "NEW") if self.shape else {}
+        if self.shape is None:
+            return ""
         template = named_statements(__package__, "install")["create_trigger"]
-        return template.format(journal_table=quoted(self.table), **columns)
+        return template.format(journal_table=quoted(self.table), **expressions(self.shape, "NEW"))
 
     @property
     def source(self) -> str:
@@ -116,7 +117,7 @@ class SqliteTable:
         is_event, stand_in = found.pop("is_event"), found.pop("stand_in")
         pid, number = found["persistence_id"], found["sequence_nr"]
         usable = f"CASE WHEN {number} IS NOT NULL THEN {pid} END"
-        found["persistence_id"] = f"coalesce({usable}, {stand_in})"
+        found["persistence_id"] = f"coalesce({usable}, CAST({stand_in} AS BLOB))"
         found["sequence_nr"] = f"coalesce({number}, 0)"
         found |= {f"raw_{i}": f"raw.{quoted(n)}" for i, n in enumerate(key_columns(self.shape))}
         selected = ", ".join(f"{sql} AS {quoted(name)}" for name, sql in (found | more).items())

@@ -340,6 +340,19 @@ def test_rows_that_a_lost_trigger_missed_get_numbers(outbox_table: _OutboxTable)
     assert outbox_table.relayed(Reading(outbox_table)) == [(1, 1), (2, 2), (3, 3)]
 
 
+def test_numbers_go_on_after_the_keys_were_dropped(outbox_table: _OutboxTable) -> None:
+    outbox_table.installer().install(None)
+    outbox_table.write(1)
+    reading = Reading(outbox_table)
+    outbox_table.relayed(reading)
+    outbox_table.run("DROP TABLE bridge_keys")
+    outbox_table.installer().install(None)
+    outbox_table.write(2)
+    with pytest.raises(OperatorError, match="bridge_keys does not exist"):
+        reading.restart()
+    assert outbox_table.relayed(Reading(outbox_table)) == [(2, 2)]
+
+
 def test_copies_of_format_1_get_keys_and_purged_ones_are_reported(
     outbox_table: _OutboxTable,
 ) -> None:

@@ -25,31 +25,29 @@ CREATE TABLE IF NOT EXISTS bridge_purged (
 
 -- name: create_trigger
 -- A row deleted and inserted again stays one event, also for a writer that says OR REPLACE, and
--- after its copy was purged. The second statement copies a row without a usable key, or with the key
--- of another event, under a stand-in id. It has no time, so that relays of format 1 stop at it.
-CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table} WHEN {is_event}
+-- after its copy was purged. A row without a usable key, or with the key of another event, gets a
+-- stand-in id. It is a blob, so that relays of format 1 stop at it.
+CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table}
+WHEN {is_event} AND NOT EXISTS (
+  SELECT 1 FROM bridge_purged AS noted
+  WHERE noted.persistence_id = {persistence_id}
+    AND {sequence_nr} BETWEEN noted.first_nr AND noted.last_nr)
 BEGIN /* format 2 */
   INSERT INTO bridge_outbox
     (persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata)
-  SELECT pid, nr, {payload}, {tags}, {timestamp}, {event_type}, {metadata}
-  FROM (SELECT {persistence_id} AS pid, {sequence_nr} AS nr)
-  WHERE pid IS NOT NULL AND nr IS NOT NULL
-    AND NOT EXISTS (SELECT 1 FROM bridge_purged AS noted
-                    WHERE noted.persistence_id = pid AND nr BETWEEN noted.first_nr AND noted.last_nr)
-  ON CONFLICT (persistence_id, sequence_nr) DO NOTHING;
-  INSERT INTO bridge_outbox (persistence_id, sequence_nr, payload, tags, event_type, metadata)
-  SELECT stand_in || CASE WHEN EXISTS (SELECT 1 FROM bridge_outbox AS copied
-                                       WHERE copied.persistence_id = stand_in)
-                          THEN hex(randomblob(8)) ELSE '' END,
-         coalesce(nr, 0), {payload}, {tags}, {event_type}, {metadata}
-  FROM (SELECT {persistence_id} AS pid, {sequence_nr} AS nr,
-               {stand_in} || CASE WHEN {sequence_nr} IS NOT NULL AND {persistence_id} IS NOT NULL
-                                  THEN '/duplicate' ELSE '' END AS stand_in
-        WHERE changes() = 0)
-  WHERE pid IS NULL OR nr IS NULL
-     OR EXISTS (SELECT 1 FROM bridge_outbox AS copied
-                WHERE copied.persistence_id = pid AND copied.sequence_nr = nr
+  VALUES (
+    CASE WHEN {persistence_id} IS NULL OR {sequence_nr} IS NULL
+         THEN CAST({stand_in} || CASE WHEN EXISTS (
+                SELECT 1 FROM bridge_outbox AS copied
+                WHERE copied.persistence_id = CAST({stand_in} AS BLOB))
+              THEN hex(randomblob(8)) ELSE '' END AS BLOB)
+         WHEN EXISTS (
+                SELECT 1 FROM bridge_outbox AS copied
+                WHERE copied.persistence_id = {persistence_id} AND copied.sequence_nr = {sequence_nr}
                   AND CAST(copied.payload AS BLOB) IS NOT CAST({payload} AS BLOB))
+         THEN CAST({stand_in} || '/duplicate' || hex(randomblob(8)) AS BLOB)
+         ELSE {persistence_id} END,
+    coalesce({sequence_nr}, 0), {payload}, {tags}, {timestamp}, {event_type}, {metadata})
   ON CONFLICT (persistence_id, sequence_nr) DO NOTHING;
 END
 
