@@ -32,13 +32,13 @@ _ONCE_FAILED = {
 """Worlds that found a fault, by the fault."""
 
 _FIRST_SEEDS = {
-    "cursor-kept-across-producers": 15,
+    "cursor-kept-across-producers": 96,
     "cursor-read-up-to-stable-offset": 12,
     "ids-given-up-without-second-read": 413,
     "late-events-forgotten": 38,
     "late-outcomes-accepted": 15,
     "missing-ids-not-in-cursor": 13,
-    "no-fence-between-workers": 1,
+    "no-fence-between-workers": 15,
     "read-ahead-kept-when-starting-over": 15,
     "stale-cursor-believed": 81,
     "stale-heads-believed": 45,

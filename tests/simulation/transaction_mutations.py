@@ -137,7 +137,7 @@ TRANSACTION_MUTATIONS = (
     Mutation("cursor-after-records", 100, lambda: _cursor_outside(first=False)),
     Mutation("unknown-outcome-is-committed", 100, _unknown_is_committed, _UNKNOWN),
     Mutation("unknown-outcome-is-resent", 200, _unknown_is_resent, _UNKNOWN),
-    Mutation("cursor-kept-across-producers", 100, _cursor_kept, _UNKNOWN),
+    Mutation("cursor-kept-across-producers", 200, _cursor_kept, _UNKNOWN),
     Mutation("cursor-read-up-to-stable-offset", 100, _cursor_up_to_stable),
     Mutation("marks-believed", 100, _marks_believed, world=_OUTAGES),
     Mutation("committed-and-unseen-left-so", 200, _nothing_restored, world=_OUTAGES),
