@@ -108,3 +108,23 @@ def test_a_parked_event_is_released_once_its_copy_is_corrected(
     _bridge(config, "dlq", "replay", "p", "--wait", "0", code=6)  # no relay runs to answer
     _bridge(config, "relay", "--until-caught-up")
     assert sorted(_read(kafka.bootstrap_servers, f"{app}.a")) == ["p/1", "p/2", "q/1"]
+
+
+@pytest.mark.parametrize("paused", [False, True], ids=["missed", "paused"])
+def test_the_advice_after_a_lost_trigger_publishes_every_event_once(
+    kafka: KafkaBroker, app: str, tmp_path: Path, paused: bool
+) -> None:
+    subject, config = _configured(tmp_path, kafka, app, ACTOR_TS)
+    _bridge(config, "init")
+    subject.commit(("p", 1))
+    _bridge(config, "relay", "--until-caught-up")
+    subject.run("DROP TRIGGER bridge_outbox_copy")
+    if paused:
+        _bridge(config, "init")
+    subject.commit(("p", 2))
+    _bridge(config, "init")
+    subject.commit(("p", 3))
+    _bridge(config, "relay", "--until-caught-up", code=6)
+    _bridge(config, "cursors", "reanchor", "--yes", *(["--same-history"] if paused else []))
+    _bridge(config, "relay", "--until-caught-up")
+    assert _read(kafka.bootstrap_servers, f"{app}.a") == ["p/1", "p/2", "p/3"]
