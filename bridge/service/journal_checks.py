@@ -164,7 +164,7 @@ class BypassedRows:
     """Counts rows that the trigger did not see. A count reads the whole journal, so it is rare.
 
     Args:
-        is_responsible: whether this is the one process of the journal that counts.
+        is_responsible: whether this process is to count.
     """
 
     def __init__(self, config: Config, journal: str, is_responsible: Callable[[], bool]) -> None:

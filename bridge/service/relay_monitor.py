@@ -1,6 +1,7 @@
 """A relay process as the service port shows it."""
 
 import threading
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import asdict
@@ -29,6 +30,9 @@ _STUCK_MARGIN_MS = 120_000
 
 _LOG_INTERVAL_S = 0.5
 
+_BETWEEN_HOLDS_S = 60.0
+"""A held relay that tries again is held anew within this time, or has recovered."""
+
 
 class RelayMonitor:
     """Joins the relay's own reports with independent checks of the journal and the group.
@@ -48,6 +52,7 @@ class RelayMonitor:
         self._resolved: BridgeError | None = None
         self._outdated: dict[int, LastCommit | None] = {}
         self._group: RelayGroup | None = None
+        self._held_at_s = float("-inf")
         interval_s = config.service.check_interval_ms / 1000
         contact = JournalContact(config, self._journal, lambda: bool(self._led()))
         self._contact = Check("the journal", contact.measure, interval_s, OVERDUE_S, contact.close)
@@ -56,7 +61,7 @@ class RelayMonitor:
         )
         meter = LagMeter(lambda: process.config, self._journal, self._watched, self._last_cursor)
         self._lag = Check("the lag", meter.measure, interval_s)
-        bypassed = BypassedRows(config, self._journal, lambda: 0 in self._led())
+        bypassed = BypassedRows(config, self._journal, self._counts_bypassed)
         self._bypassed = Check("for bypassed rows", bypassed.measure, interval_s)
 
     def checking(self) -> AbstractContextManager[None]:
@@ -188,6 +193,13 @@ class RelayMonitor:
         report = self._process.report
         shards = report.shards.items() if report else ()
         return {shard: self.activity.commits[shard] for shard, one in shards if one.claimed}
+
+    def _counts_bypassed(self) -> bool:
+        """The leader of shard 0 counts, and a held relay: a lost trigger leaves no leader."""
+        now_s = time.monotonic()
+        if self._process.held is not None:
+            self._held_at_s = now_s
+        return 0 in self._led() or now_s < self._held_at_s + _BETWEEN_HOLDS_S
 
     def _watched(self) -> dict[int, Cursor | None]:
         """Return the shards whose lag no other process measures, with their cursors if led here."""
