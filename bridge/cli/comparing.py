@@ -8,7 +8,7 @@ from bridge.cli.progress import ProgressLine, progress_of
 if TYPE_CHECKING:
     from bridge.verify.report import Report
 
-__all__ = ["ADVICE", "CompareView", "report_text"]
+__all__ = ["ADVICE", "CompareView", "left_out", "report_text"]
 
 _LINE_S: Final = 10.0
 
@@ -22,6 +22,11 @@ ADVICE: Final = {
     "unexpected": "somebody else writes to the topic, or the journal was restored to a time "
     "before these records (then run `bridge cursors reanchor`): take write rights from all but the "
     "relay",
+    "changed": "the row was rewritten after it was published, or copied wrongly, or the journal "
+    "was restored; consumers have the record's version. If the application rewrites rows on "
+    "purpose, use --keys-only",
+    "repeated_key": "only one of the rows can be that event: include the column that tells them "
+    "apart in `columns.persistence_id`, or give the others new sequence numbers",
 }
 """What to do about each kind of difference."""
 
@@ -58,5 +63,30 @@ def report_text(report: "Report") -> str:
             lines += [f"  {example}" for example in shown]
             if kind.fault:
                 lines.append(f"  → {ADVICE[kind.key]}")
-    same = "journal and topics agree"
-    return "\n".join([*lines, "", same if report.clean else "journal and topics differ"])
+    return "\n".join([*lines, "", _verdict(report)])
+
+
+def left_out(report: "Report") -> str:
+    """Return the end of a line that names what was not compared; empty if everything was."""
+    parts = [f"{count:,} {kind.label}" for kind, count in report.not_compared.items()]
+    if report.shares > 1:
+        parts.append(f"{report.shares - 1} of {report.shares} sample buckets")
+    elif not report.shares:
+        parts.append("older events")
+    if report.keys_only:
+        parts.append("payloads, types and times")
+    return f"; not compared: {', '.join(parts)}" if parts else ""
+
+
+def _verdict(report: "Report") -> str:
+    if not report.clean:
+        verdict = "journal and topics differ"
+    elif report.complete:
+        verdict = "journal and topics agree"
+    elif report.keys_only:
+        verdict = "no difference in keys and order"
+    elif report.compared:
+        verdict = f"journal and topics agree in the {report.compared:,} records that were compared"
+    else:
+        verdict = "no record was compared"
+    return verdict + left_out(report)

@@ -56,6 +56,11 @@ def _percentage(
     metavar="S",
     help=f"Seconds between two rounds of --watch. Default: {_INTERVAL_S:g}.",
 )
+@click.option(
+    "--keys-only",
+    is_flag=True,
+    help="Do not compare payloads, types and times: for applications that rewrite published rows.",
+)
 @json_option
 @click.pass_context
 @pass_state
@@ -67,6 +72,7 @@ def verify(
     interval_s: float | None,
     *,
     watch: bool,
+    keys_only: bool,
     as_json: bool,
 ) -> None:
     """Compare a journal with its topics; ends with 1 when they differ.
@@ -85,19 +91,20 @@ def verify(
             _WATCH_SAMPLE if sample is None else sample,
             _INTERVAL_S if interval_s is None else interval_s,
             as_json=as_json,
+            keys_only=keys_only,
         )
     else:
-        clean = _once(state.config, state.journal(journal), sample or 1.0, as_json)
+        clean = _once(state.config, state.journal(journal), sample or 1.0, as_json, keys_only)
     if not clean:
         context.exit(EXIT_DIFFERENT)
 
 
-def _once(config: "Config", journal: str, sample: float, as_json: bool) -> bool:
+def _once(config: "Config", journal: str, sample: float, as_json: bool, keys_only: bool) -> bool:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # it cleans up after both
     from bridge.verify.audit import verify as compare  # noqa: PLC0415 - slow
 
     with CompareView() as view:
-        report = compare(config, journal, sample=sample, meter=view.step)
+        report = compare(config, journal, sample=sample, meter=view.step, keys_only=keys_only)
     if as_json:
         click.echo(json.dumps(report.as_dict(), ensure_ascii=False, indent=2))
     else:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.comparing import ADVICE, CompareView
+from bridge.cli.comparing import ADVICE, CompareView, left_out
 from bridge.cli.state import State
 from bridge.cli.stopping import StopRequest
 from bridge.errors import UnavailableError
@@ -23,7 +23,13 @@ __all__ = ["json_lines", "text_lines", "watch_journal"]
 
 
 def watch_journal(
-    state: State, journal: str | None, sample: float, interval_s: float, *, as_json: bool
+    state: State,
+    journal: str | None,
+    sample: float,
+    interval_s: float,
+    *,
+    as_json: bool,
+    keys_only: bool = False,
 ) -> bool:
     """Compare until stopped by SIGTERM or SIGINT; whether there was no difference.
 
@@ -39,7 +45,8 @@ def watch_journal(
     with CompareView() as view:
         try:
             stop.pass_to(_interrupt)
-            with Watch(state.config, state.journal(journal), sample, view.step) as watch:
+            name = state.journal(journal)
+            with Watch(state.config, name, sample, view.step, keys_only=keys_only) as watch:
                 for found in _rounds(watch, interval_s, stop):
                     clean = clean and found.report.clean
                     view.clear()
@@ -77,7 +84,16 @@ def json_lines(found: "Round") -> Iterator[str]:
     counts = {kind.key: report.count(kind) for kind in _faults()}
     looked_at = {"share": found.share + 1, "shares": found.shares} if found.shares else {}
     totals = {"rows": report.rows, "records": report.records}
-    yield _json({**shared, "round": found.number, **looked_at, **totals, **counts})
+    yield _json(
+        {
+            **shared,
+            "round": found.number,
+            **looked_at,
+            **totals,
+            **counts,
+            "coverage": report.coverage(),
+        }
+    )
 
 
 def text_lines(found: "Round") -> Iterator[str]:
@@ -93,6 +109,7 @@ def text_lines(found: "Round") -> Iterator[str]:
     share = f", share {found.share + 1} of {found.shares}" if found.shares > 1 else ""
     looked_at = f"{report.rows:,} rows, {report.records:,} records{share}"
     verdict = "no difference" if report.clean else "journal and topics differ"
+    verdict += left_out(report)
     yield f"{datetime.now():%H:%M:%S} round {found.number}: {looked_at}: {verdict}"
 
 

@@ -28,12 +28,14 @@ from itertools import chain
 from bridge.config import Config
 from bridge.kafka.brokers import Brokers, brokers_of
 from bridge.kafka.from_config import topic_names
+from bridge.kafka.topics import dead_letter_topic_name
 from bridge.verify.chosen import chosen_rows
-from bridge.verify.comparison import Comparison
+from bridge.verify.comparison import Comparison, Finding
+from bridge.verify.dead_letters import DeadLetters
 from bridge.verify.meter import Meter, metered, unseen
 from bridge.verify.moment import Moment, look
 from bridge.verify.opening import open_source
-from bridge.verify.report import Report
+from bridge.verify.report import Kind, Report
 from bridge.verify.selection import Selection, number_of_shares
 from bridge.verify.spill import Spill
 from bridge.verify.topics import TopicRecord, read_records, read_spans
@@ -47,12 +49,15 @@ def verify(
     brokers: Brokers | None = None,
     sample: float = 1.0,
     meter: Meter = unseen,
+    *,
+    keys_only: bool = False,
 ) -> Report:
-    """Compare a journal with its topics by (persistence id, sequence number).
+    """Compare a journal with its topics: keys, order, payloads, types and times.
 
     Args:
         brokers: in place of the configured ones.
         sample: which share of the entities, above 0, at most 1; each call draws another one.
+        keys_only: leave out payloads, types and times.
         meter: is told how far it is.
 
     Raises:
@@ -61,7 +66,7 @@ def verify(
     brokers = brokers or brokers_of(config)
     moment = look(config, journal, brokers)
     shares = number_of_shares(sample, moment.partitions.values())
-    report = Report(journal, shares=shares)
+    report = Report(journal, shares=shares, keys_only=keys_only)
     selection = Selection(random.randrange(shares), shares)
     compare(config, brokers, moment, selection, report, meter)
     return report
@@ -90,25 +95,39 @@ def compare(
         for partition in selection.partitions(count)
     }
     names = topic_names(config, report.journal)
-    with Spill() as spill:
+    contents, letters = not report.keys_only, dead_letter_topic_name(config.app, report.journal)
+    with Spill() as spill, DeadLetters(brokers, letters) as dead_letters:
         comparison = Comparison(report, spill, moment, selection)
         wants = None if selection.everything else comparison.wants
-        records = read_records(brokers.settings, spans, wants, meter)
+        records = read_records(brokers.settings, spans, wants, meter, parts=contents)
         spill.add_found(comparison.found(records))
-        source = open_source(config, report.journal, moment.cursor)
+        source = open_source(config, report.journal, moment.cursor, contents=contents)
         try:
             of = moment.taken // max(selection.shares, 1)
             rows = metered(chosen_rows(source, selection), meter, "reading the journal", of)
-            spill.add_expected(comparison.expected(rows, names))
+            spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
             later = partial(_records_since, brokers, moment)
-            for finding in chain(comparison.findings(source, meter), comparison.missing(later)):
-                report.add(finding.kind, comparison.example(finding))
+            findings = comparison.findings(source, meter)
+            for finding in chain(findings, comparison.missing(later), comparison.stand_ins()):
+                corrected = source.has_outbox and _is_corrected(finding, dead_letters, spill)
+                kind = Kind.CORRECTED if corrected else finding.kind
+                report.add(kind, comparison.example(finding))
         finally:
             source.close()
+
+
+def _is_corrected(finding: Finding, dead_letters: DeadLetters, spill: Spill) -> bool:
+    """Return whether a release explains it: the copy may have had other content or other tags."""
+    key = finding.entry[1:3]
+    return (
+        finding.kind in (Kind.CHANGED, Kind.MISSING, Kind.UNEXPECTED)
+        and dead_letters.has(*key)
+        and spill.has_record(*key)
+    )
 
 
 def _records_since(brokers: Brokers, moment: Moment) -> Iterator[TopicRecord]:
     """What has come to the topics since the moment."""
     spans = read_spans(brokers.settings, moment.partitions)
     since = {at: (max(first, moment.spans[at][1]), end) for at, (first, end) in spans.items()}
-    return read_records(brokers.settings, since)
+    return read_records(brokers.settings, since, parts=True)

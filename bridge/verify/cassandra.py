@@ -1,9 +1,10 @@
 """A journal in Cassandra, read partition by partition."""
 
 from collections.abc import Iterator
-from itertools import count, groupby
-from operator import itemgetter
+from itertools import count
 from typing import Any
+
+from cassandra.query import SimpleStatement
 
 from bridge.config import Journal
 from bridge.journals.cassandra.opening import cassandra_table
@@ -14,10 +15,22 @@ from bridge.verify.unordered import StoredEvent, UnorderedSource
 
 __all__ = ["CassandraSource", "open_source"]
 
+_PAGE_ROWS = 200
+"""Rows in memory together, with their payloads."""
 
-def open_source(journal: Journal, heads: HeadsView | None) -> UnorderedSource:
+_AKKA_COLUMNS = "event, tags, toUnixTimestamp(timestamp), ser_manifest, ser_id, event_manifest"
+_COLUMNS = {
+    "bridge": "payload, tags, timestamp_ms, event_type, content_type, metadata",
+    "actor-ts": "payload, tags, timestamp",
+}
+"""The columns after the key that `CassandraTable.row` takes."""
+
+
+def open_source(
+    journal: Journal, heads: HeadsView | None, max_payload_bytes: int | None = None
+) -> UnorderedSource:
     """A configured journal's side of the comparison."""
-    return CassandraSource(journal.read_url(), cassandra_table(journal), heads)
+    return CassandraSource(journal.read_url(), cassandra_table(journal), heads, max_payload_bytes)
 
 
 class CassandraSource(UnorderedSource):
@@ -27,8 +40,14 @@ class CassandraSource(UnorderedSource):
         url: see :class:`bridge.journals.cassandra.session.Address`.
     """
 
-    def __init__(self, url: str, table: CassandraTable, heads: HeadsView | None) -> None:
-        super().__init__(table.table, heads)
+    def __init__(
+        self,
+        url: str,
+        table: CassandraTable,
+        heads: HeadsView | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        super().__init__(table.table, heads, max_payload_bytes)
         self._table = table
         self._cluster = CassandraSession(url)
 
@@ -59,6 +78,12 @@ class CassandraSource(UnorderedSource):
         ):
             yield pid.encode()
 
+    def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:
+        """Return Akka's mark; actor-ts keeps none, only the highest number that it has claimed."""
+        if self._table.layout == "bridge" or (has_events and not self._table.is_akka):
+            return 0
+        return self._noted_number(persistence_id)
+
     def close(self) -> None:
         """See the port."""
         super().close()
@@ -70,20 +95,26 @@ class CassandraSource(UnorderedSource):
 
     def _known_partition(self, pid: str) -> int:
         """One that the entity has reached, though those before it may be empty by now."""
+        return self._noted_number(pid) // self._table.partition_size
+
+    def _noted_number(self, pid: str) -> int:
         column = "deleted_to" if self._table.is_akka else "max_sequence_nr"
         table = f"{self._table.keyspace}.{self._table.metadata_table}"
         query = f"SELECT {column} FROM {table} WHERE persistence_id = %s"
         numbers: list[int] = [number or 0 for (number,) in self._stream(query, (pid,))]
-        return max(numbers, default=0) // self._table.partition_size
+        return max(numbers, default=0)
 
     def _query(self, where: str, params: tuple[object, ...]) -> Iterator[StoredEvent]:
-        query = f"SELECT persistence_id, sequence_nr, tags FROM {self._table.full_name} {where}"
-        # Akka can store several rows under one number: the first is the event.
-        for (pid, number), rows in groupby(self._stream(query, params), itemgetter(0, 1)):
-            if number is not None:  # a partition without events still has its head
-                yield pid, number, next(rows)[2] or ()
+        columns = _AKKA_COLUMNS if self._table.is_akka else _COLUMNS[self._table.layout]
+        query = (
+            f"SELECT persistence_id, sequence_nr, {columns} FROM {self._table.full_name} {where}"
+        )
+        for raw in self._stream(query, params):
+            if raw[1] is not None:  # a partition without events still has its static columns
+                yield self.stored(self._table.row(raw))
 
     def _stream(self, statement: str, params: tuple[object, ...]) -> Iterator[Any]:
         """Rows, fetched page by page."""
         with cassandra_errors(f"verifying {self._table.table}"):
-            yield from self._cluster.connect().execute(statement, params or None)
+            paged = SimpleStatement(statement, fetch_size=_PAGE_ROWS)
+            yield from self._cluster.connect().execute(paged, params or None)

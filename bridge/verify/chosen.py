@@ -5,7 +5,8 @@ from functools import lru_cache
 from itertools import islice
 
 from bridge.verify.selection import Selection
-from bridge.verify.source import SourceRow, VerifySource
+from bridge.verify.source import SourceEvent, VerifySource
+from bridge.verify.spill import SeenEntities
 
 __all__ = ["blocks", "chosen_rows"]
 
@@ -18,7 +19,7 @@ _SCAN_BELOW = 10
 _KEYS_CACHED = 50_000
 
 
-def chosen_rows(source: VerifySource, selection: Selection) -> Iterator[SourceRow]:
+def chosen_rows(source: VerifySource, selection: Selection) -> Iterator[SourceEvent]:
     """Every event of the selected entities."""
     if selection.everything:
         yield from source.rows()
@@ -28,8 +29,9 @@ def chosen_rows(source: VerifySource, selection: Selection) -> Iterator[SourceRo
         yield from (row for row in source.rows() if holds(row.persistence_id))
         return
     known = source.entities() if selection.shares else selection.named
-    for block in blocks(pid for pid in known if holds(pid)):
-        yield from source.rows_of(block)
+    with SeenEntities() as seen:  # an entity that is read twice would have two rows for each key
+        for block in blocks(seen.distinct(pid for pid in known if holds(pid))):
+            yield from source.rows_of(block)
 
 
 def blocks(entities: Iterable[bytes]) -> Iterator[list[bytes]]:

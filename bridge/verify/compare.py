@@ -11,11 +11,13 @@ from typing import NamedTuple
 from bridge.verify.source import RowState
 
 __all__ = [
+    "ANY_TOPIC",
     "ASTRAY",
     "Expected",
     "Found",
     "Home",
     "Outcome",
+    "differing_parts",
     "inversions",
     "match",
     "noting_disorder",
@@ -24,19 +26,32 @@ __all__ = [
 
 ASTRAY = "its entity belongs in another partition"
 
+ANY_TOPIC = -1
+"""The topic of a row whose tags are unknown; no record has it."""
+
 
 Home = Callable[[int, bytes], int]
 """The partition of a topic in which an entity belongs."""
 
 
 class Expected(NamedTuple):
-    """A record that a journal row should have in a topic."""
+    """A record that a journal row should have in a topic.
+
+    Attributes:
+        payload, event_type, time_ms, rounded: see `RowContent`; all None if it is unknown.
+        rows: how many rows of the journal have this key.
+    """
 
     topic: int
     persistence_id: bytes
     sequence_nr: int
     state: int
     gone: int
+    payload: int | None = None
+    event_type: int | None = None
+    time_ms: int | None = None
+    rounded: int | None = None
+    rows: int = 1
 
 
 class Found(NamedTuple):
@@ -44,6 +59,7 @@ class Found(NamedTuple):
 
     Attributes:
         late: 1 when the record is marked as breaking its entity's order.
+        payload, event_type, time_ms: see `RecordContent`.
     """
 
     topic: int
@@ -52,6 +68,9 @@ class Found(NamedTuple):
     partition: int
     offset: int
     late: int
+    payload: int | None = None
+    event_type: int | None = None
+    time_ms: int | None = None
 
 
 class Outcome(Enum):
@@ -59,6 +78,7 @@ class Outcome(Enum):
 
     `AHEAD` is no difference: the relay has published the row after its cursor was looked at.
     `PURGED` may be none: such a row's record is there, if only behind the ends that were read.
+    Where content is compared, a match is `SAME`, `CHANGED` or `UNREADABLE`.
     """
 
     AHEAD = auto()
@@ -69,6 +89,10 @@ class Outcome(Enum):
     GONE = auto()
     DUPLICATED = auto()
     UNEXPLAINED = auto()
+    REPEATED_KEY = auto()
+    SAME = auto()
+    CHANGED = auto()
+    UNREADABLE = auto()
 
 
 _ABSENT = {
@@ -80,30 +104,56 @@ _ABSENT = {
 
 
 def match(
-    expected: Iterable[Expected], found: Iterable[Found]
-) -> Iterator[tuple[Outcome, Expected | Found]]:
-    """Compare two streams, both sorted by key; `expected` holds each key once."""
+    expected: Iterable[Expected], found: Iterable[Found], *, contents: bool = False
+) -> Iterator[tuple[Outcome, Expected | Found, Expected | None]]:
+    """Compare two streams, both sorted by key; `expected` holds each key once.
+
+    Each outcome comes with its subject, and with the row for that subject if there is one.
+
+    Args:
+        contents: compare the content too. It is the same if any record of the key has it.
+    """
     records = iter(found)
     record = next(records, None)
     for entry in expected:
         key = entry[:3]
         while record is not None and record[:3] < key:
-            yield Outcome.UNEXPLAINED, record
+            yield Outcome.UNEXPLAINED, record, None
             record = next(records, None)
+        if entry.rows > 1 and entry.state != RowState.BEFORE_START:
+            yield Outcome.REPEATED_KEY, entry, entry
         if record is None or record[:3] != key:
-            yield _ABSENT[RowState(entry[3])], entry
+            yield _ABSENT[RowState(entry[3])], entry, entry
             continue
         if entry[3] == RowState.PENDING:
-            yield Outcome.AHEAD, record
+            yield Outcome.AHEAD, record, entry
         if entry[4]:
-            yield Outcome.GONE, record
+            yield Outcome.GONE, record, entry
+        first, same = record, not differing_parts(entry, record)
         record = next(records, None)
         while record is not None and record[:3] == key:
-            yield Outcome.DUPLICATED, record
+            yield Outcome.DUPLICATED, record, entry
+            same = same or not differing_parts(entry, record)
             record = next(records, None)
+        if contents and entry.rows == 1 and not entry[4]:
+            verdict = Outcome.SAME if same else Outcome.CHANGED
+            yield Outcome.UNREADABLE if entry.payload is None else verdict, first, entry
     while record is not None:
-        yield Outcome.UNEXPLAINED, record
+        yield Outcome.UNEXPLAINED, record, None
         record = next(records, None)
+
+
+def differing_parts(row: Expected, record: Found) -> tuple[str, ...]:
+    """Name the parts of the content in which a record differs from its row."""
+    if row[5:8] == record[6:9]:
+        return ()
+    _, _, _, _, _, payload, event_type, time_ms, rounded, _ = row
+    parts: tuple[str, ...] = () if payload == record.payload else ("payload",)
+    if event_type not in (None, record.event_type):
+        parts += ("type",)
+    if time_ms is not None and record.time_ms not in (time_ms, time_ms + (rounded or 0)):
+        parts += ("time",)
+    return parts
 
 
 def noting_disorder(
@@ -147,7 +197,7 @@ def inversions(found: Iterable[Found], home: Home) -> Iterator[tuple[Found, str]
     place = head = 0
     for record in found:
         if record[:2] != entity:
-            entity, place, head = record[:2], home(*record[:2]), 0
+            entity, place, head = record[:2], home(*record[:2]), -(2**63)
         if record[3] != place:
             yield record, ASTRAY
         elif record[2] < head and not record[5]:

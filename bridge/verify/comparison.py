@@ -2,16 +2,19 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
+from bridge.core.limits import STAND_IN_PREFIX
 from bridge.core.murmur2 import partition_of
 from bridge.envelope.naming import TopicNames
 from bridge.verify.chosen import blocks
 from bridge.verify.compare import (
+    ANY_TOPIC,
     ASTRAY,
     Expected,
     Found,
     Outcome,
+    differing_parts,
     inversions,
     match,
     noting_disorder,
@@ -20,13 +23,16 @@ from bridge.verify.meter import Meter, metered, unseen
 from bridge.verify.moment import Moment
 from bridge.verify.report import Example, Kind, Report
 from bridge.verify.selection import Selection
-from bridge.verify.source import RowState, SourceRow, VerifySource
+from bridge.verify.source import RowState, SourceEvent, VerifySource
 from bridge.verify.spill import Spill
 from bridge.verify.topics import TopicRecord
 
 __all__ = ["Comparison", "Finding", "TopicNumbers"]
 
 _KEYS_CACHED = 50_000
+_STAND_IN = STAND_IN_PREFIX.encode()
+_NO_CONTENT = (None, None, None, None)
+_NOT_COPIED = "the trigger has not copied this row, or its id or payload was changed since"
 
 _KINDS = {
     Outcome.MISSING: Kind.MISSING,
@@ -34,6 +40,7 @@ _KINDS = {
     Outcome.BEFORE_START: Kind.BEFORE_START,
     Outcome.GONE: Kind.COMPACTED,
     Outcome.DUPLICATED: Kind.DUPLICATED,
+    Outcome.UNREADABLE: Kind.UNREADABLE,
 }
 
 
@@ -105,11 +112,11 @@ class Comparison:
         report, number_of = self._report, self.numbers.of
         for record in records:
             report.records += 1
-            topic, partition, offset, key, number, late, problem, _ = record
+            topic, partition, offset, key, number, late, problem, _, parts = record
             if key is None or number is None:
                 report.add(Kind.UNEXPECTED, _foreign(record, problem))
                 continue
-            found = Found(number_of(topic), key, number, partition, offset, late)
+            found = Found(number_of(topic), key, number, partition, offset, late, *parts or ())
             if late:
                 report.add(Kind.LATE, self.example(Finding(Kind.LATE, found)))
             if self._everything or self._holds(key):
@@ -117,13 +124,36 @@ class Comparison:
             else:
                 report.add(Kind.INVERTED, self.example(Finding(Kind.INVERTED, found, ASTRAY)))
 
-    def expected(self, rows: Iterable[SourceRow], names: TopicNames) -> Iterator[Expected]:
-        """The records that rows should have."""
+    def expected(
+        self, rows: Iterable[SourceEvent], names: TopicNames, max_tags: int
+    ) -> Iterator[Expected]:
+        """Return the records that rows should have.
+
+        Args:
+            max_tags: a row with more is parked, and counts once.
+        """
         report, number_of = self._report, self.numbers.of
-        for pid, seq, tags, state, gone in rows:
+        for row in rows:
+            pid, seq, tags, state, gone = row
             report.rows += not gone
-            for name in names.of_tags(tags):
-                yield Expected(number_of(name), pid, seq, state, gone)
+            routed = row.tags_known and len(tags) <= max_tags
+            if state >= RowState.NOT_COPIED:
+                self._add_unnumbered(row, names.of_tags(tags) if routed else (None,))
+            elif pid.startswith(_STAND_IN):
+                if self._moment.excuse(pid, seq) is None:  # `stand_ins` has the others
+                    yield Expected(ANY_TOPIC, pid, seq, state, gone, rows=0)
+            elif not routed:
+                yield Expected(ANY_TOPIC, pid, seq, state, gone, rows=not gone)
+            else:
+                rest = (pid, seq, state, gone, *(row.content or _NO_CONTENT), not gone)
+                for name in names.of_tags(tags):
+                    yield Expected._make((number_of(name), *rest))
+
+    def stand_ins(self) -> Iterator[Finding]:
+        """Return the events parked or discarded under a stand-in id, which their rows may lack."""
+        for kind, pid, number in self._moment.stand_ins():
+            if self._holds(key := pid.encode("utf-8", "surrogatepass")):
+                yield Finding(kind, Expected(ANY_TOPIC, key, number, RowState.EXPECTED, 0))
 
     def findings(self, source: VerifySource, meter: Meter = unseen) -> Iterator[Finding]:
         """Compare all that is in the spill.
@@ -131,58 +161,57 @@ class Comparison:
         Args:
             source: tells which events their owner has deleted.
         """
-        spill = self._spill
-        found = metered(spill.found(), meter, "comparing", self._report.records)
+        spill, report = self._spill, self._report
+        found = metered(spill.found(), meter, "comparing", report.records)
         records = noting_disorder(found, self._place, spill.add_disordered)
-        for outcome, entry in match(spill.expected(), records):
-            if isinstance(entry, Expected):
-                kind = self._excuse(outcome, entry)
-                if kind is None and outcome is Outcome.PURGED:
-                    spill.add_doubtful(entry)
-                else:
-                    yield Finding(kind or _KINDS[outcome], entry)
-            elif outcome is Outcome.UNEXPLAINED:
+        for outcome, entry, row in match(spill.expected(), records, contents=not report.keys_only):
+            if outcome is Outcome.SAME:
+                report.compared += 1
+            elif isinstance(entry, Expected):
+                yield from self._of_row(outcome, entry)
+            elif row is None:
                 spill.add_unexplained(entry)
             elif outcome is Outcome.AHEAD:
                 self._on_ahead(entry)
             else:
-                repeated = outcome is Outcome.DUPLICATED
-                lost = repeated and self._is_lost(entry)
-                yield Finding(Kind.LOST if lost else _KINDS[outcome], entry)
-                if repeated:
+                yield self._of_record(outcome, entry, row)
+                if outcome is Outcome.DUPLICATED:
                     spill.set_aside(entry)
         yield from self._unexplained(source)
         for record, how in inversions(spill.disordered(), self._place):
             yield Finding(Kind.INVERTED, record, how)
 
     def missing(self, later: Callable[[], Iterable[TopicRecord]]) -> Iterator[Finding]:
-        """Of the purged events without a record those that have none by now either.
+        """Compare the purged events without a record with the records that came since.
 
         Args:
             later: reads what has come to the topics since they were compared.
         """
         if next(self._spill.doubtful(), None) is None:
             return
-        number_of = self.numbers.of
+        number_of, contents = self.numbers.of, not self._report.keys_only
         with Spill() as spill:
             spill.add_expected(
                 entry._replace(state=RowState.EXPECTED) for entry in self._spill.doubtful()
             )
             spill.add_found(
-                Found(number_of(topic), key, number, partition, offset, late)
-                for topic, partition, offset, key, number, late, _, _ in later()
+                Found(number_of(topic), key, number, partition, offset, late, *parts or ())
+                for topic, partition, offset, key, number, late, _, _, parts in later()
                 if key is not None and number is not None
             )
-            for outcome, entry in match(spill.expected(), spill.found()):
+            for outcome, entry, row in match(spill.expected(), spill.found(), contents=contents):
+                self._report.compared += outcome is Outcome.SAME
                 if outcome is Outcome.MISSING:
                     yield Finding(Kind.MISSING, entry)
+                elif outcome in (Outcome.CHANGED, Outcome.UNREADABLE):
+                    yield self._of_record(outcome, cast("Found", entry), cast("Expected", row))
 
     def example(self, finding: Finding) -> Example:
         """A finding as it is reported."""
         entry = finding.entry
         record = entry if isinstance(entry, Found) else None
         return Example(
-            topic=self.numbers.names[entry.topic],
+            topic=None if entry.topic == ANY_TOPIC else self.numbers.names[entry.topic],
             partition=record and record.partition,
             offset=record and record.offset,
             persistence_id=entry.persistence_id.decode("utf-8", "backslashreplace"),
@@ -193,10 +222,39 @@ class Comparison:
     def _place(self, topic: int, persistence_id: bytes) -> int:
         return partition_of(persistence_id, self._moment.partitions[self.numbers.names[topic]])
 
-    def _excuse(self, outcome: Outcome, entry: Expected) -> Kind | None:
-        if outcome is Outcome.BEFORE_START:
-            return None
-        return self._moment.excuse(entry.persistence_id, entry.sequence_nr)
+    def _add_unnumbered(self, row: SourceEvent, topics: Iterable[str | None]) -> None:
+        """Report a row that has no sequence number to find its records by."""
+        # Its identity includes the payload: by keys alone, a rewritten row looks like a missed one.
+        missed = row.state == RowState.NOT_COPIED and not self._report.keys_only
+        kind, detail = (Kind.MISSING, _NOT_COPIED) if missed else (Kind.UNIDENTIFIED, None)
+        pid = row.persistence_id.decode("utf-8", "backslashreplace")
+        for topic in topics:
+            self._report.add(kind, Example(topic, None, None, pid, None, detail))
+
+    def _of_row(self, outcome: Outcome, entry: Expected) -> Iterator[Finding]:
+        if outcome is Outcome.REPEATED_KEY:
+            yield Finding(Kind.REPEATED_KEY, entry, f"{entry.rows} rows")
+            return
+        if entry.topic == ANY_TOPIC:
+            self._spill.add_unrouted(entry)
+        excuse = self._moment.excuse(entry.persistence_id, entry.sequence_nr)
+        if excuse is not None and outcome is not Outcome.BEFORE_START:
+            yield Finding(excuse, entry)
+        elif entry.topic == ANY_TOPIC and outcome in (Outcome.MISSING, Outcome.PURGED):
+            yield Finding(Kind.UNREADABLE, entry, "its key or its tags cannot be read")
+        elif outcome is Outcome.PURGED:
+            self._spill.add_doubtful(entry)
+        else:
+            yield Finding(_KINDS[outcome], entry)
+
+    def _of_record(self, outcome: Outcome, record: Found, row: Expected) -> Finding:
+        if outcome is not Outcome.CHANGED:
+            lost = outcome is Outcome.DUPLICATED and self._is_lost(record)
+            return Finding(Kind.LOST if lost else _KINDS[outcome], record)
+        waits = row.state != RowState.EXPECTED or self._moment.excuse(*row[1:3]) is not None
+        if waits and self._is_lost(record):  # the row is a new event, which is not there yet
+            return Finding(Kind.LOST, record)
+        return Finding(Kind.CHANGED, record, f"another {', '.join(differing_parts(row, record))}")
 
     def _is_lost(self, record: Found) -> bool:
         return self._moment.is_lost(record.persistence_id, record.sequence_nr)
@@ -206,10 +264,13 @@ class Comparison:
             self._spill.add_kept(source.kept_from(entities))
             self._spill.add_purged(source.purged(entities, with_rows=self._only_new))
         before = None
-        for record, compacted in self._spill.unexplained():
+        for record, compacted, unrouted in self._spill.unexplained():
+            if unrouted and record[:3] != before:  # counted with its row
+                before = record[:3]
+                continue
             if not compacted and self._is_lost(record):
                 yield Finding(Kind.LOST, record)
-            elif not compacted:
+            elif not compacted and not unrouted:
                 said = "the journal holds no such event for this topic"
                 yield Finding(Kind.UNEXPECTED, record, said)
             elif record[:3] == before:

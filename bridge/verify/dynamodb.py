@@ -1,6 +1,7 @@
 """A journal in DynamoDB, read item by item."""
 
 from collections.abc import Iterator
+from decimal import Decimal
 from typing import Any
 
 from bridge.config import Journal
@@ -14,9 +15,11 @@ from bridge.writer.aws_errors import dynamodb_errors
 __all__ = ["DynamodbSource", "open_source"]
 
 
-def open_source(journal: Journal, heads: HeadsView | None) -> UnorderedSource:
+def open_source(
+    journal: Journal, heads: HeadsView | None, max_payload_bytes: int | None = None
+) -> UnorderedSource:
     """A configured journal's side of the comparison."""
-    return DynamodbSource(journal.read_url(), dynamodb_table(journal), heads)
+    return DynamodbSource(journal.read_url(), dynamodb_table(journal), heads, max_payload_bytes)
 
 
 class DynamodbSource(UnorderedSource):
@@ -26,8 +29,14 @@ class DynamodbSource(UnorderedSource):
         url: see :class:`bridge.journals.dynamodb.session.Address`.
     """
 
-    def __init__(self, url: str, table: DynamodbTable, heads: HeadsView | None) -> None:
-        super().__init__(table.name, heads)
+    def __init__(
+        self,
+        url: str,
+        table: DynamodbTable,
+        heads: HeadsView | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        super().__init__(table.name, heads, max_payload_bytes)
         self._table = table
         self._clients = Clients(url)
 
@@ -40,16 +49,31 @@ class DynamodbSource(UnorderedSource):
         return self._events(
             "query",
             KeyConditionExpression="#entity = :entity",
+            ExpressionAttributeNames={"#entity": self._table.entity},
             ExpressionAttributeValues={":entity": {"S": persistence_id}},
         )
 
     def entities(self) -> Iterator[bytes]:
         """See the port."""
         before = None
-        for persistence_id, *_ in self._events("scan"):
+        names = {"#entity": self._table.entity}
+        for item in self._items(
+            "scan", ProjectionExpression="#entity", ExpressionAttributeNames=names
+        ):
+            persistence_id = item[self._table.entity]["S"]
             if persistence_id != before:
                 yield persistence_id.encode()
             before = persistence_id
+
+    def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:  # noqa: ARG002
+        """Return the mark in the entity's item 0."""
+        items = self._items(
+            "query",
+            KeyConditionExpression="#entity = :entity AND #number = :zero",
+            ExpressionAttributeNames={"#entity": self._table.entity, "#number": self._table.number},
+            ExpressionAttributeValues={":entity": {"S": persistence_id}, ":zero": {"N": "0"}},
+        )
+        return max((int(Decimal(i.get("deletedTo", {}).get("N", 0))) for i in items), default=0)
 
     def close(self) -> None:
         """See the port."""
@@ -57,23 +81,12 @@ class DynamodbSource(UnorderedSource):
         self._clients.close()
 
     def _events(self, operation: str, **condition: Any) -> Iterator[StoredEvent]:
-        names = {"#entity": self._table.entity, "#number": self._table.number, "#tags": "tags"}
-        request = {
-            "TableName": self._table.name,
-            "ConsistentRead": True,
-            "ProjectionExpression": ", ".join(names),
-            "ExpressionAttributeNames": names,
-            **condition,
-        }
+        for item in self._items(operation, **condition):
+            if 0 < self._table.key(item)[1] < 2**63:  # item 0 describes the entity
+                yield self.stored(self._table.row(item))
+
+    def _items(self, operation: str, **condition: Any) -> Iterator[Any]:
+        request = {"TableName": self._table.name, "ConsistentRead": True, **condition}
         with dynamodb_errors(f"verifying {self._table.name}"):
             for page in self._clients.tables.get_paginator(operation).paginate(**request):
-                for item in page["Items"]:
-                    number = int(item[self._table.number]["N"])
-                    if number > 0:  # 0 says something of the entity
-                        yield item[self._table.entity]["S"], number, _tags(item)
-
-
-def _tags(item: Any) -> tuple[str, ...]:
-    """A list of texts, or a set of them."""
-    tags = item.get("tags", {})
-    return (*tags.get("SS", ()), *(tag["S"] for tag in tags.get("L", ())))
+                yield from page["Items"]

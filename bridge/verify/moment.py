@@ -1,11 +1,12 @@
 """Cursor, parked events and ends of the topics, looked at in the order that the proof needs."""
 
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from bridge.config import Config
 from bridge.core.cursor import Cursor, furthest_behind
+from bridge.core.limits import STAND_IN_PREFIX
 from bridge.envelope.naming import TopicNames
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.kafka.brokers import Brokers
@@ -55,6 +56,15 @@ class Moment:
         if entity is not None and entity.holds(sequence_nr):
             return Kind.PARKED
         return Kind.DISCARDED if (pid, sequence_nr) in self.parked.discarded else None
+
+    def stand_ins(self) -> Iterator[tuple[Kind, str, int]]:
+        """Return the parked and discarded events that have a stand-in id."""
+        for pid, entity in self.parked.entities.items():
+            for first, last in entity.waiting if pid.startswith(STAND_IN_PREFIX) else ():
+                yield from ((Kind.PARKED, pid, number) for number in range(first, last + 1))
+        for pid, number in self.parked.discarded:
+            if pid.startswith(STAND_IN_PREFIX):
+                yield Kind.DISCARDED, pid, number
 
 
 def look(config: Config, journal: str, brokers: Brokers) -> Moment:

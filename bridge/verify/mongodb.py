@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bridge.config import Journal
+from bridge.core.limits import stand_in_id
 from bridge.journals.mongodb.client import MongodbClient, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.opening import mongodb_collection
@@ -12,15 +13,12 @@ from bridge.verify.unordered import StoredEvent, UnorderedSource
 
 __all__ = ["MongodbSource", "open_source"]
 
-_READ = dict.fromkeys(
-    ("persistence_id", "first", "events.tags", "persistenceId", "sequenceNr", "tags"), 1
-)
-"""Of both layouts; no payloads."""
 
-
-def open_source(journal: Journal, heads: HeadsView | None) -> UnorderedSource:
+def open_source(
+    journal: Journal, heads: HeadsView | None, max_payload_bytes: int | None = None
+) -> UnorderedSource:
     """A configured journal's side of the comparison."""
-    return MongodbSource(journal.read_url(), mongodb_collection(journal), heads)
+    return MongodbSource(journal.read_url(), mongodb_collection(journal), heads, max_payload_bytes)
 
 
 class MongodbSource(UnorderedSource):
@@ -30,8 +28,14 @@ class MongodbSource(UnorderedSource):
         url: see :class:`bridge.journals.mongodb.client.MongodbClient`.
     """
 
-    def __init__(self, url: str, collection: MongodbCollection, heads: HeadsView | None) -> None:
-        super().__init__(collection.name, heads)
+    def __init__(
+        self,
+        url: str,
+        collection: MongodbCollection,
+        heads: HeadsView | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        super().__init__(collection.name, heads, max_payload_bytes)
         self._collection = collection
         self._client = MongodbClient(url)
 
@@ -45,8 +49,18 @@ class MongodbSource(UnorderedSource):
 
     def entities(self) -> Iterator[bytes]:
         """See the port."""
-        for event in self._documents({}, {self._pid: 1}):
-            yield event[self._pid].encode()
+        for event in self._documents({self._pid: {"$type": "string"}}, {self._pid: 1}):
+            if isinstance(pid := event[self._pid], str):  # the filter also finds arrays
+                yield pid.encode()
+
+    def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:  # noqa: ARG002
+        """Return the entity's mark in actor-ts's metadata collection."""
+        if self._collection.layout != "actor-ts":
+            return 0
+        wanted = {"_id": persistence_id, "deletedTo": {"$gt": 0, "$lt": 2**63 - 1}}
+        with mongodb_errors(f"verifying {self._collection.name}"):
+            found = self._client.database()[self._collection.metadata].find_one(wanted)
+        return int(found["deletedTo"]) if found else 0
 
     def close(self) -> None:
         """See the port."""
@@ -55,18 +69,18 @@ class MongodbSource(UnorderedSource):
 
     @property
     def _pid(self) -> str:
-        return "persistenceId" if self._collection.layout == "actor-ts" else "persistence_id"
+        return self._collection.fields.persistence_id
 
     def _query(self, wanted: Mapping[str, str]) -> Iterator[StoredEvent]:
-        for found in self._documents(wanted, _READ):
-            if self._collection.layout == "actor-ts":
-                yield found["persistenceId"], int(found["sequenceNr"]), found.get("tags") or ()
-                continue
-            for number, event in enumerate(found["events"], found["first"]):
-                yield found["persistence_id"], number, event["tags"]
+        for found in self._documents(wanted, None):
+            try:
+                events = [self.stored(row) for row in self._collection.rows(found)]
+            except (ArithmeticError, KeyError, TypeError, ValueError):  # it has no usable key
+                events = [(stand_in_id(ascii(found["_id"]).encode()), 0, None, None)]
+            yield from events
 
     def _documents(
-        self, wanted: Mapping[str, str], fields: Mapping[str, int]
+        self, wanted: Mapping[str, object], fields: Mapping[str, int] | None
     ) -> Iterator[dict[str, Any]]:
         with mongodb_errors(f"verifying {self._collection.name}"):
             yield from self._client.database()[self._collection.name].find(wanted, fields)

@@ -1,31 +1,37 @@
 """A MySQL or MariaDB journal as one repeatable-read snapshot shows it."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import groupby
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, groupby
 from typing import Any, ClassVar
 
 from bridge.core.cursor import Cursor
 from bridge.core.positions import GapsPosition, HistoryPosition, Position
 from bridge.journals.mysql.catalog import INTEGER_TYPES, columns, engine_of
+from bridge.journals.mysql.identity import read_state
+from bridge.journals.mysql.rows import decoded
 from bridge.journals.mysql.server import exact_collation
 from bridge.journals.mysql.session import connect
 from bridge.journals.mysql.statements import Statements
-from bridge.journals.mysql.table import MysqlTable, quoted
+from bridge.journals.mysql.table import KEYS_TABLE, MysqlTable, quoted
+from bridge.journals.mysql.unnumbered import all_have_keys
 from bridge.journals.orderings import other_ordering
-from bridge.verify.source import Numbers, RowState, SourceRow, state_by_id, text_of
+from bridge.verify.content import MAX_TEXT_BYTES, row_content
+from bridge.verify.source import Numbers, RowState, SourceEvent, source_event, state_by_id, text_of
 from bridge.verify.tags import tag_reader
 
 __all__ = ["BLOCK_ROWS", "MysqlSource", "state_in_history"]
 
-BLOCK_ROWS = 5_000
+BLOCK_ROWS = 2_000
 """Rows fetched at a time."""
 
+_MAX_WITH_ONE_KEY = 2_000
 _FILE = "verify"
 _AMONG = {"chosen": "persistence_id IN %(entities)s", "chosen_rows": "raw_id IN %(raw_ids)s"}
 
 _Raw = tuple[Any, ...]
-"""Persistence id, sequence number, tags, id, time, whether the row is gone, and whether its copy
-was purged."""
+"""Persistence id, sequence number, tags, id, time, whether the row is gone, whether its copy was
+purged; the payload's digest in hex, type, and time in ms."""
 
 
 class MysqlSource:
@@ -38,8 +44,15 @@ class MysqlSource:
 
     _positions: ClassVar[tuple[type, ...]] = (GapsPosition, HistoryPosition)
 
-    def __init__(self, url: str, table: MysqlTable, cursor: Cursor | None) -> None:
+    def __init__(
+        self,
+        url: str,
+        table: MysqlTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
         self._table = table
+        self.has_outbox = table.install is not None
         self._read_tags = tag_reader(table.shape)
         self._cursor = cursor
         for position in (cursor.position, cursor.origin) if cursor else ():
@@ -50,7 +63,7 @@ class MysqlSource:
             found = columns(self._session, table.table)
             self._sql = Statements(table, exact_collation(self._session), columns=found)
             self._id_column = found.get(table.shape.persistence_id[0]) if table.shape else None
-            self._native_id = self._id_as_in_journal()
+            self._parts = self._fragments(max_payload_bytes)
             self._begin()
         except BaseException:
             self._session.close()
@@ -60,21 +73,21 @@ class MysqlSource:
         """Take the snapshot."""
         self._session.rows("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
 
-    def rows(self) -> Iterator[SourceRow]:
+    def rows(self) -> Iterator[SourceEvent]:
         """See the port."""
         return self._read(self._raw())
 
-    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceRow]:
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
         """See the port."""
         position = earlier.position if earlier else None
-        if isinstance(position, GapsPosition):
+        if isinstance(position, GapsPosition) and not self._table.is_unnumbered:
             left_out = position.left_out(position.highest + 1)
             raw = self._by_id(after=left_out.ranges[0][0] - 1)
         else:
             raw = self._raw()
         return self._read(row for row in raw if self._state(earlier, row) == RowState.PENDING)
 
-    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceRow]:
+    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
         """See the port."""
         wanted = set(entities)
         found = self._read(self._raw(_texts(entities)))
@@ -82,7 +95,10 @@ class MysqlSource:
 
     def entities(self) -> Iterator[bytes]:
         """See the port."""
-        return (pid.encode() for pid, _ in groupby(self._raw(), key=lambda row: str(row[0])))
+        return (
+            pid.encode()
+            for pid, _ in groupby(self._raw(digest="NULL"), key=lambda row: str(row[0]))
+        )
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
         """See the port."""
@@ -113,54 +129,105 @@ class MysqlSource:
         """See the port."""
         self._session.close()
 
-    def _read(self, rows: Iterable[_Raw]) -> Iterator[SourceRow]:
+    def _fragments(self, max_payload_bytes: int | None) -> dict[str, str]:
+        """Return the parts that the statements for rows have in common."""
+
+        def text(value: str) -> str:
+            return self._sql.get(_FILE, "text", value=value, max_bytes=str(MAX_TEXT_BYTES))
+
+        keyed = self._table.has_keys and engine_of(self._session, KEYS_TABLE) is not None
+        digest = self._sql.get(_FILE, "digest", max_bytes=str(max_payload_bytes))
+        return {
+            "tag_bytes": text("tags"),
+            "copied_tag_bytes": text(self._sql.fill("{copied_tags}")),
+            "type_bytes": text("event_type"),
+            "digest": "NULL" if max_payload_bytes is None else digest,
+            "keys_table": KEYS_TABLE if keyed else self._sql.get(_FILE, "no_keys"),
+            "native_id": self._id_as_in_journal(),
+        }
+
+    def _read(self, rows: Iterable[_Raw]) -> Iterator[SourceEvent]:
         for row in rows:
-            pid, seq, tags, _, _, gone, _ = row
+            pid, seq, tags, _, _, gone, _, digest, kind, time, *_ = row
+            known = None if len(tags or b"") > MAX_TEXT_BYTES else self._read_tags(decoded(tags))
+            content = None
+            if digest is not None and not gone and len(kind or b"") <= MAX_TEXT_BYTES:
+                text = digest if isinstance(digest, str) else digest.decode()
+                content = row_content(self._table.shape, bytes.fromhex(text), decoded(kind), time)
             state = self._state(self._cursor, row)
-            yield SourceRow(pid.encode(), seq, self._read_tags(tags), state, bool(gone))
+            yield source_event((pid, seq or 0), known, state, content, gone=bool(gone))
 
-    def _raw(self, entities: Sequence[str] | None = None) -> Iterator[_Raw]:
-        """Every row, or those of some entities, and of others that the journal takes for equal."""
-        if self._table.install is None:
-            yield from self._by_id(entities=entities)
-            return
-        yield from self._by_key("journal", entities)
-        yield from (row for row in self._by_id(entities=entities) if row[5])
+    def _raw(self, entities: Sequence[str] | None = None, **parts: str) -> Iterator[_Raw]:
+        """Return every row, or those of some entities and of others that compare as equal.
 
-    def _by_key(self, name: str, entities: Sequence[str] | None) -> Iterator[_Raw]:
-        """The rows of the journal that have a usable key."""
-
-        def place_of(row: _Raw) -> dict[str, object]:
-            return {"pid": self._sql.raw_id(row[0]), "seq": row[1]}
-
-        return self._pages(name, {"pid": None, "seq": 0}, place_of, entities)
-
-    def _among(self, entities: Sequence[str]) -> dict[str, object]:
-        return {"entities": entities, "raw_ids": [self._sql.raw_id(one) for one in entities]}
-
-    def _by_id(self, after: int = 0, entities: Sequence[str] | None = None) -> Iterator[_Raw]:
-        """The rows with an id greater than `after`."""
-        name = "events" if self._table.install is None else "copies"
-        return self._pages(name, {"after": after}, lambda row: {"after": row[3]}, entities)
-
-    def _pages(
-        self,
-        name: str,
-        place: dict[str, object],
-        place_of: Callable[[_Raw], dict[str, object]],
-        entities: Sequence[str] | None,
-    ) -> Iterator[_Raw]:
+        Args:
+            parts: replace those of `_fragments`.
+        """
         if entities is not None and not entities:
             return
-        chosen = dict.fromkeys(_AMONG, "TRUE") if entities is None else _AMONG
-        statement = self._sql.get(_FILE, name, native_id=self._native_id, **chosen)
+        if self._table.install is None:
+            yield from self._by_id(0, entities, **parts)
+        elif self._table.is_unnumbered:
+            yield from self._unnumbered(entities, **parts)
+        else:
+            yield from self._by_key("journal", entities, **parts)
+            yield from (row for row in self._by_id(0, entities, digest="NULL") if row[5])
+
+    def _by_key(self, name: str, entities: Sequence[str] | None, **parts: str) -> Iterator[_Raw]:
+        """Return the rows of the journal that have a usable key."""
+
+        def statement(keys: str) -> str:
+            condition = self._sql.get(_FILE, keys)
+            page = self._statement("page_by_key", entities, keys=condition, **parts)
+            return self._statement(name, entities, page=page)
+
+        after, at = statement("after_key"), statement("at_key")
+        params = {"pid": None, "seq": 0, "limit": BLOCK_ROWS, **self._among(entities or ())}
         while True:
-            params = {**place, **self._among(entities or ()), "limit": BLOCK_ROWS}
+            found = self._session.rows(after, params)
+            yield from found
+            if len(found) < BLOCK_ROWS:
+                return
+            params |= {"pid": self._sql.raw_id(found[-1][0]), "seq": found[-1][1]}
+            # The page may have ended between two rows with one key.
+            same_key = self._session.rows(at, {**params, "limit": _MAX_WITH_ONE_KEY})
+            yield from (Counter(same_key) - Counter(found)).elements()
+
+    def _by_id(
+        self, after: int, entities: Sequence[str] | None = None, **parts: str
+    ) -> Iterator[_Raw]:
+        """Return the rows with an id greater than `after`."""
+        name = "events" if self._table.install is None else "copies"
+        statement = self._statement(name, entities, **parts)
+        params = {"after": after, "limit": BLOCK_ROWS, **self._among(entities or ())}
+        while True:
             found = self._session.rows(statement, params)
             yield from found
             if len(found) < BLOCK_ROWS:
                 return
-            place = place_of(found[-1])
+            params["after"] = found[-1][3]
+
+    def _unnumbered(self, entities: Sequence[str] | None, **parts: str) -> Iterator[_Raw]:
+        """Return rows and copies; a further column says that a row's identity is unknown."""
+
+        def stream(name: str) -> Iterator[_Raw]:
+            statement, params = (
+                self._statement(name, entities, **parts),
+                self._among(entities or ()),
+            )
+            return chain.from_iterable(self._session.blocks(statement, BLOCK_ROWS, params))
+
+        state = read_state(self._session, "", self._table.table)
+        listed = all_have_keys(self._session, self._table, state)
+        yield from ((*row[:-1], row[-1] or not listed) for row in stream("unnumbered"))
+        yield from stream("unnumbered_copies")
+
+    def _statement(self, name: str, entities: Sequence[str] | None, **parts: str) -> str:
+        chosen = dict.fromkeys(_AMONG, "TRUE") if entities is None else _AMONG
+        return self._sql.get(_FILE, name, **(self._parts | chosen | parts))
+
+    def _among(self, entities: Sequence[str]) -> dict[str, object]:
+        return {"entities": entities, "raw_ids": [self._sql.raw_id(one) for one in entities]}
 
     def _state(self, cursor: Cursor | None, row: _Raw) -> int:
         return _state_by_id(cursor, row)
@@ -183,7 +250,9 @@ def _texts(entities: Sequence[bytes]) -> list[str]:
 
 def _state_by_id(cursor: Cursor | None, row: _Raw) -> int:
     """State of a row as `cursor` tells it; one without an id is from before the installation."""
-    pid, seq, _, id_, time, _, purged = row
+    pid, seq, _, id_, time, _, purged = row[:7]
+    if seq is None:
+        return RowState.UNIDENTIFIED if row[-1] else RowState.NOT_COPIED
     position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
     if id_ is not None:
         return state_by_id(id_, position, origin)

@@ -20,12 +20,13 @@ from bridge.journals.mysql.source import stored_id
 from bridge.journals.mysql.statements import load
 from bridge.journals.mysql.table import MysqlTable
 from bridge.verify.mysql import BLOCK_ROWS, MysqlSource, state_in_history
-from bridge.verify.source import RowState, SourceRow
+from bridge.verify.source import RowState, SourceEvent
 
 __all__ = ["BinlogSource"]
 
 _Raw = tuple[Any, ...]
-"""Persistence id, sequence number, tags, place in the log, time, 0, and whether it is history."""
+"""Persistence id, sequence number, tags, place in the log, time, 0, whether it is backfill, and
+the content."""
 
 
 class BinlogSource(MysqlSource):
@@ -33,8 +34,14 @@ class BinlogSource(MysqlSource):
 
     _positions: ClassVar[tuple[type, ...]] = (BinlogPosition, HistoryPosition)
 
-    def __init__(self, url: str, table: MysqlTable, cursor: Cursor | None) -> None:
-        super().__init__(url, table, cursor)
+    def __init__(
+        self,
+        url: str,
+        table: MysqlTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        super().__init__(url, table, cursor, max_payload_bytes)
         self._url = url
         self._listed_from: BinlogPosition | None = None
         try:
@@ -43,7 +50,7 @@ class BinlogSource(MysqlSource):
             self.close()
             raise
 
-    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceRow]:
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
         """See the port; every row, if the log from then on is gone."""
         try:
             self._list_behind(earlier)
@@ -79,11 +86,12 @@ class BinlogSource(MysqlSource):
         began = began_at(self._session, self._table.reader or ("", ""))
         return BinlogPosition(began or self._until)
 
-    def _raw(self, entities: Sequence[str] | None = None) -> Iterator[_Raw]:
-        return self._by_key("listed_events", entities)
+    def _raw(self, entities: Sequence[str] | None = None, **parts: str) -> Iterator[_Raw]:
+        if entities is None or entities:
+            yield from self._by_key("listed_events", entities, **parts)
 
     def _state(self, cursor: Cursor | None, row: _Raw) -> int:
-        pid, seq, _, place, time, _, is_history = row
+        pid, seq, _, place, time, _, is_history = row[:7]
         position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
         if is_history:
             if isinstance(origin, BinlogPosition):

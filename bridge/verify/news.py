@@ -34,6 +34,9 @@ _TAIL = 10_000
 
 _REMEMBERED = 100_000
 
+_COUNTED = (Kind.NOT_PUBLISHED_YET, Kind.PARKED, Kind.UNREADABLE, Kind.COMPACTED)
+"""Reasons for which a new event is not compared."""
+
 
 class Suspects:
     """Entities that must be looked at closely, as record keys; bounded.
@@ -130,18 +133,22 @@ class News:
                 ahead.add_record,
                 only_new=True,
             )
-            records = comparison.found(read_records(settings, self._spans(moment), meter=meter))
+            contents = not report.keys_only
+            new = read_records(settings, self._spans(moment), meter=meter, parts=contents)
+            records = comparison.found(new)
             spill.add_found(self._still_there(moment))
             spill.add_found(self._in_order(records, suspects))
-            source = open_source(config, self._journal, moment.cursor)
+            source = open_source(config, self._journal, moment.cursor, contents=contents)
             try:
                 last = self._last or moment
                 names = topic_names(config, self._journal)
                 rows = source.rows_since(last.cursor)
-                spill.add_expected(comparison.expected(rows, names))
+                spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
                 for finding in comparison.findings(source, meter):
                     if self._is_odd(finding):
                         suspects.add(finding.entry.persistence_id)
+                    elif finding.kind in _COUNTED:
+                        report.add(finding.kind, comparison.example(finding))
             finally:
                 source.close()
 
@@ -163,7 +170,7 @@ class News:
 
     def _in_order(self, records: Iterable[Found], suspects: Suspects) -> Iterator[Found]:
         for record in records:
-            topic, pid, number, _, _, late = record
+            topic, pid, number, _, _, late = record[:6]
             if self._heads.falls(topic, pid, number) and not late:
                 suspects.add(pid)
             yield record

@@ -29,34 +29,41 @@ _UNORDERED = {
 """Store without an order → the module with its `open_source`; each driver is an extra."""
 
 
-def open_source(config: Config, name: str, cursor: Cursor | None) -> VerifySource:
-    """The journal's snapshot of this moment, judged by `cursor`."""
+def open_source(
+    config: Config, name: str, cursor: Cursor | None, *, contents: bool = False
+) -> VerifySource:
+    """The journal's snapshot of this moment, judged by `cursor`.
+
+    Args:
+        contents: rows come with their content.
+    """
+    limit = config.relay.max_payload_bytes if contents else None
     journal = journal_with_driver(config, name)
     url = journal.read_url()
     if journal.strategy == "watermark":
         heads = None if cursor is None else published_heads(config, name, kafka_topics(config))
         store = store_module(journal, _UNORDERED)
-        source: VerifySource = store.open_source(journal, heads)
+        source: VerifySource = store.open_source(journal, heads, limit)
         return source
     if journal.strategy == "binlog":
         from bridge.verify.mysql_binlog import BinlogSource  # noqa: PLC0415 - an extra
 
-        return BinlogSource(url, mysql_table(config, name), cursor)
+        return BinlogSource(url, mysql_table(config, name), cursor, limit)
     if is_generic(journal):
         from bridge.verify.generic import GenericSource  # noqa: PLC0415 - seldom used
 
-        return GenericSource(url, generic_tables(journal), cursor)
+        return GenericSource(url, generic_tables(journal), cursor, limit)
     if journal.database == "mysql":
         from bridge.verify.mysql import MysqlSource  # noqa: PLC0415 - an extra
 
-        return MysqlSource(url, mysql_table(config, name), cursor)
+        return MysqlSource(url, mysql_table(config, name), cursor, limit)
     if journal.database == "postgresql":
         from bridge.verify.postgres import PostgresSource  # noqa: PLC0415 - an extra
 
         if journal.strategy == "wal":
             from bridge.verify.postgres_wal import PostgresWalSource  # noqa: PLC0415 - an extra
 
-            return PostgresWalSource(url, postgres_table(config, name), cursor)
-        return PostgresSource(url, postgres_table(config, name), cursor)
+            return PostgresWalSource(url, postgres_table(config, name), cursor, limit)
+        return PostgresSource(url, postgres_table(config, name), cursor, limit)
     file = Path(path_of(url))
-    return SqliteSource(file, sqlite_table(journal), cursor)
+    return SqliteSource(file, sqlite_table(journal), cursor, limit)

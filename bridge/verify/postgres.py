@@ -22,15 +22,23 @@ from bridge.errors import SetupError
 from bridge.journals.orderings import other_ordering
 from bridge.journals.postgres import catalog
 from bridge.journals.postgres.session import connect, database_errors
-from bridge.journals.postgres.source import journal_source, marked_source, read_source
+from bridge.journals.postgres.source import (
+    invalid_text,
+    journal_source,
+    known_keys,
+    marked_source,
+    read_source,
+    stored_source,
+)
 from bridge.journals.postgres.statements import compose
 from bridge.journals.postgres.table import PURGED_TABLE, JournalTable
-from bridge.verify.source import Numbers, RowState, SourceRow, state_by_id, text_of
+from bridge.verify.content import MAX_TEXT_BYTES, row_content
+from bridge.verify.source import Numbers, RowState, SourceEvent, source_event, state_by_id, text_of
 from bridge.verify.tags import tag_reader
 
 __all__ = ["PostgresSource"]
 
-BLOCK_ROWS = 5_000
+BLOCK_ROWS = 2_000
 """Rows fetched at a time."""
 
 _FILE = "verify"
@@ -45,8 +53,16 @@ class PostgresSource:
         cursor: where the relay stands; None: it never committed anything.
     """
 
-    def __init__(self, url: str, table: JournalTable, cursor: Cursor | None) -> None:
+    def __init__(
+        self,
+        url: str,
+        table: JournalTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
         self._table = table
+        self._max_payload_bytes = max_payload_bytes
+        self.has_outbox = table.install == "outbox"
         self._read_tags = tag_reader(table.shape)
         self._journal = journal_source(table)
         self._cursor = cursor
@@ -66,11 +82,11 @@ class PostgresSource:
             self._begin()
             on_failure.pop_all()
 
-    def rows(self) -> Iterator[SourceRow]:
+    def rows(self) -> Iterator[SourceEvent]:
         """See the port."""
         return self._rows()
 
-    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceRow]:
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
         """See the port."""
         position = earlier.position if earlier else None
         if self._table.by_id:
@@ -81,9 +97,13 @@ class PostgresSource:
             old=sql.Literal(str(_window(position).old)),
             state=self._state(earlier),
         )
+        if self.has_outbox and isinstance(position, WindowPosition):
+            outbox, old = read_source(self._table), sql.Literal(str(position.old))
+            stored = self._part("with_new_copies", outbox=outbox, old=old)
+            return self._rows(stored, since)
         return self._rows(since=since)
 
-    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceRow]:
+    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
         """See the port."""
         return self._rows(stored=self._among(entities)["stored"])
 
@@ -127,22 +147,72 @@ class PostgresSource:
 
     def _rows(
         self, stored: sql.Composable = _ALL, since: sql.Composable = _ALL
-    ) -> Iterator[SourceRow]:
+    ) -> Iterator[SourceEvent]:
         table, read_tags = self._table, self._read_tags
-        kind = "bridge" if table.shape is None else table.install or "columns"
+        outbox = {}
+        if self.has_outbox:
+            rows, copied = self._application_rows(stored), self._compared(None)
+            outbox = {"outbox": read_source(table), "rows": rows, "copied": copied}
         statement = compose(
             _FILE,
-            f"rows_{kind}",
+            "rows_outbox" if outbox else "rows",
             journal=self._journal,
-            outbox=read_source(table),
+            compared=self._compared(self._max_payload_bytes),
             state=self._state(self._cursor),
             stored=stored,
             since=since,
+            **outbox,
         )
         position, origin = _places(self._cursor)
-        for pid, seq, tags, found, gone in self._stream(statement):
-            state = state_by_id(found, position, origin) if table.by_id else found
-            yield SourceRow(pid.encode(), seq, read_tags(tags), state, gone)
+        shape, by_id = table.shape, table.by_id
+        for pid, seq, found, gone, tags, tags_fit, digest, kind, time in self._stream(statement):
+            state = state_by_id(found, position, origin) if by_id else found
+            content = row_content(shape, digest, kind, time)
+            known = read_tags(tags) if tags_fit else None
+            yield source_event((pid, seq), known, state, content, gone=gone)
+
+    def _application_rows(self, stored: sql.Composable) -> sql.Composable:
+        """Return the rows of a table that has an outbox, with their sequence numbers."""
+        table, compared = self._table, self._compared(self._max_payload_bytes)
+        parts = {"journal": stored_source(table), "compared": compared, "stored": stored}
+        if table.shape is None or table.shape.sequence_nr:
+            return self._part("numbered_rows", **parts)
+        ours = {"outbox": sql.Identifier(table.schema, table.read_table), "purged": self._purged}
+        names = {key: sql.Literal(name.as_string(None)) for key, name in ours.items()}
+        [(has_keys,)] = self._stream(compose(_FILE, "has_keys", **names))  # format 1 has none
+        number = self._part("number_by_key", **ours) if has_keys else sql.SQL("NULL::bigint")
+        return self._part("unnumbered_rows", **parts, number=number, keys=known_keys(table))
+
+    def _compared(self, max_payload_bytes: int | None) -> sql.Composable:
+        """Return the columns that are compared; without a limit, the digest is NULL."""
+        own = self._table.shape is None
+        tags = "array_to_json(tags)::text" if own else "tags::text"
+        no_digest = sql.SQL("NULL::bytea")
+        return self._part(
+            "compared",
+            tags=sql.SQL(tags),
+            tags_fit=self._fits(tags, MAX_TEXT_BYTES),
+            type_fits=self._fits("event_type::text", MAX_TEXT_BYTES),
+            digest=no_digest if max_payload_bytes is None else self._digest(max_payload_bytes),
+            time=sql.Identifier("timestamp_ms" if own else "timestamp"),
+        )
+
+    def _digest(self, max_bytes: int) -> sql.Composable:
+        def of_bytes(column: str) -> sql.Composable:
+            name, limit = sql.Identifier(column), sql.Literal(max_bytes)
+            return self._part("digest_of_bytes", payload=name, max_bytes=limit)
+
+        shape, digest = self._table.shape, of_bytes("payload")
+        if shape is not None and not shape.binary:
+            digest = self._part("digest_of_text", fits=self._fits("payload", max_bytes))
+        if shape is None or not shape.binary_payload:
+            return digest
+        binary = of_bytes("binary_payload")
+        return self._part("digest_of_either", payload=digest, binary_payload=binary)
+
+    def _fits(self, text: str, max_bytes: int) -> sql.Composable:
+        invalid, limit = sql.SQL(invalid_text(text)), sql.Literal(max_bytes)
+        return self._part("fits", text=sql.SQL(text), max_bytes=limit, invalid=invalid)
 
     def _stream(self, statement: str) -> Iterator[TupleRow]:
         name = f"bridge_verify_{next(self._numbers)}"  # several may be open at a time

@@ -15,7 +15,7 @@ from bridge.journals.postgres.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.wal.behind import rows_behind
 from bridge.journals.postgres.wal.slot import reader_of
 from bridge.verify.postgres import PostgresSource
-from bridge.verify.source import RowState, SourceRow
+from bridge.verify.source import RowState, SourceEvent
 
 __all__ = ["PostgresWalSource"]
 
@@ -25,8 +25,14 @@ _FILE = "verify"
 class PostgresWalSource(PostgresSource):
     """See :class:`bridge.verify.source.VerifySource`."""
 
-    def __init__(self, url: str, table: JournalTable, cursor: Cursor | None) -> None:
-        super().__init__(url, table, cursor)
+    def __init__(
+        self,
+        url: str,
+        table: JournalTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        super().__init__(url, table, cursor, max_payload_bytes)
         self._url = url
         self._listed_from: WalPosition | None = None
         try:
@@ -35,7 +41,7 @@ class PostgresWalSource(PostgresSource):
             self.close()
             raise
 
-    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceRow]:
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
         """See the port; every row, if the log from then on is gone."""
         try:
             self._list_behind(_place(earlier))

@@ -8,7 +8,7 @@ from bridge.errors import UnavailableError
 from bridge.verify.compare import Expected, Found
 from bridge.verify.source import Numbers
 
-__all__ = ["Scratch", "Spill"]
+__all__ = ["Scratch", "SeenEntities", "Spill"]
 
 CACHE_KIB = 16_384
 """Memory for pages, and for each sort before it goes to disk."""
@@ -20,9 +20,13 @@ PRAGMA locking_mode = EXCLUSIVE;
 PRAGMA temp_store = FILE;
 """
 _TABLES = """
-CREATE TABLE expected (topic INTEGER, pid BLOB, seq INTEGER, state INTEGER, gone INTEGER);
+CREATE TABLE expected (
+  topic INTEGER, pid BLOB, seq INTEGER, state INTEGER, gone INTEGER,
+  payload INTEGER, type INTEGER, time INTEGER, rounded INTEGER, rows INTEGER);
 CREATE TABLE found (
-  topic INTEGER, pid BLOB, seq INTEGER, part INTEGER, off INTEGER, late INTEGER);
+  topic INTEGER, pid BLOB, seq INTEGER, part INTEGER, off INTEGER, late INTEGER,
+  payload INTEGER, type INTEGER, time INTEGER);
+CREATE TABLE unrouted (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
 CREATE TABLE unexplained AS SELECT * FROM found;
 CREATE TABLE set_aside (
   topic INTEGER, part INTEGER, off INTEGER, PRIMARY KEY (topic, part, off)) WITHOUT ROWID;
@@ -34,8 +38,9 @@ CREATE TABLE kept (pid BLOB PRIMARY KEY, kept_from INTEGER) WITHOUT ROWID;
 """
 
 _EXPECTED = """
-SELECT topic, pid, seq, min(state), min(gone) FROM expected
-GROUP BY topic, pid, seq ORDER BY topic, pid, seq
+SELECT topic, pid, seq, min(state), min(gone), max(payload), max(type), max(time), max(rounded),
+       sum(rows)
+FROM expected GROUP BY topic, pid, seq ORDER BY topic, pid, seq
 """
 _FOUND = "SELECT * FROM found ORDER BY topic, pid, seq, part, off"
 _DISORDERED = """
@@ -46,10 +51,13 @@ ORDER BY topic, pid, part, off
 """
 _UNEXPLAINED = """
 SELECT u.*, coalesce(u.seq < kept.kept_from, 0) OR EXISTS (
-  SELECT 1 FROM purged WHERE purged.pid = u.pid AND u.seq BETWEEN purged.first AND purged.last)
+  SELECT 1 FROM purged WHERE purged.pid = u.pid AND u.seq BETWEEN purged.first AND purged.last),
+  EXISTS (SELECT 1 FROM unrouted WHERE unrouted.pid = u.pid AND unrouted.seq = u.seq)
 FROM unexplained AS u LEFT JOIN kept USING (pid)
 ORDER BY u.topic, u.pid, u.seq, u.part, u.off
 """
+_EXPECTED_VALUES = ", ".join("?" * len(Expected._fields))
+_FOUND_VALUES = ", ".join("?" * len(Found._fields))
 
 
 class Scratch:
@@ -103,7 +111,7 @@ class Scratch:
     def _full(self, error: sqlite3.OperationalError) -> UnavailableError:
         return UnavailableError(
             f"cannot write temporary files: {error}",
-            "make room, or set TMPDIR to a folder with about 100 bytes of room for each record and "
+            "make room, or set TMPDIR to a folder with about 150 bytes of room for each record and "
             "for each row",
             code="local-disk",
         )
@@ -117,11 +125,11 @@ class Spill(Scratch):
 
     def add_expected(self, entries: Iterable[Expected]) -> None:
         """Store what should be in the topics."""
-        self._insert("INSERT INTO expected VALUES (?, ?, ?, ?, ?)", entries)
+        self._insert(f"INSERT INTO expected VALUES ({_EXPECTED_VALUES})", entries)
 
     def add_found(self, records: Iterable[Found]) -> None:
         """Store what is in the topics."""
-        self._insert("INSERT INTO found VALUES (?, ?, ?, ?, ?, ?)", records)
+        self._insert(f"INSERT INTO found VALUES ({_FOUND_VALUES})", records)
 
     def add_record(self, record: Found) -> None:
         """Store one record that is in the topics."""
@@ -129,7 +137,17 @@ class Spill(Scratch):
 
     def add_unexplained(self, record: Found) -> None:
         """Store a record that no row explains."""
-        self._insert("INSERT INTO unexplained VALUES (?, ?, ?, ?, ?, ?)", [record])
+        self._insert(f"INSERT INTO unexplained VALUES ({_FOUND_VALUES})", [record])
+
+    def add_unrouted(self, entry: Expected) -> None:
+        """Store an event whose tags are unknown: it explains a record in any topic."""
+        self._insert("INSERT OR IGNORE INTO unrouted VALUES (?, ?)", [entry[1:3]])
+
+    def has_record(self, persistence_id: bytes, sequence_nr: int) -> bool:
+        """Return whether any topic has a record of the event; the first call builds an index."""
+        self._rows("CREATE INDEX IF NOT EXISTS found_by_event ON found (pid, seq)")
+        key = (persistence_id, sequence_nr)
+        return bool(self._rows("SELECT 1 FROM found WHERE pid = ? AND seq = ? LIMIT 1", key))
 
     def add_kept(self, kept: Iterable[tuple[bytes, int]]) -> None:
         """Store from which number on entities have kept their events."""
@@ -141,7 +159,7 @@ class Spill(Scratch):
 
     def add_doubtful(self, entry: Expected) -> None:
         """Store what should be in a topic, if only behind the end that was read."""
-        self._insert("INSERT INTO doubtful VALUES (?, ?, ?, ?, ?)", [entry])
+        self._insert(f"INSERT INTO doubtful VALUES ({_EXPECTED_VALUES})", [entry])
 
     def add_disordered(self, topic: int, persistence_id: bytes) -> None:
         """Store that an entity's records in a topic may not be in order."""
@@ -176,6 +194,22 @@ class Spill(Scratch):
         """
         return map(Found._make, self._select(_DISORDERED))
 
-    def unexplained(self) -> Iterator[tuple[Found, bool]]:
-        """Records that no row explains, and whether the entity's owner has deleted up to there."""
-        return ((Found._make(row[:6]), bool(row[6])) for row in self._select(_UNEXPLAINED))
+    def unexplained(self) -> Iterator[tuple[Found, bool, bool]]:
+        """Return records without a row for their topic, and two possible reasons for each.
+
+        The entity's owner has deleted up to there; the row's tags are unknown.
+        """
+        for *record, compacted, unrouted in self._select(_UNEXPLAINED):
+            yield Found._make(record), bool(compacted), bool(unrouted)
+
+
+class SeenEntities(Scratch):
+    """A set of persistence ids on disk."""
+
+    def __init__(self) -> None:
+        super().__init__("CREATE TABLE seen (pid BLOB PRIMARY KEY) WITHOUT ROWID;")
+
+    def distinct(self, entities: Iterable[bytes]) -> Iterator[bytes]:
+        """Return each of the ids once."""
+        self._insert("INSERT OR IGNORE INTO seen VALUES (?)", ((pid,) for pid in entities))
+        return (pid for (pid,) in self._select("SELECT pid FROM seen"))

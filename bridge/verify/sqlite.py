@@ -19,31 +19,41 @@ from bridge.errors import SetupError
 from bridge.journals.orderings import other_ordering
 from bridge.journals.sqlite.functions import add_functions
 from bridge.journals.sqlite.session import sqlite_error
-from bridge.journals.sqlite.shape import has_text_ids
+from bridge.journals.sqlite.shape import has_text_ids, without_rowid
 from bridge.journals.sqlite.table import SqliteTable, quoted
-from bridge.verify.source import Numbers, RowState, SourceRow, text_of
+from bridge.verify.content import MAX_TEXT_BYTES, row_content
+from bridge.verify.source import Numbers, RowState, SourceEvent, source_event, text_of
+from bridge.verify.sqlite_payloads import PayloadDigests
 from bridge.verify.tags import tag_reader
 
 __all__ = ["SqliteSource"]
 
 _BRIDGE = """
-SELECT {key}, {number}, CAST(tags AS TEXT), ordering, NULL, 0, 0 FROM bridge_events
+SELECT {key}, {number}, {tags}, ordering, NULL, 0, 0, {payload}, {event_type}, timestamp_ms
+FROM (SELECT *, ordering AS row_id FROM bridge_events)
 WHERE {entities} AND {since}
 """
 # A copy without its row was committed, too: its owner deleted it, perhaps before it was relayed.
 _OUTBOX = """
-SELECT {key}, {number}, j.tags, o.ordering, j.moment, 0,
+SELECT {key}, {number}, {tags}, o.ordering, j.moment, 0,
        o.ordering IS NULL AND EXISTS (
          SELECT 1 FROM bridge_purged AS p WHERE p.persistence_id = j.persistence_id
-         AND j.sequence_nr BETWEEN p.first_nr AND p.last_nr)
-FROM {journal} AS j LEFT JOIN bridge_outbox AS o USING (persistence_id, sequence_nr)
+         AND j.sequence_nr BETWEEN p.first_nr AND p.last_nr),
+       {payload}, {event_type}, "timestamp"
+FROM {rows} AS j
+LEFT JOIN (SELECT persistence_id, sequence_nr, ordering FROM bridge_outbox) AS o
+USING (persistence_id, sequence_nr)
 WHERE {entities} AND {since}
 UNION ALL
-SELECT {key}, {number}, CAST(tags AS TEXT), ordering, NULL, 1, 0 FROM bridge_outbox AS o
+SELECT {key}, {number}, {tags}, ordering, NULL, 1, 0, NULL, NULL, NULL FROM bridge_outbox AS o
 WHERE {entities} AND {since} AND NOT EXISTS (
   SELECT 1 FROM {journal} AS j
   WHERE j.persistence_id = o.persistence_id AND j.sequence_nr = o.sequence_nr)
 """
+# A string, or 0 in place of one that is too long.
+_TEXT = (
+    "CASE WHEN length(CAST({column} AS BLOB)) > {max_bytes} THEN 0 ELSE CAST({column} AS TEXT) END"
+)
 _AMONG = "persistence_id IN (SELECT value FROM json_each(:entities))"
 _PURGED = "SELECT persistence_id, first_nr, last_nr FROM bridge_purged WHERE {entities}"
 # Purged events without a row: between two rows of their entity, behind its last one, or all of it.
@@ -76,8 +86,8 @@ WHERE {entities} GROUP BY persistence_id
 
 
 _Raw = tuple[Any, ...]
-"""Persistence id, sequence number, tags, ordering, time, whether the row is gone, and whether its
-copy was purged."""
+"""Persistence id, sequence number, tags, ordering, time, whether the row is gone, whether its copy
+was purged; `PayloadDigests.column`, type, and time in ms."""
 
 
 class SqliteSource:
@@ -89,7 +99,14 @@ class SqliteSource:
         cursor: where the relay stands; None: it never committed anything.
     """
 
-    def __init__(self, file: Path, table: SqliteTable, cursor: Cursor | None) -> None:
+    def __init__(
+        self,
+        file: Path,
+        table: SqliteTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        self.has_outbox = table.install is not None
         self._shown = f"{file} {table.table}"
         self._table = table
         self._meta = f"{table.table}_meta"
@@ -103,25 +120,33 @@ class SqliteSource:
             self._db.execute("BEGIN")
             self._db.execute("SELECT 1 FROM sqlite_master").fetchone()  # takes the snapshot
             add_functions(self._db)
+            self._digests = PayloadDigests(self._db, table, max_payload_bytes)
+            with_rowid = not without_rowid(self._db, table.table)
+            self._all_rows = journal = table.source_with_rowid if with_rowid else table.source
+            if has_text_ids(self._db, table):
+                journal = table.indexed_source(with_rowid=with_rowid)
             self._names = {
-                "journal": table.indexed_source if has_text_ids(self._db, table) else table.source,
+                "journal": journal,
+                "payload": self._digests.column,
+                "tags": _TEXT.format(column="tags", max_bytes=MAX_TEXT_BYTES),
+                "event_type": _TEXT.format(column="event_type", max_bytes=MAX_TEXT_BYTES),
                 "meta": quoted(self._meta),
                 "key": table.key,
                 "number": table.sql("read", "number"),
             }
 
-    def rows(self) -> Iterator[SourceRow]:
+    def rows(self) -> Iterator[SourceEvent]:
         """See the port."""
         return self._read(self._raw())
 
-    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceRow]:
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
         """See the port."""
         if earlier is not None and isinstance(earlier.position, SequencePosition):
             return self._read(self._raw(since=f"ordering > {earlier.position.after}"))
         raw = self._raw()
         return self._read(row for row in raw if _state(earlier, row) == RowState.PENDING)
 
-    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceRow]:
+    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
         """See the port."""
         return self._read(self._raw(_AMONG, entities=entities))
 
@@ -160,11 +185,17 @@ class SqliteSource:
         statement = _OUTBOX if self._table.install else _BRIDGE
         return self._stream(statement, chosen, since, entities)
 
-    def _read(self, rows: Iterable[_Raw]) -> Iterator[SourceRow]:
+    def _read(self, rows: Iterable[_Raw]) -> Iterator[SourceEvent]:
         for row in rows:
-            pid, seq, tags, _, _, gone, _ = row
+            pid, seq, tags, _, _, gone, _, payload, kind, time = row
+            content = None
+            if not gone and kind != 0:
+                with self._errors():
+                    digest = self._digests.of(payload)
+                content = row_content(self._table.shape, digest, kind, time)
+            known = None if tags == 0 else self._read_tags(tags)
             state = _state(self._cursor, row)
-            yield SourceRow(_key(pid), seq, self._read_tags(tags), state, bool(gone))
+            yield source_event((pid, seq), known, state, content, gone=bool(gone))
 
     def _stream(
         self,
@@ -173,7 +204,9 @@ class SqliteSource:
         since: str = "true",
         entities: Sequence[bytes] = (),
     ) -> Iterator[_Raw]:
-        text = statement.format(**self._names, entities=chosen, since=since)
+        # By the index, a row without a usable key would not match its copy.
+        rows = self._all_rows if chosen == since == "true" else self._names["journal"]
+        text = statement.format(**self._names, rows=rows, entities=chosen, since=since)
         ids = json.dumps([pid for one in entities if (pid := text_of(one)) is not None])
         with self._errors():
             yield from self._db.execute(text, {"entities": ids})
@@ -199,7 +232,7 @@ class SqliteSource:
 
 def _state(cursor: Cursor | None, row: _Raw) -> int:
     """State of a row as `cursor` tells it."""
-    pid, seq, _, ordering, time, _, purged = row
+    pid, seq, _, ordering, time, _, purged = row[:7]
     position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
     began = origin.after if isinstance(origin, SequencePosition) else 0
     if ordering is not None and ordering <= began:

@@ -1,27 +1,36 @@
-"""Stored tags → tags."""
+"""Parse stored tags."""
 
 from collections.abc import Callable
+from functools import lru_cache
 
-from bridge.journals.layouts import readable_tags
+from bridge.core.rows import UnreadableRow
+from bridge.journals.layouts import row_maker
 from bridge.layouts import Layout
 
-__all__ = ["TagReader", "tag_reader"]
+__all__ = ["TagReader", "tag_reader", "valid_tags"]
 
-TagReader = Callable[[str | None], tuple[str, ...]]
+TagReader = Callable[[str | None], tuple[str, ...] | None]
 
 _MAX_CACHED = 10_000
+_MAX_CACHED_LENGTH = 1_000
 
 
 def tag_reader(shape: Layout | None) -> TagReader:
-    """Reader of a journal's tags, as its source gives them; none where they cannot be read."""
-    known: dict[str | None, tuple[str, ...]] = {}
+    """Return the parser for a journal's tags; it gives None for tags that cannot be read."""
+    make = row_maker(shape)
 
-    def read(text: str | None) -> tuple[str, ...]:
-        tags = known.get(text)
-        if tags is None:
-            if len(known) >= _MAX_CACHED:
-                known.clear()
-            tags = known[text] = tuple(readable_tags(shape, text)) if text else ()
-        return tags
+    def parse(text: str | None) -> tuple[str, ...] | None:
+        row = make(("", 0, None, 0, text, 0, None, None, None), None)
+        return None if isinstance(row, UnreadableRow) else valid_tags(row.tags)
 
-    return read
+    cached = lru_cache(_MAX_CACHED)(parse)
+    return lambda text: parse(text) if text and len(text) > _MAX_CACHED_LENGTH else cached(text)
+
+
+def valid_tags(tags: tuple[str, ...]) -> tuple[str, ...] | None:
+    """Return the tags; None if one of them is not Unicode, so that it has no topic name."""
+    try:
+        "".join(tags).encode()
+    except UnicodeEncodeError:
+        return None
+    return tags

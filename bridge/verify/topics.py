@@ -11,6 +11,7 @@ from bridge.errors import UnavailableError
 from bridge.kafka.faults import error_of, made
 from bridge.kafka.partition_logs import PartitionLogs
 from bridge.kafka.settings import KafkaSettings
+from bridge.verify.content import RecordContent, record_content
 from bridge.verify.meter import Meter, unseen
 
 __all__ = ["Spans", "TopicRecord", "read_records", "read_spans"]
@@ -42,6 +43,7 @@ class TopicRecord(NamedTuple):
         sequence_nr: None when the record is not one of ours; then `problem` says why.
         late: 1 when the record is marked as breaking its entity's order.
         content: see :func:`bridge.envelope.content.content_of`; 0 unless it was asked for.
+        parts: the content as `verify` compares it; None unless it was requested.
     """
 
     topic: str
@@ -52,6 +54,7 @@ class TopicRecord(NamedTuple):
     late: int
     problem: str | None
     content: int = 0
+    parts: RecordContent | None = None
 
 
 def read_spans(settings: KafkaSettings, partitions: Mapping[str, int]) -> Spans:
@@ -72,6 +75,7 @@ def read_records(
     meter: Meter = unseen,
     *,
     contents: bool = False,
+    parts: bool = False,
 ) -> Iterator[TopicRecord]:
     """Committed records of the spans; offsets rise within a partition.
 
@@ -79,7 +83,7 @@ def read_records(
 
     Args:
         wants: whether a record of this topic, partition and key is asked for; None: each is.
-        contents: whether the records' contents are wanted.
+        contents, parts: whether these fields of the records are wanted.
 
     Raises:
         UnavailableError: the brokers give nothing for a minute, or cannot be asked.
@@ -102,7 +106,7 @@ def read_records(
                 if not at_end and offset < end:
                     key = message.key()
                     if wants is None or wants(topic, partition, key):
-                        record = _record(message, topic, partition, offset, key)
+                        record = _record(message, (topic, partition, offset), key, parts)
                         yield _with_content(record, message) if contents else record
                 if offset >= end - (not at_end):
                     del unread[topic, partition]
@@ -148,12 +152,13 @@ def _place(message: Message) -> tuple[str, int, int]:
 
 
 def _record(
-    message: Message, topic: str, partition: int, offset: int, key: bytes | None
+    message: Message, place: tuple[str, int, int], key: bytes | None, parts: bool
 ) -> TopicRecord:
     headers = dict(cast("list[tuple[str, bytes | None]]", message.headers() or ()))
     number, problem = _number(key, headers)
     late = int("bridge_late" in headers)
-    return TopicRecord(topic, partition, offset, key, number, late, problem)
+    content = record_content(message.value(), headers) if parts else None
+    return TopicRecord(*place, key, number, late, problem, 0, content)
 
 
 def _with_content(record: TopicRecord, message: Message) -> TopicRecord:
@@ -170,7 +175,8 @@ def _number(
         return None, "it has no key"
     if sequence is None or event_id is None:
         return None, "it has no header ce_id or ce_sequence"
-    if not sequence.isdigit() or len(sequence) > 20 or int(sequence) >= 2**63:
+    digits = sequence.removeprefix(b"-")
+    if not digits.isdigit() or len(sequence) > 20 or not -(2**63) <= int(sequence) < 2**63:
         return None, f"ce_sequence is no sequence number: {sequence[:40]!r}"
     if event_id != b"%b/%d" % (key, int(sequence)):
         return None, "ce_id does not name the event of key and ce_sequence"

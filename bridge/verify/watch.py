@@ -46,6 +46,7 @@ class Watch:
             only what is new, to 1, everything each time.
         meter: is told how far a round is.
         brokers: in place of the configured ones.
+        keys_only: leave out payloads, types and times.
     """
 
     def __init__(
@@ -55,7 +56,10 @@ class Watch:
         sample: float,
         meter: Meter = unseen,
         brokers: Brokers | None = None,
+        *,
+        keys_only: bool = False,
     ) -> None:
+        self._keys_only = keys_only
         self._config = config
         self._journal = journal
         self._sample = sample
@@ -80,12 +84,12 @@ class Watch:
             BridgeError: database or brokers cannot be read; what was not compared then is compared
                 by the next round.
         """
-        report = Report(self._journal, self._told)
         moment = look(self._config, self._journal, self._brokers)
         shares = share = 0
         if self._sample:
             shares = number_of_shares(self._sample, moment.partitions.values())
             share = (self._first + self._rounds) % shares
+        report = Report(self._journal, self._told, shares, keys_only=self._keys_only)
         if shares != 1:
             self._news.look(moment, report, self._suspects, self._meter)
         selection = self._suspects.with_share(share, shares)

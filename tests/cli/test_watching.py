@@ -30,6 +30,6 @@ def test_an_interrupt_that_is_swallowed_ends_it_behind_the_round(
     watch = MagicMock()
     watch.__enter__.return_value = watch
     watch.round.side_effect = signalled
-    monkeypatch.setattr("bridge.verify.watch.Watch", lambda *_: watch)
+    monkeypatch.setattr("bridge.verify.watch.Watch", lambda *_, **__: watch)
     monkeypatch.setattr(watching, "json_lines", lambda _: [])
     assert watching.watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)

@@ -31,8 +31,9 @@ Headers = list[tuple[str, str | bytes | None]]
 
 
 def ours(pid: str, seq: int, *more: tuple[str, str]) -> Headers:
-    """The headers that tell which event a record is."""
-    return [("ce_id", f"{pid}/{seq}"), ("ce_sequence", f"{seq:020d}"), *more]
+    """Return the headers of an event that `Shop.append` has written in layout `bridge`."""
+    content = [("ce_type", "happened"), ("ce_time", "2023-11-14T22:13:20.000Z")]
+    return [("ce_id", f"{pid}/{seq}"), ("ce_sequence", f"{seq:020d}"), *content, *more]
 
 
 @dataclass
@@ -48,7 +49,7 @@ class Shop:
 
     def configure(
         self,
-        journal: Mapping[str, str] | None = None,
+        journal: Mapping[str, Any] | None = None,
         topics: Mapping[str, Any] | None = None,
         shards: int = 1,
     ) -> None:
@@ -108,21 +109,21 @@ class Shop:
             {"bootstrap.servers": self.servers, "partitioner": "murmur2_random", "log_level": 0}
         )
         where = PARTITION_UA if partition is None else partition
-        producer.produce(self.topic(tag), key=pid, value=b"{}", headers=headers, partition=where)
+        producer.produce(self.topic(tag), key=pid, value=b'""', headers=headers, partition=where)
         wait_until(lambda: producer.flush(1) == 0, 60, "the record is delivered")
 
-    def verify(self, code: int) -> dict[str, Any]:
+    def verify(self, code: int, *flags: str) -> dict[str, Any]:
         """The report of `verify --json`, which must end with `code`."""
         self.capsys.readouterr()
-        ended = run(["-c", str(self.file), "verify", "--json"])
+        ended = run(["-c", str(self.file), "verify", "--json", *flags])
         out, err = self.capsys.readouterr()
         assert ended == code, f"{ended}\n{out}\n{err}"
         report = json.loads(out)
         assert isinstance(report, dict)
         return report
 
-    def differences(self, code: int) -> dict[str, int]:
+    def differences(self, code: int, *flags: str) -> dict[str, int]:
         """The counts that are not 0, without the totals."""
-        report = self.verify(code)
+        report = self.verify(code, *flags)
         totals = ("rows", "records", "shares")
         return {k: v for k, v in report.items() if isinstance(v, int) and v and k not in totals}

@@ -2,7 +2,15 @@
 
 import pytest
 
-from bridge.verify.compare import Expected, Found, Outcome, inversions, match, noting_disorder
+from bridge.verify.compare import (
+    Expected,
+    Found,
+    Outcome,
+    differing_parts,
+    inversions,
+    match,
+    noting_disorder,
+)
 from bridge.verify.source import RowState
 
 EXPECTED, PENDING, BEFORE = RowState.EXPECTED, RowState.PENDING, RowState.BEFORE_START
@@ -39,7 +47,7 @@ def at_home(_topic: int, _entity: bytes) -> int:
     ],
 )
 def test_outcomes(expected: list[Expected], found: list[Found], outcomes: list[Outcome]) -> None:
-    assert [outcome for outcome, _ in match(expected, found)] == outcomes
+    assert [outcome for outcome, _, _ in match(expected, found)] == outcomes
 
 
 @pytest.mark.parametrize(
@@ -61,6 +69,24 @@ def test_inversions(found: list[Found], offsets: list[int]) -> None:
         list(noting_disorder(by_number, at_home, lambda *entity: noted.append(entity))) == by_number
     )
     assert bool(noted) == (found != by_number or bool(offsets))
+
+
+@pytest.mark.parametrize(
+    ("row", "parts"),
+    [
+        ((1, 2, 30, 0), ()),
+        ((1, None, None, 0), ()),
+        ((1, 2, 29, 1), ()),
+        ((1, 2, 29, 0), ("time",)),
+        ((1, 2, 31, 1), ("time",)),
+        ((7, 7, 30, 0), ("payload", "type")),
+    ],
+)
+def test_only_stored_parts_count_and_a_time_may_be_rounded_up(
+    row: tuple[int, int | None, int | None, int], parts: tuple[str, ...]
+) -> None:
+    record = Found(0, b"a", 1, 0, 0, 0, 1, 2, 30)
+    assert differing_parts(Expected(0, b"a", 1, EXPECTED, 0, *row), record) == parts
 
 
 def test_of_equal_keys_the_one_in_the_right_partition_comes_first() -> None:

@@ -1,7 +1,7 @@
 """A MariaDB or MySQL journal as `bridge verify` sees it."""
 
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 
@@ -10,6 +10,7 @@ from bridge.core.id_ranges import IdRanges
 from bridge.core.positions import GapsPosition, HistoryPosition, Position, SequencePosition
 from bridge.errors import OperatorError
 from bridge.verify import mysql
+from bridge.verify.content import record_content
 from bridge.verify.mysql import MysqlSource
 from bridge.verify.source import RowState, SourceRow
 from tests.journals.mysql.subject import ACTOR_TS, BRIDGE, MysqlSubject
@@ -71,6 +72,24 @@ def test_chosen_entities_are_told_apart_byte_by_byte(foreign: MysqlSubject) -> N
         ]
         assert dict(source.kept_from([b"old", b"new", b"nobody"])) == {b"old": 2, b"new": 2}
         assert (list(source.rows_of([])), list(source.kept_from([]))) == ([], [])
+
+
+def test_a_page_may_end_between_two_rows_with_one_key(foreign: MysqlSubject) -> None:
+    foreign.run("ALTER TABLE events DROP PRIMARY KEY")
+    foreign.run("INSERT INTO events SELECT * FROM events WHERE sequence_nr = 2")
+    with _source(foreign) as source:
+        assert [key for key in _keys(source.rows()) if key[1] == 2] == [
+            *[("new", 2)] * 2,
+            *[("old", 2)] * 2,
+        ]
+
+
+def test_new_rows_have_the_content_of_the_table(foreign: MysqlSubject) -> None:
+    foreign.run("UPDATE events SET payload = 'redacted'")
+    cursor = _cursor(GapsPosition(0))
+    with closing(MysqlSource(foreign.url, foreign.table, cursor, 100)) as source:
+        found = {row.content[0] for row in source.rows_since(cursor) if row.content}
+    assert found == {record_content(b"redacted", {})[0]}
 
 
 def test_two_readings_may_go_on_side_by_side(foreign: MysqlSubject) -> None:

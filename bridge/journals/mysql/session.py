@@ -97,10 +97,12 @@ class Session:
         with self._executed(statement, None) as cursor:
             return [(name, kind, width) for name, kind, _, width, *_ in cursor.description]
 
-    def blocks(self, statement: str, size: int) -> Iterator[Rows]:
+    def blocks(
+        self, statement: str, size: int, params: Mapping[str, object] | None = None
+    ) -> Iterator[Rows]:
         """Yield the rows of a query, `size` at a time; the session is busy until the last."""
         streaming = import_module(f"{self._driver.__name__}.cursors").SSCursor
-        with self._executed(statement, None, streaming) as cursor:
+        with self._executed(statement, params, streaming) as cursor:
             while block := cursor.fetchmany(size):
                 yield block
 

@@ -95,14 +95,14 @@ class SqliteTable:
         """The same with a column `row_id`; not for a table WITHOUT ROWID."""
         return self._source({"row_id": "raw.rowid"})
 
-    @property
-    def indexed_source(self) -> str:
-        """The same with the key columns as they are, so that joins use their index.
+    def indexed_source(self, *, with_rowid: bool = False) -> str:
+        """Return the same with the key columns as they are, so that joins use their index.
 
         It needs `has_text_ids`. A row with an unusable key does not match its copy here.
         """
         pid, *_, number = key_columns(self.shape) if self.shape else ("", "")
         native = {"persistence_id": pid, "sequence_nr": number}
+        native |= {"row_id": "rowid"} if with_rowid else {}
         return self._source({name: f"raw.{quoted(column)}" for name, column in native.items()})
 
     @property

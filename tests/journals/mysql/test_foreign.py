@@ -21,6 +21,7 @@ from tests.journals.dumps import schema_dump
 from tests.journals.foreign_layouts import TAGS, Event, ForeignLayout, events_of, require_same
 from tests.journals.mysql.foreign import DEBEZIUM, LAYOUTS, PEKKO
 from tests.journals.mysql.subject import Client, MysqlSubject
+from tests.verify.contents import MAX_PAYLOAD, require_same_content
 from tests.waiting import wait_until
 
 _LONG_ID = "order-" + "🙂" * 249
@@ -80,13 +81,14 @@ def test_a_journal_arrives_whole(subject: _Subject) -> None:
         require_same(layout, row, event)
     assert reading.poll() == []
     assert subject.installer().bypassed(10) == 0
-    with closing(MysqlSource(subject.url, subject.table, reading.cursor)) as source:
+    with closing(MysqlSource(subject.url, subject.table, reading.cursor, MAX_PAYLOAD)) as source:
+        require_same_content(source, found)
         verified = [
             (pid.decode(), nr, set(tags), state, gone)
             for pid, nr, tags, state, gone in source.rows()
         ]
     assert sorted(verified) == sorted(
-        (row.persistence_id, row.sequence_nr, set(row.tags), RowState.EXPECTED, not layout.numbered)
+        (row.persistence_id, row.sequence_nr, set(row.tags), RowState.EXPECTED, False)
         for row in found
     )
     with closing(MysqlHealth(APP, NAME, subject.url, subject.table)) as health:
@@ -210,3 +212,17 @@ def test_waiting_events_that_cannot_be_copied_in_order_are_refused(
     subject.table = replace(subject.table, columns=replace(DEBEZIUM.shape, id="n"))
     subject.installer().install(None)
     assert [row.payload for row in Reading(subject, WIDE).poll()] == [b"2", b"1"]
+
+
+def test_verify_sees_an_unnumbered_row_without_a_copy(outbox_table: _Subject) -> None:
+    subject = outbox_table
+    subject.installer().install(None)
+    subject.write(*events_of(["a"])[:2])
+    subject.run("UPDATE outbox SET payload = '[]' LIMIT 1")
+    with closing(MysqlSource(subject.url, subject.table, None, MAX_PAYLOAD)) as source:
+        for rows in (source.rows(), source.rows_of([b"a"])):
+            assert sorted((row.state, row.gone) for row in rows) == [
+                (RowState.PENDING, False),
+                (RowState.PENDING, True),
+                (RowState.NOT_COPIED, False),
+            ]

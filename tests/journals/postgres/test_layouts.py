@@ -27,6 +27,7 @@ from tests.journals.foreign_layouts import (
     require_same,
 )
 from tests.journals.postgres.subject import PostgresSubject
+from tests.verify.contents import MAX_PAYLOAD, require_same_content
 
 _CASES = [(layout, how) for layout in LAYOUTS for how in layout.ways]
 _NAMES = [f"{layout.name}-{how}" for layout, how in _CASES]
@@ -56,7 +57,7 @@ class _Subject(PostgresSubject):
     def source(self, cursor: Cursor) -> PostgresSource:
         """What `verify` reads."""
         kind = PostgresWalSource if self.table.reader else PostgresSource
-        return self.closed_later(kind(self.url, self.table, cursor))
+        return self.closed_later(kind(self.url, self.table, cursor, MAX_PAYLOAD))
 
     def write(self, pid: str, nr: int, payload: str, ms: int) -> None:
         event = Event(pid, nr, payload, ms)
@@ -90,6 +91,7 @@ def test_a_journal_arrives_whole(subject: _Subject) -> None:
     for row, event in zip(found, written, strict=True):
         require_same(layout, row, event)
     assert reading.poll() == []
+    require_same_content(subject.source(reading.cursor), found)
     verified = [
         (pid.decode(), nr, set(tags), state, gone)
         for pid, nr, tags, state, gone in subject.source(reading.cursor).rows()
@@ -97,7 +99,7 @@ def test_a_journal_arrives_whole(subject: _Subject) -> None:
     noted = 2 if layout.shape.updates_rows and subject.table.install == "outbox" else 0
     states = [RowState.PURGED] * noted + [RowState.EXPECTED] * (len(found) - noted)
     assert sorted(verified) == sorted(
-        (row.persistence_id, row.sequence_nr, set(row.tags), state, not layout.numbered)
+        (row.persistence_id, row.sequence_nr, set(row.tags), state, False)
         for row, state in zip(found, states, strict=True)
     )
 

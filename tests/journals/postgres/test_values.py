@@ -16,6 +16,7 @@ from bridge.verify.postgres import PostgresSource
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.postgres.application import EVENTS, MakeApplication, payloads, problems
 from tests.services import PostgresServer
+from tests.verify.contents import MAX_PAYLOAD, require_same_content
 
 WAYS = ("outbox", "columns", "gaps")
 SMALL = PageLimits(max_rows=7, max_bytes=4_000, event=EventLimits(20_000, 10_000))
@@ -85,7 +86,9 @@ def test_every_row_is_delivered_once(application: MakeApplication, how: str, see
     assert app.findings("error") == ""
     assert app.installer().bypassed(10) == 0
     app.health().tags(1_000, 100)
-    verified = app.closed_later(PostgresSource(app.url, app.table, reading.cursor)).entities()
+    source = app.closed_later(PostgresSource(app.url, app.table, reading.cursor, MAX_PAYLOAD))
+    require_same_content(source, rows)
+    verified = source.entities()
     assert {pid.decode() for pid in verified} == {row.persistence_id for row in rows}
     if how == "outbox":
         app.purge(reading, rows[-3:])

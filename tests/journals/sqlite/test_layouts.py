@@ -21,6 +21,7 @@ from bridge.journals.sqlite.table import SqliteTable
 from bridge.verify.source import RowState
 from bridge.verify.sqlite import SqliteSource
 from tests.contracts.journal_subject import APP, NAME, WIDE, JournalSubject, Reading
+from tests.verify.contents import MAX_PAYLOAD, require_same_content
 
 _PAYLOADS = (b'{"a": "\xf0\x9f\x99\x82"}', b"\0\xff" * 524_288, b"")
 
@@ -48,7 +49,8 @@ class _Subject(JournalSubject):
             ).fetchall()
 
     def require_verified(self, cursor: Cursor, rows: list[JournalRow]) -> None:
-        source = SqliteSource(self.path, self.table, cursor)
+        source = SqliteSource(self.path, self.table, cursor, MAX_PAYLOAD)
+        require_same_content(source, rows)
         expected = [
             (row.persistence_id.encode(), row.sequence_nr, set(row.tags), RowState.EXPECTED, False)
             for row in rows

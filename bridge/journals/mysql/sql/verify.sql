@@ -2,30 +2,70 @@
 -- each from its place on, so that several can be read side by side over one connection. {chosen} is a
 -- condition on persistence_id, or TRUE; {chosen_rows} is the same for the journal.
 
+-- name: text
+-- As bytes, which no driver fails to decode, and one more than may be fetched.
+LEFT(CONVERT(CONVERT({value} USING utf8mb4) USING binary), {max_bytes} + 1)
+
+-- name: digest
+IF(payload IS NULL, '', IF(OCTET_LENGTH(payload) <= {max_bytes}, SHA2(payload, 256), NULL))
+
 -- name: events
-SELECT {read_id}, sequence_nr, CONVERT(CONVERT(tags USING utf16) USING utf8mb4), ordering,
-       NULL, 0, 0
+SELECT {read_id}, sequence_nr, {tag_bytes}, ordering, NULL, 0, 0, {digest}, {type_bytes}, {time}
 FROM {read_table} FORCE INDEX (PRIMARY)
 WHERE ordering > %(after)s AND {chosen} ORDER BY ordering LIMIT %(limit)s
 
+-- name: after_key
+(%(pid)s IS NULL OR {paged_id} > %(pid)s OR ({paged_id} = %(pid)s AND raw_nr > %(seq)s))
+
+-- name: at_key
+{paged_id} = %(pid)s AND raw_nr = %(seq)s
+
+-- name: page_by_key
+(SELECT persistence_id, sequence_nr, moment, {paged_id} AS paged_id, {tag_bytes} AS tags,
+        {digest} AS digest, {type_bytes} AS event_type, {time} AS time_ms
+ FROM {journal} AS source
+ WHERE {keys} AND {chosen_rows} AND persistence_id NOT LIKE 'bridge-invalid-key:%%'
+ ORDER BY {paged_id}, raw_nr LIMIT %(limit)s)
+
 -- name: journal
-SELECT {exact_id}, journal.sequence_nr, CONVERT(CONVERT(journal.tags USING utf16) USING utf8mb4),
-       copied.ordering, journal.moment, 0, copied.ordering IS NULL AND {was_purged}
-FROM (SELECT persistence_id, sequence_nr, tags, moment, {paged_id} AS paged_id FROM {journal} AS source
-      WHERE (%(pid)s IS NULL OR {paged_id} > %(pid)s OR ({paged_id} = %(pid)s AND raw_nr > %(seq)s))
-        AND {chosen_rows} AND persistence_id NOT LIKE 'bridge-invalid-key:%%'
-      ORDER BY {paged_id}, raw_nr LIMIT %(limit)s) AS journal
+SELECT {exact_id}, journal.sequence_nr, journal.tags, copied.ordering, journal.moment, 0,
+       copied.ordering IS NULL AND {was_purged}, journal.digest, journal.event_type, journal.time_ms
+FROM {page} AS journal
 LEFT JOIN {read_table} AS copied
   ON copied.persistence_id = {exact_id} AND copied.sequence_nr = journal.sequence_nr
 ORDER BY journal.paged_id, journal.sequence_nr
 
+-- name: unnumbered
+-- Rows without sequence numbers have no index to page by, so this is read as a stream.
+SELECT {exact_id}, known.number, journal.tags, copied.ordering, known.number, 0,
+       copied.ordering IS NULL, journal.digest, journal.event_type, journal.time_ms,
+       journal.event_key IS NULL
+FROM (SELECT persistence_id, event_key, {tag_bytes} AS tags, {digest} AS digest,
+             {type_bytes} AS event_type, {time} AS time_ms
+      FROM {waiting} AS source WHERE {chosen_rows}) AS journal
+LEFT JOIN {keys_table} AS known ON known.event_key = journal.event_key
+LEFT JOIN {read_table} AS copied
+  ON copied.persistence_id = {exact_id} AND copied.sequence_nr = known.number
+
+-- name: no_keys
+(SELECT CAST(NULL AS BINARY) AS event_key, 0 AS number)
+
+-- name: unnumbered_copies
+-- Those without a row. DISTINCT makes the server scan the journal once, not once for each copy.
+SELECT {read_id}, sequence_nr, {copied_tag_bytes}, ordering, NULL, 1, 0, NULL, NULL, NULL
+FROM {read_table}
+LEFT JOIN (SELECT DISTINCT known.number FROM {waiting} AS source
+           JOIN {keys_table} AS known ON known.event_key = source.event_key
+           WHERE {chosen_rows}) AS kept ON kept.number = ordering
+WHERE ordering > 0 AND kept.number IS NULL AND {chosen}
+
 -- name: copies
 -- A copy without the journal's row was committed, too: its owner deleted it, perhaps before it was
 -- relayed. {native_id} is compared as the journal does it, by its index.
-SELECT copied.persistence_id, copied.sequence_nr, copied.tags, copied.ordering, NULL,
-       journal.sequence_nr IS NULL, 0
-FROM (SELECT {read_id} AS persistence_id, sequence_nr, ordering,
-             CONVERT(CONVERT({copied_tags} USING utf16) USING utf8mb4) AS tags
+SELECT copied.persistence_id, copied.sequence_nr,
+       IF(journal.sequence_nr IS NULL, copied.copied_tags, {tag_bytes}), copied.ordering, NULL,
+       journal.sequence_nr IS NULL, 0, {digest}, {type_bytes}, {time}
+FROM (SELECT {read_id} AS persistence_id, sequence_nr, ordering, {copied_tag_bytes} AS copied_tags
       FROM {read_table} FORCE INDEX (PRIMARY)
       WHERE ordering > %(after)s AND {chosen} ORDER BY ordering LIMIT %(limit)s) AS copied
 LEFT JOIN {journal} AS journal
@@ -76,12 +116,10 @@ GROUP BY {exact_id}
 
 -- name: listed_events
 -- When each row was committed, if that is behind the place in the binary log that was listed from.
-SELECT {exact_id}, journal.sequence_nr, CONVERT(CONVERT(journal.tags USING utf16) USING utf8mb4),
-       CONCAT(listed.transactions, ' ', listed.number), journal.moment, 0, {is_history}
-FROM (SELECT persistence_id, sequence_nr, tags, moment, {paged_id} AS paged_id FROM {journal} AS source
-      WHERE (%(pid)s IS NULL OR {paged_id} > %(pid)s OR ({paged_id} = %(pid)s AND raw_nr > %(seq)s))
-        AND {chosen_rows} AND persistence_id NOT LIKE 'bridge-invalid-key:%%'
-      ORDER BY {paged_id}, raw_nr LIMIT %(limit)s) AS journal
+SELECT {exact_id}, journal.sequence_nr, journal.tags,
+       CONCAT(listed.transactions, ' ', listed.number), journal.moment, 0, {is_history},
+       journal.digest, journal.event_type, journal.time_ms
+FROM {page} AS journal
 LEFT JOIN bridge_listed AS listed
   ON listed.persistence_id = {stored_id} AND listed.sequence_nr = journal.sequence_nr
 ORDER BY journal.paged_id, journal.sequence_nr

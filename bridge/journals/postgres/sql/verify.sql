@@ -1,27 +1,72 @@
 -- The journal's side of `bridge verify`. Nothing here is shared with the reading side, so that a
--- fault there cannot hide itself. States: 0 expected, 1 pending, 2 before the start, 3 purged.
+-- fault there cannot hide itself. States: 0 expected, 1 pending, 2 before the start, 3 purged,
+-- 4 not copied, 5 unidentified.
 -- {entities}, {stored} and {since} narrow the rows down, or are `true`.
 
--- name: rows_bridge
-SELECT persistence_id::text, sequence_nr, array_to_json(tags)::text, {state}, false
-FROM {journal} AS placed
-WHERE {stored} AND {since}
+-- name: compared
+-- Tags, whether they were fetched, the payload's digest, type and time. {digest} is NULL unless the
+-- payload and the type can be read.
+CASE WHEN {tags_fit} THEN {tags} END AS tag_text, {tags_fit} AS tags_fit,
+CASE WHEN {type_fits} THEN {digest} END AS digest,
+CASE WHEN {type_fits} THEN event_type::text END AS type_text, {time}::bigint AS time_ms
 
--- name: rows_columns
-SELECT persistence_id::text, sequence_nr, tags::text, {state}, false
+-- name: fits
+((octet_length({text}) > {max_bytes} OR {invalid}) IS NOT TRUE)
+
+-- name: digest_of_bytes
+CASE WHEN {payload} IS NULL THEN ''::bytea
+     WHEN octet_length({payload}) <= {max_bytes} THEN sha256({payload}) END
+
+-- name: digest_of_text
+CASE WHEN payload IS NULL THEN ''::bytea WHEN {fits} THEN sha256(convert_to(payload, 'UTF8')) END
+
+-- name: digest_of_either
+CASE WHEN binary_payload IS NULL THEN {payload} ELSE {binary_payload} END
+
+-- name: rows
+SELECT persistence_id::text, sequence_nr, {state}, false, {compared}
 FROM {journal} AS placed
 WHERE {stored} AND {since}
 
 -- name: rows_outbox
 -- A copy without its row was committed, too: its owner deleted it, perhaps before it was relayed.
 SELECT coalesce(journal.persistence_id, placed.persistence_id)::text,
-       coalesce(journal.sequence_nr, placed.sequence_nr),
-       CASE WHEN journal.persistence_id IS NULL THEN placed.tags ELSE journal.tags END::text,
-       {state}, journal.persistence_id IS NULL
-FROM (SELECT * FROM {journal} AS source WHERE {stored}) AS journal
-FULL JOIN (SELECT * FROM {outbox} AS source WHERE {stored}) AS placed
-  ON placed.persistence_id = journal.persistence_id AND placed.sequence_nr = journal.sequence_nr
+       coalesce(journal.sequence_nr, placed.sequence_nr, 0),
+       coalesce(journal.unnumbered, {state}), journal.persistence_id IS NULL,
+       CASE WHEN journal.persistence_id IS NULL THEN placed.tag_text ELSE journal.tag_text END,
+       coalesce(journal.tags_fit, placed.tags_fit), journal.digest, journal.type_text,
+       journal.time_ms
+FROM {rows} AS journal
+FULL JOIN (SELECT persistence_id, sequence_nr, txid, ordering, {copied}
+           FROM {outbox} AS source WHERE {stored}) AS placed
+  ON placed.persistence_id = journal.persistence_id COLLATE "C"
+ AND placed.sequence_nr = journal.sequence_nr
 WHERE {since}
+
+-- name: numbered_rows
+(SELECT persistence_id, sequence_nr, moment, NULL::int AS unnumbered, {compared}
+ FROM {journal} AS source WHERE {stored})
+
+-- name: unnumbered_rows
+-- A row has the number of its first copy. If a copy had no identity, it may have been any row's.
+(SELECT persistence_id, known.nr AS sequence_nr, known.nr AS moment,
+        CASE WHEN known.nr IS NOT NULL THEN NULL
+             WHEN event_key IS NULL OR EXISTS (SELECT FROM {keys} AS k WHERE k.event_key IS NULL)
+             THEN 5 ELSE 4 END AS unnumbered, {compared}
+ FROM {journal} AS source, LATERAL (SELECT {number} AS nr OFFSET 0) AS known WHERE {stored})
+
+-- name: number_by_key
+coalesce((SELECT min(first_nr) FROM {purged} WHERE purged_key = source.event_key),
+         (SELECT min(sequence_nr) FROM {outbox} AS copied WHERE copied.event_key = source.event_key))
+
+-- name: has_keys
+SELECT count(*) = 2 FROM pg_attribute
+WHERE (attrelid, attname) IN (({outbox}::regclass, 'event_key'), ({purged}::regclass, 'purged_key'))
+
+-- name: with_new_copies
+-- Keeps the server from hashing the payloads of other entities.
+stored_id IN (SELECT stored_id FROM {outbox} AS copied
+              WHERE txid >= pg_snapshot_xmin({old}::pg_snapshot))
 
 -- name: state
 -- Behind the place in a window in progress, or in no snapshot of the cursor: pending.

@@ -1,0 +1,42 @@
+"""Check that the queries of `verify` see the content that the relay would publish."""
+
+from collections.abc import Iterable
+
+from bridge.core.limits import EventLimits
+from bridge.core.rows import JournalRow, UnreadableRow
+from bridge.envelope.headers import HeaderFactory, ReservedHeaderError
+from bridge.verify.compare import Expected, Found, differing_parts
+from bridge.verify.content import record_content
+from bridge.verify.source import VerifySource
+
+__all__ = ["MAX_PAYLOAD", "differences", "require_same_content"]
+
+MAX_PAYLOAD = EventLimits().payload_bytes
+
+
+def differences(source: VerifySource, rows: Iterable[JournalRow]) -> dict[tuple[str, int], str]:
+    """Return the differing parts for each of the relay's rows that can be published."""
+    events = {event[:2]: event for event in source.rows()}
+    found = {}
+    for row in rows:
+        if isinstance(row, UnreadableRow) or row.payload is None:
+            continue
+        try:
+            key, _, headers, _ = HeaderFactory("").envelope(row)
+            encoded = {name: v if isinstance(v, bytes) else v.encode() for name, v in headers}
+        except (ReservedHeaderError, UnicodeEncodeError):
+            continue
+        content = events[key, row.sequence_nr].content
+        parts: tuple[str, ...] = ("unknown",)
+        if content is not None:
+            record = Found(0, key, 0, 0, 0, 0, *record_content(row.payload, encoded))
+            parts = differing_parts(Expected(0, key, 0, 0, 0, *content), record)
+        found[row.persistence_id, row.sequence_nr] = ", ".join(parts)
+    return found
+
+
+def require_same_content(source: VerifySource, rows: Iterable[JournalRow]) -> None:
+    """Assert that there are such rows, and that none differs."""
+    found = differences(source, rows)
+    assert found
+    assert {key: parts for key, parts in found.items() if parts} == {}
