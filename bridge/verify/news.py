@@ -147,7 +147,7 @@ class News:
                 for finding in comparison.findings(source, meter):
                     if self._is_odd(finding):
                         suspects.add(finding.entry.persistence_id)
-                    elif finding.kind in _COUNTED:
+                    elif finding.kind in _COUNTED and self._last is not None:
                         report.add(finding.kind, comparison.example(finding))
             finally:
                 source.close()

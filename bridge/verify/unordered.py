@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
 from bridge.core.cursor import Cursor
+from bridge.core.limits import STAND_IN_PREFIX
 from bridge.core.published import NOTHING_PUBLISHED
 from bridge.core.rows import JournalRow, UnreadableRow
 from bridge.errors import SetupError
@@ -112,5 +113,6 @@ class UnorderedSource(ABC):
             heads = {} if self._heads is None else self._heads.of(entities)
             for pid, number, tags, content in block:
                 taken = heads.get(pid, NOTHING_PUBLISHED).took(number)
+                taken = taken or pid.startswith(STAND_IN_PREFIX)  # no relay will ever take it
                 state = RowState.PURGED if taken else RowState.PENDING
                 yield source_event((pid, number), tags, state, content)

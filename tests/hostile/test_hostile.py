@@ -35,7 +35,7 @@ _HOSTILITIES = {
     "savepoint undone",
     "slow",
 }
-_DIFFERENCES = ("missing", "duplicated", "inverted", "unexpected")
+_DIFFERENCES = ("missing", "duplicated", "inverted", "unexpected", "changed", "repeated_key")
 
 
 def _name(value: object) -> str | None:

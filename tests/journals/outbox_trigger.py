@@ -19,6 +19,7 @@ from bridge.verify.source import VerifySource
 from tests.contracts.journal_history import ForeignSubject
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.contracts.outbox import OutboxSubject, parked, purge
+from tests.verify.contents import require_same_content
 
 __all__ = ["TriggerContract", "TriggerSubject", "frozen_statements", "odd_rows", "reasons"]
 
@@ -121,7 +122,7 @@ class TriggerContract:
         assert all(len(pid.encode()) <= 2_048 for pid, _ in [*keys(rows), *reading.recent])
         assert subject.installer().bypassed(10) == 0
         with closing(subject.source(reading)) as source:
-            assert len(list(source.rows())) >= reasons(rows).count(None)
+            require_same_content(source, rows)
         waiting = [row for row in rows[50:] if isinstance(row, UnreadableRow)]
         purge(subject.outbox(), reading.cursor, [parked(p, n, n) for p, n in keys(waiting)])
         assert len(subject.run("SELECT 1 FROM bridge_outbox")) == len(waiting)

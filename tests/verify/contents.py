@@ -2,21 +2,25 @@
 
 from collections.abc import Iterable
 
-from bridge.core.limits import EventLimits
+from bridge.core.limits import STAND_IN_PREFIX, EventLimits
 from bridge.core.rows import JournalRow, UnreadableRow
 from bridge.envelope.headers import HeaderFactory, ReservedHeaderError
 from bridge.verify.compare import Expected, Found, differing_parts
 from bridge.verify.content import record_content
 from bridge.verify.source import VerifySource
 
-__all__ = ["MAX_PAYLOAD", "differences", "require_same_content"]
+__all__ = ["MAX_PAYLOAD", "require_same_content"]
 
 MAX_PAYLOAD = EventLimits().payload_bytes
+_STAND_IN = STAND_IN_PREFIX.encode()
 
 
-def differences(source: VerifySource, rows: Iterable[JournalRow]) -> dict[tuple[str, int], str]:
+def _differences(source: VerifySource, rows: Iterable[JournalRow]) -> dict[tuple[str, int], str]:
     """Return the differing parts for each of the relay's rows that can be published."""
-    events = {event[:2]: event for event in source.rows()}
+    rows, listed = list(rows), [e for e in source.rows() if not e[0].startswith(_STAND_IN)]
+    events = {event[:2]: event for event in listed}
+    assert len(events) == len(listed), "a key is repeated"
+    assert set(events) <= {(row[0].encode("utf-8", "surrogatepass"), row[1]) for row in rows}
     found = {}
     for row in rows:
         if isinstance(row, UnreadableRow) or row.payload is None:
@@ -37,6 +41,6 @@ def differences(source: VerifySource, rows: Iterable[JournalRow]) -> dict[tuple[
 
 def require_same_content(source: VerifySource, rows: Iterable[JournalRow]) -> None:
     """Assert that there are such rows, and that none differs."""
-    found = differences(source, rows)
+    found = _differences(source, rows)
     assert found
     assert {key: parts for key, parts in found.items() if parts} == {}

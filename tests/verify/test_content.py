@@ -106,7 +106,7 @@ def test_parked_events_and_corrected_copies_are_no_difference(foreign_shop: Shop
     assert shop.differences(code=0) == {"parked": 3}
     shop.sql("UPDATE bridge_outbox SET payload = '{}', tags = 'red'")
     for pid in ("large", "tags"):
-        assert run(["-c", str(shop.file), "dlq", "replay", pid]) == 0
+        assert run(["-c", str(shop.file), "dlq", "replay", pid, "--wait", "0"]) == 6
     shop.relay()
     assert shop.differences(code=0) == {"parked": 1, "corrected": 1, "unreadable": 1}
 

@@ -4,9 +4,12 @@ from contextlib import closing
 from dataclasses import replace
 
 from bridge.core.limits import EventLimits
+from bridge.journals.generic.tables import BridgeTables
+from bridge.verify.generic import GenericSource
 from tests.contracts.journal_subject import WIDE, Reading
 from tests.journals.generic.subject import GenericSubject
 from tests.journals.outbox_trigger import reasons
+from tests.verify.contents import MAX_PAYLOAD, require_same_content
 
 
 def _require_parked(subject: GenericSubject, payload: str, odd_metadata: str) -> None:
@@ -19,6 +22,9 @@ def _require_parked(subject: GenericSubject, payload: str, odd_metadata: str) ->
         rows = reading.poll()
         reading.renew_witness()
         reading.restart()
+    source = GenericSource(subject.url, BridgeTables(None, counted=False), None, MAX_PAYLOAD)
+    with closing(source):
+        require_same_content(source, rows)
     too_large, large, odd, usual = reasons(rows)
     assert "payload of 600000 bytes" in str(too_large)
     assert "its metadata" in str(odd)

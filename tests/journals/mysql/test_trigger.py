@@ -34,6 +34,7 @@ from tests.journals.outbox_trigger import (
 )
 from tests.services import MysqlServer
 from tests.services.mysql import database_of
+from tests.verify.contents import MAX_PAYLOAD
 from tests.waiting import wait_until
 
 _UUID = "8f14e45f-ceea-167a-5a36-dedd4bea0000"
@@ -93,7 +94,7 @@ class LooseDatabase(OutboxDatabase, TriggerSubject):
         return MysqlHealth(APP, NAME, self.url, self.table)
 
     def source(self, reading: Reading) -> verify.MysqlSource:
-        return verify.MysqlSource(self.url, self.table, reading.cursor)
+        return verify.MysqlSource(self.url, self.table, reading.cursor, MAX_PAYLOAD)
 
     def trigger_statement(self) -> str:
         return str(self.run("SHOW CREATE TRIGGER bridge_outbox_copy")[0][2])

@@ -270,6 +270,8 @@ def test_databases_that_are_not_utf_8(
         assert rows[1].persistence_id == stand_in_id(bad)
         assert rows[3].tags == (bad.decode("ascii", "surrogateescape"),), "no topic has this name"
     assert app.health().tags(100, 100) == ["é"]
+    source = app.closed_later(PostgresSource(app.url, app.table, reading.cursor, MAX_PAYLOAD))
+    require_same_content(source, rows)
 
 
 @pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])

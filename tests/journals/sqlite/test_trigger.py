@@ -26,6 +26,7 @@ from tests.journals.outbox_trigger import (
 )
 from tests.journals.sqlite.subject import ACTOR_TS, BRIDGE, SqliteSubject
 from tests.journals.sqlite.test_outbox import OutboxFile
+from tests.verify.contents import MAX_PAYLOAD
 
 _BAD_TEXT = "CAST(x'ff' AS TEXT)"
 _ANYTHING = ("1.5", "9e999", "x'ff00'", _BAD_TEXT, "''", "'[[1'", "-9223372036854775808")
@@ -65,7 +66,7 @@ class _Subject(OutboxFile, TriggerSubject):
         return SqliteHealth(APP, NAME, self.url, self.table)
 
     def source(self, reading: Reading) -> SqliteSource:
-        return SqliteSource(self.path, self.table, reading.cursor)
+        return SqliteSource(self.path, self.table, reading.cursor, MAX_PAYLOAD)
 
     def trigger_statement(self) -> str:
         return self.table.trigger
