@@ -129,7 +129,8 @@ def test_new_rows_are_found_by_an_index(
                 " WHERE indexrelname LIKE 'bridge%position' AND idx_scan > 0"
             ).fetchall()
 
-    assert wait_until(read, 30, "the server's count") == [(2,)]
+    scans = 2 if install == "outbox" else 1  # the first finds the entities whose rows are hashed
+    assert wait_until(read, 30, "the server's count") == [(2 * scans,)]
 
 
 def test_a_cursor_of_another_ordering_is_refused(shop: Shop) -> None:

@@ -75,8 +75,8 @@ def past_the_relay(shop: Shop, pid: str, seq: int) -> None:
     shop.sql(
         "INSERT INTO bridge_events"
         " (txid, persistence_id, sequence_nr, event_type, payload, tags, timestamp_ms)"
-        " VALUES ('3', %s, %s, 't', '{}', '{red}', 1700000000000)",
-        [pid, seq],
+        " VALUES ('3', %s, %s, 'happened', %s, '{red}', 1700000000000)",
+        [pid, seq, b'""'],
     )
 
 
