@@ -9,11 +9,13 @@ import pytest
 
 from bridge.core.limits import EventLimits
 from bridge.errors import OperatorError, SetupError
+from bridge.verify.mysql_binlog import BinlogSource
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.journals.mysql.subject import ACTOR_TS_LOG, ON_MARIADB
 from tests.journals.mysql.test_trigger import LooseDatabase
 from tests.journals.outbox_trigger import odd_rows, reasons
 from tests.services import MysqlServer
+from tests.verify.contents import MAX_PAYLOAD, require_same_content
 
 _OTHER_COLUMNS = {
     "YEAR": "2024",
@@ -58,6 +60,8 @@ def test_any_value_is_delivered_as_the_table_has_it(subject: LooseDatabase) -> N
         assert (again[:3], again[4]) == (row[:3], row[4])
     with closing(subject.health()) as health:
         assert "a" in health.tags(100, 100)
+    with closing(BinlogSource(subject.url, subject.table, reading.cursor, MAX_PAYLOAD)) as source:
+        require_same_content(source, rows)
 
 
 def test_other_columns_of_any_type_are_skipped(subject: LooseDatabase) -> None:
