@@ -74,8 +74,7 @@ def row_maker(shape: Layout | None) -> RowMaker:
             if (
                 type(number) is int is type(timestamp)
                 and 0 <= number < 2**63
-                and pid.isascii()
-                and len(pid) <= MAX_ID_BYTES
+                and ((pid.isascii() and len(pid) <= MAX_ID_BYTES) or usable_id(pid) is pid)
                 and not pid.startswith(STAND_IN_PREFIX)
             ):
                 tags = tags_of(tags) if tags else ()

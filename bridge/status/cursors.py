@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from bridge.config import Config
-from bridge.core.cursor import Cursor, furthest_behind
+from bridge.core.cursor import Cursor, Routing, furthest_behind
 from bridge.errors import OperatorError
 from bridge.journals.health import JournalHealth
 from bridge.kafka.cursors import CommittedCursor
@@ -74,7 +74,7 @@ def slowest(found: list[CommittedCursor]) -> CommittedCursor | None:
 
 
 def cursor_json(found: CommittedCursor) -> dict[str, Any]:
-    """Everything in a cursor and its record; positions as text."""
+    """A cursor and its record, without the digests; positions as text."""
     cursor, identity = found.cursor, found.cursor.identity
     return {
         "offset": found.offset,
@@ -96,6 +96,16 @@ def cursor_json(found: CommittedCursor) -> dict[str, Any]:
             {"name": t.name, "topic_id": t.topic_id, "partitions": t.partitions}
             for t in cursor.topics
         ],
+        "routing": cursor.routing and _routing_json(cursor.routing),
+    }
+
+
+def _routing_json(routing: Routing) -> dict[str, Any]:
+    return {
+        "name": routing.template,
+        "map": dict(routing.mapping),
+        "all": routing.everything,
+        "columns": routing.columns,
     }
 
 

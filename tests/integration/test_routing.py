@@ -33,6 +33,8 @@ def test_renamed_topics_stop_the_relay_until_the_change_is_accepted(sqlite_stage
     assert (checked.code != 0, move in checked.out) == (True, True), checked.out
     assert move in stage.bridge.call("cursors", "accept-routing", "--dry-run")
     assert stage.published() == [("red", "e/1")]
+    [shown] = stage.bridge.end_of_call("cursors", "show", "--json").json["orders"]
+    assert shown["routing"]["name"] == f"{stage.app}.{{tag}}"
 
     assert "accepted" in stage.bridge.call("cursors", "accept-routing")
     assert stage.drain().code == 0

@@ -34,6 +34,7 @@ def test_keys_of_the_json_are_stable(shop: Shop) -> None:
     }  # fmt: skip
     assert set(found["cursor"]) == {
         "offset", "recorded_at_ms", "committed_at_ms", "owner", "shard", "shards", "resharding",
+        "routing",
         "rows", "origin", "position", "identity", "topics",
     }  # fmt: skip
     assert (found["journal"], found["ordering"]) == ("orders", "snapshot")
