@@ -35,6 +35,8 @@ def escape_tag(tag: str) -> str:
 
 
 def _unescaped(text: str) -> str:
+    if text == escape_tag(".."):
+        return ".."
     raw = re.sub(rb"--([0-9a-f]{2})", lambda found: bytes([int(found[1], 16)]), text.encode())
     return raw.decode(errors="replace")
 

@@ -164,6 +164,7 @@ def test_many_different_tags_are_all_named() -> None:
 
 
 @given(st.text(max_size=20))
+@example("..")
 def test_a_topic_names_its_tag(tag):
     names = TopicNames(app="shop", journal="orders", template="{app}.{tag}.v1", everything="all")
     topic = names.of_tag(tag)

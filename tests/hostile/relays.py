@@ -117,9 +117,9 @@ class Bridge:
         yaml.dump(config, file)
         return replace(self, config=file)
 
-    def verify(self) -> dict[str, Any]:
+    def verify(self, *flags: str) -> dict[str, Any]:
         """The report of `verify --json`; it has found no difference."""
-        report = json.loads(self.call("verify", "--json"))
+        report = json.loads(self.call("verify", "--json", *flags))
         assert isinstance(report, dict)
         return report
 

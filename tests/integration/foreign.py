@@ -149,11 +149,18 @@ class ForeignStage:
         """What the judge says of everything in the topics."""
         return check(written, self.reader.read(), self.topic)
 
-    def require_sound(self, written: Sequence[Event], unordered: Collection[EventId] = ()) -> None:
+    def require_sound(
+        self,
+        written: Sequence[Event],
+        unordered: Collection[EventId] = (),
+        *,
+        rewritten: bool = False,
+    ) -> None:
         """Judge the topics, with the checker and with `verify`.
 
         Args:
             unordered: events of which effects may come before causes.
+            rewritten: the test has changed published rows, so that only their keys compare.
         """
         findings = self.findings(written)
         counts = findings.counts()
@@ -162,7 +169,7 @@ class ForeignStage:
             line.split(" before ")[0] not in excused for line in findings.effect_before_cause
         )
         assert not any(counts.values()), str(findings)
-        report = self.bridge.verify()
+        report = self.bridge.verify(*["--keys-only"] * rewritten)
         assert report["not_published_yet"] == 0
         assert report["rows"] == len(written)
 

@@ -230,7 +230,7 @@ def test_rows_moved_between_partitions_stay_single_events(target: Target, place:
         stage.catch_up()
         assert stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST}") > 0
         stage.catch_up()
-        stage.require_sound(written)
+        stage.require_sound(written, rewritten=True)
 
 
 def _move_to_and_fro(stage: ForeignStage) -> int:
@@ -251,7 +251,7 @@ def test_a_history_row_moved_after_its_publication_is_not_published_again(place:
         assert stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}") == len(history + live)
         stage.catch_up()
         assert stage.history() == {event.id for event in history}
-        stage.require_sound(history + live)
+        stage.require_sound(history + live, rewritten=True)
 
 
 @pytest.mark.parametrize(
