@@ -1,6 +1,7 @@
 """A configured shop on real servers: its journal, its commands, a relay that catches up."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -10,7 +11,8 @@ import pytest
 from ruamel.yaml import YAML
 
 from bridge.cli.exits import run
-from tests.hostile.relays import Bridge, Ended
+from tests.hostile.relays import Bridge, Ended, Relay
+from tests.waiting import wait_until
 
 __all__ = ["INSERT", "Shop"]
 
@@ -78,6 +80,15 @@ class Shop:
         ended = bridge.end_of_run("relay", "--until-caught-up")
         assert ended.code == code, ended.err
         return ended.err
+
+    @contextmanager
+    def waiting_relay(self) -> Iterator[None]:
+        """Run `relay --until-caught-up` while an event waits for another: it must not exit."""
+        log = self.folder / "waiting.log"
+        with Relay(Bridge(self.config, log), "relay", "--until-caught-up") as relay:
+            wait_until(lambda: '"attached"' in log.read_text(), 60, "the relay is attached")
+            yield
+            relay.terminate()
 
     def connect(self, application: str = "shop") -> "psycopg.Connection[Any]":
         """A session with a transaction of its own."""

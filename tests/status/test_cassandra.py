@@ -38,8 +38,8 @@ def test_events_are_published_once_however_late_they_appear(
     assert (found["lag"]["rows"], found["ordering"]) == (0, "watermark")
     assert bare_shop.differences() == {}
     journal.commit(("late", 4))  # number 3 is under way
-    bare_shop.relay()
-    assert bare_shop.differences() == {"not_published_yet": 1}
+    with bare_shop.waiting_relay():
+        assert bare_shop.differences() == {"not_published_yet": 1}
     journal.commit(("late", 3))
     assert bare_shop.status()["lag"]["rows"] == 2
     bare_shop.relay()

@@ -27,8 +27,8 @@ def test_events_are_published_once_however_late_they_appear(
     assert checked.code == 0, checked
     bare_shop.relay()
     journal.commit(("late", 3))  # number 2 is under way
-    bare_shop.relay()
-    assert bare_shop.differences() == {"not_published_yet": 1}
+    with bare_shop.waiting_relay():
+        assert bare_shop.differences() == {"not_published_yet": 1}
     journal.commit(("late", 2))
     bare_shop.relay()
     assert bare_shop.differences() == {}
