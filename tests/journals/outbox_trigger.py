@@ -258,8 +258,9 @@ class TriggerContract:
             subject.run(trigger)
         subject.commit(("p", 3))
         if running:
-            with pytest.raises(BridgeError, match="reanchor"):
+            with pytest.raises(BridgeError, match="reanchor") as stopped:
                 reading.page()
+            assert change != "recreated" or stopped.value.exit_code == OperatorError.exit_code
         assert sorted(keys(_reanchored(subject, reading))) == [("p", 1), ("p", 2), ("p", 3)]
 
     def test_a_recreated_outbox_stops_the_relay(self, subject: TriggerSubject) -> None:

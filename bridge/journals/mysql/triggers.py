@@ -66,21 +66,28 @@ class Triggers:
 
     def interruption(self) -> str | None:
         """Return why rows may have been written without a copy; None if nothing shows that."""
-        recorded = json.loads(self.state.get(self._key, "{}"))
         for name, table in self._table.triggers.items():
             found = self.installed.get(name)
             if found is None:
                 return f"trigger {name} does not exist"
             if found.table != table:
                 return f"trigger {name} is on table {found.table}, not on {table}"
-            if recorded.get(name, found.created) != found.created:
-                return f"trigger {name} was dropped and created again, not by `bridge init`"
+        if cause := self.recreation():
+            return cause
         for name in (OUTBOX, KEYS_TABLE):
             is_used = any(name in one.body for one in self.installed.values())
             if is_used and engine_of(self._session, name) is None:
                 return f"table {name} does not exist"
         if self._table.triggers and has_uncopied(self._session):
             return f"a trigger could not copy rows after a column of {self._table.table} changed"
+        return None
+
+    def recreation(self) -> str | None:
+        """Name a trigger that `init` has not created, as after a restored dump; None if none is."""
+        recorded = json.loads(self.state.get(self._key, "{}"))
+        for name, found in self.installed.items():
+            if recorded.get(name, found.created) != found.created:
+                return f"trigger {name} was dropped and created again, not by `bridge init`"
         return None
 
     def findings(self) -> Iterator[Finding]:

@@ -3,8 +3,8 @@
 import time
 from contextlib import suppress
 
-from bridge.errors import SetupError
-from bridge.journals.interruptions import require_uninterrupted
+from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.interruptions import RESTORE_TRIGGER, require_uninterrupted
 from bridge.journals.mysql.identity import read_state
 from bridge.journals.mysql.inspect import require_fit
 from bridge.journals.mysql.session import Session
@@ -23,6 +23,7 @@ class OutboxWatch:
 
     Raises:
         SetupError: the journal is not fit to be read.
+        OperatorError: its triggers were recreated.
     """
 
     def __init__(self, session: Session, table: MysqlTable) -> None:
@@ -47,9 +48,20 @@ class OutboxWatch:
         # The transaction's metadata locks keep out `init`, which drops a trigger to replace it.
         with self._session.transaction():
             version = self._current()
-            require_fit(self._session, self._table)
+            try:
+                require_fit(self._session, self._table)
+            except SetupError as unfit:
+                raise self._as_restore(unfit) from None
             Triggers(self._session, self._table).record()
         return version
+
+    def _as_restore(self, unfit: SetupError) -> BridgeError:
+        """Loading a dump recreates the triggers; that exits as every other restore does."""
+        with suppress(SetupError):
+            if cause := Triggers(self._session, self._table).recreation():
+                what = f"journal {self._table.table} may have been restored from a dump: {cause}"
+                return OperatorError(what, RESTORE_TRIGGER, code="database-changed")
+        return unfit
 
     def _current(self) -> list[object]:
         session, found = self._session, list[object]()
