@@ -22,11 +22,12 @@ def stand_in_id(unique: bytes | memoryview) -> str:
 
 @dataclass(frozen=True, slots=True)
 class EventLimits:
-    """An event over one of these limits is parked, and no topic is created for it.
+    """An event over one of these limits is parked.
 
     Attributes:
         payload_bytes: size of the payload as stored.
         metadata_bytes: size of tags, event type, content type and metadata together, as stored.
+            Only readers of SQL databases apply it.
         tags: number of tags.
     """
 

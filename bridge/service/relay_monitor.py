@@ -31,7 +31,7 @@ _STUCK_MARGIN_MS = 120_000
 _LOG_INTERVAL_S = 0.5
 
 _BETWEEN_HOLDS_S = 60.0
-"""A held relay that tries again is held anew within this time, or has recovered."""
+"""A blocked relay that retries is blocked again within this time, or has recovered."""
 
 
 class RelayMonitor:

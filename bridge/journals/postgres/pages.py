@@ -92,7 +92,7 @@ class PageReader:
 
     def _open_cursor(self, query: Query) -> None:
         self._catch_up.execute("BEGIN READ ONLY")
-        # If publishing stands still the server ends the transaction, and the relay attaches anew.
+        # If publishing stalls, the server ends the transaction and the relay reconnects.
         self._catch_up.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{IDLE_LIMIT_S}s'")
         self._cursor = ServerCursor(self._catch_up, "bridge_catch_up")
         self._cursor.execute(query.text, query.params, binary=True)
