@@ -111,7 +111,7 @@ test-mysqlclient: setup
 	@$(MAKE) --no-print-directory compiled
 	@pkg-config --exists libmariadb || { set -- gcc libmariadb-dev pkg-config python3-dev; $(INSTALL); }
 	$(BIN)/python -m pip install -q --upgrade --target $(VENV)/mysqlclient mysqlclient
-	PYTHONPATH=$(abspath $(VENV))/mysqlclient $(PYTEST) -m 'not slow' tests/journals/mysql tests/status/test_mysql.py
+	PYTHONPATH=$(abspath $(VENV))/mysqlclient $(PYTEST) -m 'not slow' tests/journals/mysql tests/ops/test_mysql.py
 
 # Worlds from SEEDS seeds, on all cores; a failing one prints the command that replays it.
 # `make simulate SEED=17` runs one; STEPS, RELAYS, SHARDS, ORDERING, WRITERS … narrow it down.

@@ -15,13 +15,13 @@ from confluent_kafka import Producer
 
 from benchmarks.setting import JOURNAL, TAG, Setting
 from bridge.config import Config, load_config
-from bridge.core.rows import JournalRow
+from bridge.core.model.rows import JournalRow
 from bridge.envelope.records import OutboundRecord, RowEncoder
-from bridge.kafka.from_config import kafka_settings, kafka_topics, topic_names
+from bridge.kafka.factory import kafka_settings, kafka_topics, topic_names
 from bridge.logs import configure_logging
-from bridge.relay.assemble import assemble_relay
-from bridge.relay.process import tune_collector
-from bridge.relay.shards import BATCH_BYTES
+from bridge.relay.factory import assemble_relay
+from bridge.relay.process.gc_tuning import tune_gc
+from bridge.relay.shard_factory import BATCH_BYTES
 
 __all__ = ["Measured", "measure_bare", "measure_relay", "peak_mb"]
 
@@ -64,7 +64,7 @@ def _in_child(work: str, config: Path, rows: int) -> Measured:
 
 def _relay(config: Config, _rows: int) -> float:
     driver = assemble_relay(config, JOURNAL, until_caught_up=True)
-    tune_collector()
+    tune_gc()
     began = time.perf_counter()
     driver.run()
     return time.perf_counter() - began

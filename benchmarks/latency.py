@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, TopicPartition
 
 from benchmarks.setting import JOURNAL, TAG, Setting
 from bridge.config import Config, load_config
-from bridge.kafka.from_config import kafka_topics, topic_names
+from bridge.kafka.factory import kafka_topics, topic_names
 
 __all__ = ["measure_latency"]
 

@@ -22,7 +22,7 @@ from confluent_kafka import Consumer, TopicPartition
 from benchmarks.drain import peak_mb
 from benchmarks.setting import TAG, Setting, open_setting
 from bridge.config import load_config
-from bridge.kafka.from_config import kafka_settings, kafka_topics
+from bridge.kafka.factory import kafka_settings, kafka_topics
 from tests.services.ports import reserve_port
 
 __all__: list[str] = []

@@ -10,7 +10,7 @@ import psycopg
 from ruamel.yaml import YAML
 
 from bridge.config import load_config
-from bridge.journals.opening import open_installer
+from bridge.journals.registry import open_installer
 from tests.services import resolve_kafka, resolve_postgres
 
 __all__ = ["JOURNAL", "TAG", "Setting", "open_setting"]

@@ -14,8 +14,8 @@ from pathlib import Path
 from benchmarks.drain import measure_relay
 from benchmarks.setting import JOURNAL, TAG, Setting
 from bridge.config import load_config
-from bridge.journals.base import PageLimits
-from bridge.journals.opening import open_journal
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.registry import open_journal
 from bridge.logs import configure_logging
 from tests.hostile.store_writers import now_ms
 from tests.hostile.stores import STORES, Store

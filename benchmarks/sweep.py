@@ -20,18 +20,18 @@ from confluent_kafka import Producer
 from benchmarks.drain import peak_mb
 from benchmarks.setting import JOURNAL, TAG, Setting
 from bridge.config import Config, load_config
-from bridge.core.murmur2 import partition_of
-from bridge.core.paging import PageLimits
-from bridge.core.published import PublishedHead
-from bridge.core.sharding import Shard
-from bridge.core.store_questions import EntitiesListed, EventRange, EventsRead
-from bridge.core.watermark import WatermarkSettings
-from bridge.envelope.heads import encode_head
-from bridge.journals.cassandra.opening import cassandra_table
+from bridge.core.model.murmur2 import partition_of
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.published_head import PublishedHead
+from bridge.core.model.sharding import Shard
+from bridge.core.watermark.planner import WatermarkSettings
+from bridge.core.watermark.requests import EntitiesListed, EventRange, EventsRead
+from bridge.envelope.published_heads import encode_head
+from bridge.journals.cassandra.factory import cassandra_table
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.watermark.journal import WatermarkJournal
-from bridge.kafka.from_config import kafka_topics, published_heads
-from bridge.kafka.topics import COMPACTED_TOPIC_CONFIG, heads_topic_name
+from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, heads_topic_name
+from bridge.kafka.factory import kafka_topics, published_heads
 from bridge.logs import configure_logging
 from tests.hostile.stores import STORES
 from tests.services import resolve_kafka

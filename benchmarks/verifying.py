@@ -15,7 +15,7 @@ from pathlib import Path
 from benchmarks.drain import measure_relay, peak_mb
 from benchmarks.setting import JOURNAL, Setting, open_setting
 from bridge.config import load_config
-from bridge.verify.audit import verify
+from bridge.ops.verify.run import verify
 
 __all__: list[str] = []
 

@@ -1,7 +1,11 @@
-"""Relay between event-sourcing journals and Kafka: each committed row once, in commit order."""
+"""Relay from event-sourcing journals to Kafka: each committed row once, in commit order."""
 
 from importlib.metadata import version
+
+from bridge import compat
 
 __all__ = ["__version__"]
 
 __version__ = version("journal-bridge")
+
+compat.install()

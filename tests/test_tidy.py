@@ -61,10 +61,18 @@ def test_the_changelog_knows_the_version() -> None:
 @pytest.mark.parametrize(
     ("rule", "module", "source"),
     [
-        (tidy.layer_violations, "bridge.core.rows", "from bridge.kafka.publisher import send"),
-        (tidy.layer_violations, "bridge.core.rows", "import bridge.envelope"),
-        (tidy.layer_violations, "bridge.kafka.topics", "def f():\n    from bridge import relay"),
-        (tidy.layer_violations, "bridge.kafka.topics", "from bridge.journals import base"),
+        (
+            tidy.layer_violations,
+            "bridge.core.model.rows",
+            "from bridge.kafka.produce.publisher import send",
+        ),
+        (tidy.layer_violations, "bridge.core.model.rows", "import bridge.envelope"),
+        (
+            tidy.layer_violations,
+            "bridge.kafka.admin.topics",
+            "def f():\n    from bridge import relay",
+        ),
+        (tidy.layer_violations, "bridge.kafka.admin.topics", "from bridge.journals import base"),
         (tidy.layer_violations, "bridge.novelty", ""),
         (tidy.core_violations, "bridge.core.a", "import time"),
         (tidy.core_violations, "bridge.core.a", "from random import random"),

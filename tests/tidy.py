@@ -16,13 +16,14 @@ __all__ = [
 ]
 
 LAYERS: tuple[frozenset[str], ...] = (
-    frozenset({"errors", "redact"}),
+    frozenset({"compat", "errors", "redact", "retry"}),
     frozenset({"core"}),
     frozenset({"drivers", "envelope", "layouts", "logs"}),
     frozenset({"config", "writer"}),
-    frozenset({"journals", "kafka", "readmodels"}),
-    frozenset({"relay", "projections", "verify", "status"}),
-    frozenset({"demo", "reanchor", "service"}),
+    frozenset({"journals", "kafka"}),
+    frozenset({"relay", "projections"}),
+    frozenset({"ops"}),
+    frozenset({"demo", "service"}),
     frozenset({"cli"}),
     frozenset({"__main__"}),
 )
@@ -37,13 +38,14 @@ ENTRY_MODULES = (
     "bridge.writer.dynamodb",
     "bridge.writer.mongodb",
     "bridge.writer.s3",
-    "bridge.journals.memory",
-    "bridge.journals.memory_gaps",
-    "bridge.journals.memory_wal",
-    "bridge.journals.memory_store",
-    "bridge.kafka.memory",
-    "bridge.kafka.memory_tails",
+    "bridge.journals.memory.snapshot",
+    "bridge.journals.memory.gaps",
+    "bridge.journals.memory.wal",
+    "bridge.journals.memory.store",
+    "bridge.kafka.memory.adapters",
+    "bridge.kafka.memory.open_transactions",
     "bridge.projections",
+    "bridge.retry",
 )
 """What users run or import, tests of their own included: every other module has to be reached from
 here."""

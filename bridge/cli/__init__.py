@@ -1,5 +1,5 @@
 """The command line. Command modules import what is heavy inside their functions."""
 
-from bridge.cli.exits import main
+from bridge.cli.entry_point import main
 
 __all__ = ["main"]

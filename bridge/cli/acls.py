@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING
 import click
 
 from bridge.cli.options import journals_option
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 
 if TYPE_CHECKING:
-    from bridge.kafka.acls import Role
+    from bridge.kafka.acl.required import Role
 
 __all__ = ["acls"]
 
@@ -37,16 +37,16 @@ __all__ = ["acls"]
 @journals_option
 @pass_state
 def acls(
-    state: State,
+    state: CliState,
     format_: str,
     roles: "tuple[Role, ...]",
     principal: str | None,
     journal: str | None,
 ) -> None:
     """Print the Kafka ACLs that relay, commands and projections need; connects to nothing."""
-    from bridge.kafka.acl_formats import kafka_acls_script, strimzi_acls  # noqa: PLC0415 - slow
-    from bridge.kafka.acls import ROLES, required_acls  # noqa: PLC0415
-    from bridge.kafka.from_config import kafka_settings  # noqa: PLC0415
+    from bridge.kafka.acl.formats import kafka_acls_script, strimzi_acls  # noqa: PLC0415 - slow
+    from bridge.kafka.acl.required import ROLES, required_acls  # noqa: PLC0415
+    from bridge.kafka.factory import kafka_settings  # noqa: PLC0415
 
     config = state.config
     needed = required_acls(config, state.journals(journal), roles or ROLES)

@@ -7,7 +7,7 @@ from itertools import chain
 import click
 
 from bridge.cli.options import journals_option, json_option
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 
 __all__ = ["check"]
 
@@ -17,14 +17,14 @@ __all__ = ["check"]
 @journals_option
 @json_option
 @pass_state
-def check(state: State, connect: bool, journal: str | None, as_json: bool) -> None:
+def check(state: CliState, connect: bool, journal: str | None, as_json: bool) -> None:
     """Say whether the relay can run; writes nothing.
 
     Exits with code 3 when something is wrong, 4 when a server cannot be reached.
     """
-    from bridge.status.checked import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
-    from bridge.status.configuration_checks import check_configuration  # noqa: PLC0415
-    from bridge.status.connected_checks import check_servers  # noqa: PLC0415
+    from bridge.ops.check.configuration import check_configuration  # noqa: PLC0415
+    from bridge.ops.check.result import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
+    from bridge.ops.check.servers import check_servers  # noqa: PLC0415
 
     names = state.journals(journal)
     now_ms = time.time_ns() // 1_000_000

@@ -4,7 +4,7 @@ import json
 
 import click
 
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 
 __all__ = ["config"]
 
@@ -17,7 +17,7 @@ def config() -> None:
 @config.command()
 @click.option("--json", "as_json", is_flag=True, help="One JSON array of key, value and origin.")
 @pass_state
-def show(state: State, as_json: bool) -> None:
+def show(state: CliState, as_json: bool) -> None:
     """Print every value with its origin; secrets are masked."""
     from bridge.config import as_text, shown_values  # noqa: PLC0415 - slow
 

@@ -8,7 +8,7 @@ from bridge.cli.forgetting import forget_missing
 from bridge.cli.options import journal_option, journals_option, json_option
 from bridge.cli.reanchor import reanchor
 from bridge.cli.routing import accept_routing
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 
 __all__ = ["cursors"]
 
@@ -22,11 +22,11 @@ def cursors() -> None:
 @journals_option
 @json_option
 @pass_state
-def show(state: State, journal: str | None, as_json: bool) -> None:
+def show(state: CliState, journal: str | None, as_json: bool) -> None:
     """Print the last committed cursors of each journal, one for each shard."""
-    from bridge.kafka.from_config import kafka_topics  # noqa: PLC0415 - slow, like the next ones
-    from bridge.status.cursors import cursor_json, cursor_lines, read_cursors  # noqa: PLC0415
-    from bridge.status.text import printable  # noqa: PLC0415
+    from bridge.kafka.factory import kafka_topics  # noqa: PLC0415 - slow, like the next ones
+    from bridge.ops.cursors.show import cursor_json, cursor_lines, read_cursors  # noqa: PLC0415
+    from bridge.ops.text import printable  # noqa: PLC0415
 
     topics = kafka_topics(state.config)
     found = {n: read_cursors(state.config, n, topics) for n in state.journals(journal)}
@@ -48,12 +48,12 @@ def show(state: State, journal: str | None, as_json: bool) -> None:
 @click.option("--shards", type=click.IntRange(1, 64), required=True, help="How many are wanted.")
 @click.option("--dry-run", is_flag=True, help="Say what would be done, do nothing.")
 @pass_state
-def reshard(state: State, journal: str | None, shards: int, dry_run: bool) -> None:
+def reshard(state: CliState, journal: str | None, shards: int, dry_run: bool) -> None:
     """Change the number of shards of a journal; its relays have to be stopped.
 
     Interrupted, it is run again with the same number and goes on.
     """
-    from bridge.relay.reshard import Resharder  # noqa: PLC0415 - slow
+    from bridge.ops.cursors.reshard import Resharder  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     resharder = Resharder(state.config, name, shards)

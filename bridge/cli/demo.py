@@ -9,7 +9,7 @@ import click
 
 from bridge.cli.options import json_option
 from bridge.cli.progress import ProgressLine
-from bridge.cli.stopping import Interruption
+from bridge.cli.signals import DeferredInterrupt
 
 __all__ = ["EXIT_NOT_CLEAN", "demo"]
 
@@ -53,18 +53,18 @@ def demo(
     Needs no server. With --journal and --kafka it runs on real ones, under names of its own, and
     removes everything afterwards. Ends with 1 when bridge has not delivered each event once.
     """
-    interruption = Interruption()
+    interruption = DeferredInterrupt()
     from bridge.demo.report import (  # noqa: PLC0415 - slow
         introduction,
         progress_text,
         report_json,
         report_text,
     )
-    from bridge.demo.result import Progress  # noqa: PLC0415 - slow
-    from bridge.demo.run import Options, run_demo  # noqa: PLC0415 - slow
+    from bridge.demo.result import DemoProgress  # noqa: PLC0415 - slow
+    from bridge.demo.run import DemoOptions, run_demo  # noqa: PLC0415 - slow
 
     _quiet()
-    options = Options(
+    options = DemoOptions(
         run=f"bridge-demo-{secrets.token_hex(3)}",
         events=events or _EVENTS,
         limit_s=float("inf") if events else _LIMIT_S,
@@ -75,7 +75,7 @@ def demo(
     click.echo(introduction(options), err=as_json)
     with ProgressLine(_LINE_S) as line:
 
-        def show(now: Progress) -> None:
+        def show(now: DemoProgress) -> None:
             interruption.check()
             line.show(lambda: progress_text(now))
 

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 import click
 
 from bridge.cli.options import journal_option, journals_option, json_option
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 from bridge.errors import ConfigError, OperatorError
 
 if TYPE_CHECKING:
-    from bridge.status.releasing import Answers
+    from bridge.ops.dlq.replay import ReleaseResults
 
 __all__ = ["dlq"]
 
@@ -35,10 +35,10 @@ def dlq() -> None:
 @journals_option
 @json_option
 @pass_state
-def list_(state: State, journal: str | None, as_json: bool) -> None:
+def list_(state: CliState, journal: str | None, as_json: bool) -> None:
     """List parked entities, oldest first, and events that were discarded."""
-    from bridge.kafka.from_config import kafka_topics, read_parked  # noqa: PLC0415 - slow
-    from bridge.status.parked import parked_json, parked_text  # noqa: PLC0415 - slow
+    from bridge.kafka.factory import kafka_topics, read_parked  # noqa: PLC0415 - slow
+    from bridge.ops.dlq.listing import parked_json, parked_text  # noqa: PLC0415 - slow
 
     topics = kafka_topics(state.config)
     found = {n: read_parked(state.config, n, topics) for n in state.journals(journal)}
@@ -56,19 +56,19 @@ def list_(state: State, journal: str | None, as_json: bool) -> None:
 @json_option
 @pass_state
 def show(
-    state: State, persistence_id: str, journal: str | None, *, payload: bool, as_json: bool
+    state: CliState, persistence_id: str, journal: str | None, *, payload: bool, as_json: bool
 ) -> None:
     """Print the dead letters of one parked entity."""
-    from bridge.status.parked import dead_letters, letter_json, letter_text  # noqa: PLC0415 - slow
-    from bridge.status.releasing import find_parked  # noqa: PLC0415 - slow
+    from bridge.ops.dlq.listing import dead_letter_json, dead_letter_text, dead_letters  # noqa: PLC0415 - slow
+    from bridge.ops.dlq.replay import find_parked  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     entity = find_parked(state.config, name, persistence_id)
     for number, record in dead_letters(state.config, name, entity):
         if as_json:
-            click.echo(json.dumps(letter_json(number, record, payload=payload)))
+            click.echo(json.dumps(dead_letter_json(number, record, payload=payload)))
         else:
-            click.echo(letter_text(number, record, payload=payload))
+            click.echo(dead_letter_text(number, record, payload=payload))
 
 
 @dlq.command()
@@ -79,7 +79,7 @@ def show(
 @click.pass_context
 @pass_state
 def replay(
-    state: State,
+    state: CliState,
     context: click.Context,
     persistence_id: str | None,
     *,
@@ -91,8 +91,8 @@ def replay(
 
     Ends with 6 while events still wait, because no relay has answered or one still cannot be sent.
     """
-    from bridge.kafka.from_config import kafka_topics, read_parked  # noqa: PLC0415 - slow
-    from bridge.status.releasing import find_parked, release  # noqa: PLC0415 - slow
+    from bridge.kafka.factory import kafka_topics, read_parked  # noqa: PLC0415 - slow
+    from bridge.ops.dlq.replay import find_parked, release  # noqa: PLC0415 - slow
 
     if everything == (persistence_id is not None):
         raise ConfigError("one entity or all of them?", "give a persistence id, or --all")
@@ -116,7 +116,7 @@ def replay(
 @click.pass_context
 @pass_state
 def discard(
-    state: State,
+    state: CliState,
     context: click.Context,
     persistence_id: str,
     sequence_nr: int,
@@ -129,7 +129,7 @@ def discard(
 
     The journal keeps the event; its topics will never have it. It is recorded who did it.
     """
-    from bridge.status.releasing import find_parked, release  # noqa: PLC0415 - slow
+    from bridge.ops.dlq.replay import find_parked, release  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     entity = find_parked(state.config, name, persistence_id)
@@ -141,8 +141,8 @@ def discard(
     _tell(context, release(state.config, name, {persistence_id: sequence_nr}, note, wait_s))
 
 
-def _tell(context: click.Context, answers: "Answers") -> None:
-    from bridge.status.text import printable  # noqa: PLC0415 - slow, as all of its package
+def _tell(context: click.Context, answers: "ReleaseResults") -> None:
+    from bridge.ops.text import printable  # noqa: PLC0415 - slow, as all of its package
 
     for pid, reason in answers.items():
         said = "released" if reason is None else f"still parked: {reason}"

@@ -15,7 +15,7 @@ from bridge.cli.dlq import dlq
 from bridge.cli.install import init, uninstall
 from bridge.cli.project import project
 from bridge.cli.relay import relay
-from bridge.cli.state import State
+from bridge.cli.state import CliState
 from bridge.cli.status import status
 from bridge.cli.tail import tail
 from bridge.cli.verify import verify
@@ -67,7 +67,7 @@ _LOG_LEVEL: Final = click.Choice(["debug", "info", "warning", "error"], case_sen
 def bridge(context: click.Context, config_path: Path | None, log_level: str) -> None:
     """Relay events from journals to Kafka topics: each once, in commit order."""
     _set_log_level(log_level)
-    context.obj = State(config_path)
+    context.obj = CliState(config_path)
 
 
 def _set_log_level(level: str) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import click
 
 from bridge.cli.options import dry_run_option, journal_option, relay_role_option
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 
 __all__ = ["init", "uninstall"]
 
@@ -15,9 +15,9 @@ __all__ = ["init", "uninstall"]
 @dry_run_option
 @relay_role_option("Grant this role what the relay needs.")
 @pass_state
-def init(state: State, journal: str | None, dry_run: bool, relay_role: str | None) -> None:
+def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | None) -> None:
     """Create in the journal's database what the relay needs; writers may go on writing."""
-    from bridge.journals.opening import open_installer  # noqa: PLC0415 - slow
+    from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     installer = open_installer(state.config, name)
@@ -35,10 +35,10 @@ def init(state: State, journal: str | None, dry_run: bool, relay_role: str | Non
 @click.option("--drop-events", is_flag=True, help="Drop our own journal even if it holds events.")
 @pass_state
 def uninstall(
-    state: State, journal: str | None, dry_run: bool, relay_role: str | None, drop_events: bool
+    state: CliState, journal: str | None, dry_run: bool, relay_role: str | None, drop_events: bool
 ) -> None:
     """Remove from the journal's database what init created."""
-    from bridge.journals.opening import open_installer  # noqa: PLC0415 - slow
+    from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     installer = open_installer(state.config, name)

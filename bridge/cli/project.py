@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.lifecycle import log_start, logged_end
-from bridge.cli.state import State, pass_state
-from bridge.cli.stopping import StopRequest
+from bridge.cli.lifecycle_log import log_start, logged_end
+from bridge.cli.signals import StopRequest
+from bridge.cli.state import CliState, pass_state
 
 if TYPE_CHECKING:
     from bridge.config import Config
@@ -28,12 +28,12 @@ __all__ = ["project"]
     help="Exit with code 0 once everything committed when the projection started is applied.",
 )
 @pass_state
-def project(state: State, target: str, *, until_caught_up: bool) -> None:
+def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
     """Run the projection NAME of MODULE until stopped by SIGTERM or SIGINT."""
     stop = StopRequest()
     stop.listen()
     from bridge.logs import bind_process
-    from bridge.projections.loading import load_projection
+    from bridge.projections.loader import load_projection
 
     with logged_end():
         config = state.config
@@ -47,7 +47,7 @@ async def _run(
     projection: "Projection", config: "Config", stop: StopRequest, *, until_caught_up: bool
 ) -> None:
     from bridge.projections.assemble import assemble_worker
-    from bridge.projections.running import run_beside
+    from bridge.projections.running import run_in_background
 
     loop, port = asyncio.get_running_loop(), None if until_caught_up else config.service.port
     log_start("project", port, tags=list(projection.tags), delivery=projection.delivery)
@@ -61,7 +61,7 @@ async def _run(
             monitor = ProjectionMonitor(projection, config)
             stack.enter_context(serving(monitor, config.service.host, port))
             worker = assemble_worker(projection, config, observer=monitor)
-            running = await stack.enter_async_context(run_beside(worker))
+            running = await stack.enter_async_context(run_in_background(worker))
             await stack.enter_async_context(monitor.checking(worker))
 
         stopped = asyncio.Event()
@@ -69,7 +69,7 @@ async def _run(
         def end() -> None:
             loop.call_soon_threadsafe(stopped.set)  # wakes the loop, also from a signal handler
 
-        stop.pass_to(end)
+        stop.on_stop(end)
         # Leaving the block stops the worker, and cancels a batch that hangs on its database.
         await _first_of(
             stopped.wait(), running.until_caught_up() if until_caught_up else running.ended()

@@ -6,7 +6,7 @@ from typing import TextIO
 import click
 
 from bridge.cli.options import journal_option
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 from bridge.errors import SetupError
 
 __all__ = ["reanchor"]
@@ -36,7 +36,7 @@ _DONE = "done: start the relays"
 )
 @pass_state
 def reanchor(
-    state: State,
+    state: CliState,
     journal: str | None,
     *,
     dry_run: bool,
@@ -51,8 +51,8 @@ def reanchor(
     topics lack, and relays may start again; they have to be stopped until then. Interrupted, it is
     run again.
     """
-    from bridge.reanchor.reanchorer import Reanchorer  # noqa: PLC0415 - slow, like the next one
-    from bridge.reanchor.same_history import SameHistory  # noqa: PLC0415
+    from bridge.ops.reanchor.reanchorer import Reanchorer  # noqa: PLC0415 - slow, like the next one
+    from bridge.ops.reanchor.same_history import SameHistoryReanchorer  # noqa: PLC0415
 
     if not (dry_run or yes or sys.stdin.isatty()):
         raise click.UsageError("there is no terminal to ask on: add --yes, or --dry-run")
@@ -64,7 +64,7 @@ def reanchor(
             code="unsupported",
         )
     if same_history:
-        kept = SameHistory(state.config, name)
+        kept = SameHistoryReanchorer(state.config, name)
         click.echo(f"journal {name}: {kept.summary}")
         if _go_on(dry_run=dry_run, yes=yes):
             kept.run()

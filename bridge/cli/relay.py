@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.lifecycle import log_start, logged_end
+from bridge.cli.lifecycle_log import log_start, logged_end
 from bridge.cli.options import journal_option
-from bridge.cli.state import State, pass_state
-from bridge.cli.stopping import StopRequest
+from bridge.cli.signals import StopRequest
+from bridge.cli.state import CliState, pass_state
 
 if TYPE_CHECKING:
     from bridge.config import Config
@@ -26,7 +26,7 @@ __all__ = ["relay"]
     help="Exit with code 0 once everything committed when the relay started is published.",
 )
 @pass_state
-def relay(state: State, journal: str | None, until_caught_up: bool) -> None:
+def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
     """Publish a journal's events until stopped by SIGTERM or SIGINT."""
     stop = StopRequest()
     stop.listen()
@@ -39,30 +39,30 @@ def relay(state: State, journal: str | None, until_caught_up: bool) -> None:
 
 
 def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
-    from bridge.kafka.from_config import kafka_topics
-    from bridge.relay.assemble import assemble_relay
-    from bridge.relay.process import tune_collector
+    from bridge.kafka.factory import kafka_topics
+    from bridge.relay.factory import assemble_relay
+    from bridge.relay.process.gc_tuning import tune_gc
 
     _log_start(config, journal, None)
     instance = assemble_relay(config, journal, until_caught_up=True)
-    stop.pass_to(instance.stop)
-    tune_collector()
+    stop.on_stop(instance.stop)
+    tune_gc()
     instance.run()
     kafka_topics(config).await_visible(instance.topics)
 
 
-def _serve(state: State, journal: str, stop: StopRequest) -> None:
-    from bridge.relay.assemble import assemble_relay
-    from bridge.relay.process import tune_collector
-    from bridge.relay.runtime import ThreadRuntime
-    from bridge.relay.supervisor import RelaySupervisor
+def _serve(state: CliState, journal: str, stop: StopRequest) -> None:
+    from bridge.relay.factory import assemble_relay
+    from bridge.relay.process.gc_tuning import tune_gc
+    from bridge.relay.process.supervisor import RelaySupervisor
+    from bridge.relay.shard.runtime import ThreadRuntime
 
     service, observer = state.config.service, None
     _log_start(state.config, journal, service.port)
     supervisor = RelaySupervisor(
-        state.config, journal, lambda: State(state.config_path).config, ThreadRuntime()
+        state.config, journal, lambda: CliState(state.config_path).config, ThreadRuntime()
     )
-    stop.pass_to(supervisor.stop)
+    stop.on_stop(supervisor.stop)
     with ExitStack() as stack:
         if service.port is not None:
             from bridge.service.relay_monitor import RelayMonitor
@@ -72,7 +72,7 @@ def _serve(state: State, journal: str, stop: StopRequest) -> None:
             observer = monitor.activity
             stack.enter_context(serving(monitor, service.host, service.port))
             stack.enter_context(monitor.checking())
-        tune_collector()
+        tune_gc()
         supervisor.run(
             lambda config, owner: assemble_relay(
                 config, journal, until_caught_up=False, owner=owner, observer=observer

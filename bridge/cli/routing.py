@@ -3,7 +3,7 @@
 import click
 
 from bridge.cli.options import journal_option
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 
 __all__ = ["accept_routing"]
 
@@ -12,17 +12,17 @@ __all__ = ["accept_routing"]
 @journal_option
 @click.option("--dry-run", is_flag=True, help="Say what would move, change nothing.")
 @pass_state
-def accept_routing(state: State, journal: str | None, *, dry_run: bool) -> None:
+def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> None:
     """Let relays go on after a change of topics.name, topics.map, topics.all or columns.
 
     Stop the relays first. Published events stay where they are; later ones follow the
     configuration.
     """
-    from bridge.relay.rerouting import Rerouting  # noqa: PLC0415 - slow, like the next one
-    from bridge.status.text import printable  # noqa: PLC0415
+    from bridge.ops.cursors.accept_routing import RoutingUpdater  # noqa: PLC0415 - slow, like the next one
+    from bridge.ops.text import printable  # noqa: PLC0415
 
     name = state.journal(journal)
-    rerouting = Rerouting(state.config, name)
+    rerouting = RoutingUpdater(state.config, name)
     if not rerouting.moves and not rerouting.dropped:
         click.echo(f"journal {name}: the configuration moves no events; nothing to accept")
         return

@@ -12,12 +12,12 @@ from bridge.errors import ConfigError
 if TYPE_CHECKING:
     from bridge.config import Config
 
-__all__ = ["State", "pass_state"]
+__all__ = ["CliState", "pass_state"]
 
 _DEFAULT_FILES: Final = (Path("bridge.yaml"), Path("bridge.yml"))
 
 
-class State:
+class CliState:
     """Global options of one invocation.
 
     Args:
@@ -73,4 +73,4 @@ class State:
         return list(self.config.journals) if several else [self.journal(name)]
 
 
-pass_state = click.make_pass_decorator(State)
+pass_state = click.make_pass_decorator(CliState)

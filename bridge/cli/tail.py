@@ -7,7 +7,7 @@ from itertools import islice
 import click
 
 from bridge.cli.options import journal_option
-from bridge.cli.state import State, pass_state
+from bridge.cli.state import CliState, pass_state
 
 __all__ = ["tail"]
 
@@ -20,7 +20,7 @@ __all__ = ["tail"]
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object a line.")
 @pass_state
 def tail(
-    state: State,
+    state: CliState,
     tag: str,
     journal: str | None,
     *,
@@ -29,7 +29,7 @@ def tail(
     as_json: bool,
 ) -> None:
     """Print the committed records of a tag's topic as they come, until interrupted."""
-    from bridge.status.records import record_json, record_text, tail_tag  # noqa: PLC0415 - slow
+    from bridge.ops.tail import record_json, record_text, tail_tag  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     found = tail_tag(state.config, name, tag, from_beginning=from_beginning)

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from bridge.cli.comparing import CompareView, report_text
 from bridge.cli.options import journal_option, json_option
-from bridge.cli.state import State, pass_state
-from bridge.cli.watching import watch_journal
+from bridge.cli.state import CliState, pass_state
+from bridge.cli.verify_report import VerifyProgress, report_text
+from bridge.cli.verify_watch import watch_journal
 
 if TYPE_CHECKING:
     from bridge.config import Config
@@ -65,7 +65,7 @@ def _percentage(
 @click.pass_context
 @pass_state
 def verify(
-    state: State,
+    state: CliState,
     context: click.Context,
     journal: str | None,
     sample: float | None,
@@ -101,9 +101,9 @@ def verify(
 
 def _once(config: "Config", journal: str, sample: float, as_json: bool, keys_only: bool) -> bool:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # it cleans up after both
-    from bridge.verify.audit import verify as compare  # noqa: PLC0415 - slow
+    from bridge.ops.verify.run import verify as compare  # noqa: PLC0415 - slow
 
-    with CompareView() as view:
+    with VerifyProgress() as view:
         report = compare(config, journal, sample=sample, meter=view.step, keys_only=keys_only)
     if as_json:
         click.echo(json.dumps(report.as_dict(), ensure_ascii=False, indent=2))

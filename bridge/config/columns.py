@@ -8,7 +8,15 @@ from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from bridge.config.rules import Breach, refuse
 from bridge.config.values import Identifier, JsonPath, OneOrMany
-from bridge.layouts import FOREIGN, FixedTags, Layout, TagColumn, TagFormat, Tags, TimeFormat
+from bridge.layouts import (
+    THIRD_PARTY_LAYOUTS,
+    FixedTags,
+    Layout,
+    TagColumn,
+    TagFormat,
+    Tags,
+    TimeFormat,
+)
 
 __all__ = ["Columns", "shape_of"]
 
@@ -114,6 +122,6 @@ class Columns(BaseModel):
 
 def shape_of(layout: str, columns: Columns | None) -> Layout | None:
     """The columns of a journal; None for our own."""
-    known: Mapping[str, Layout | None] = {"bridge": None, "custom": _CUSTOM, **FOREIGN}
+    known: Mapping[str, Layout | None] = {"bridge": None, "custom": _CUSTOM, **THIRD_PARTY_LAYOUTS}
     found = known.get(layout)
     return columns.over(found) if columns and found else found

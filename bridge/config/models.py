@@ -53,8 +53,8 @@ from bridge.config.values import (
     TransactionMs,
     TransactionPartitions,
 )
-from bridge.core.limits import EventLimits
-from bridge.core.paging import PageLimits
+from bridge.core.model.limits import EventLimits
+from bridge.core.model.paging import PageLimits
 from bridge.layouts import Layout
 from bridge.redact import MASK, is_secret_name, redact
 

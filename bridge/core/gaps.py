@@ -15,19 +15,19 @@ committed after the first one would be given up.
 from collections.abc import Collection, Sequence
 from enum import Enum
 
-from bridge.core.id_ranges import NO_IDS, IdRanges
-from bridge.core.positions import GapsPosition
-from bridge.core.rows import JournalRow, RowKey
+from bridge.core.model.id_ranges import NO_IDS, IdRanges
+from bridge.core.model.positions import GapsPosition
+from bridge.core.model.rows import JournalRow, RowKey
 
 __all__ = [
     "MANY_MISSING",
     "MAX_MISSING",
+    "ExpiryStage",
+    "GapExpiry",
     "IllegalStageError",
-    "Retirement",
-    "Stage",
     "late_rows",
-    "never_handed_out",
-    "takeable",
+    "never_allocated",
+    "rows_within_gap_limit",
 ]
 
 MAX_MISSING = 50_000
@@ -35,14 +35,14 @@ MAX_MISSING = 50_000
 looked for by each poll. Beyond it the relay goes no further until some are there or given up."""
 
 MANY_MISSING = 1_000
-"""Ranges from which on it is asked which of them can hold an id at all; see `never_handed_out`."""
+"""Ranges from which on it is asked which of them can hold an id at all; see `never_allocated`."""
 
 
 class IllegalStageError(Exception):
     """A fence was reported that nobody had asked for: a defect of the adapter."""
 
 
-class Stage(Enum):
+class ExpiryStage(Enum):
     """How far the ids in doubt have come."""
 
     NOTHING = "no id is missing"
@@ -51,7 +51,7 @@ class Stage(Enum):
     PASSED = "the fence has passed, and nothing was read since"
 
 
-class Retirement:
+class GapExpiry:
     """Tells which missing ids can no longer appear; one lot of them after the other.
 
     It is made anew with each connection: what was seen of one server says nothing about the next.
@@ -61,7 +61,7 @@ class Retirement:
     """
 
     def __init__(self, period_ms: float) -> None:
-        self.stage = Stage.NOTHING
+        self.stage = ExpiryStage.NOTHING
         self._period_ms = period_ms
         self._doubted = NO_IDS
         self._ask_at_ms = float("-inf")
@@ -75,44 +75,44 @@ class Retirement:
         """
         seen = missing if up_to is None else missing.up_to(up_to)
         gone = NO_IDS
-        if self.stage is Stage.PASSED:
+        if self.stage is ExpiryStage.PASSED:
             gone = self._doubted & seen
             seen -= gone
-        if self.stage is not Stage.FENCED:
+        if self.stage is not ExpiryStage.FENCED:
             self._doubted = seen
-            self.stage = Stage.MISSING if seen else Stage.NOTHING
+            self.stage = ExpiryStage.MISSING if seen else ExpiryStage.NOTHING
         return gone
 
-    def wants_fence(self, now_ms: float) -> bool:
+    def wants_horizon(self, now_ms: float) -> bool:
         """Whether a fence is to be taken now."""
-        return self.stage is Stage.MISSING and now_ms >= self._ask_at_ms
+        return self.stage is ExpiryStage.MISSING and now_ms >= self._ask_at_ms
 
-    def wants_answer(self, now_ms: float) -> bool:
+    def wants_horizon_check(self, now_ms: float) -> bool:
         """Whether it is to be asked now if the fence has passed."""
-        return self.stage is Stage.FENCED and now_ms >= self._ask_at_ms
+        return self.stage is ExpiryStage.FENCED and now_ms >= self._ask_at_ms
 
-    def fence_taken(self, now_ms: float) -> None:
+    def horizon_taken(self, now_ms: float) -> None:
         """The fence was taken, after the last read."""
-        self._require(Stage.MISSING)
-        self.stage = Stage.FENCED
+        self._require(ExpiryStage.MISSING)
+        self.stage = ExpiryStage.FENCED
         self._ask_at_ms = now_ms  # mostly there is nobody to wait for
 
-    def fence_holds(self, now_ms: float) -> None:
+    def horizon_pending(self, now_ms: float) -> None:
         """Somebody is left, or nobody can tell."""
         self._ask_at_ms = now_ms + self._period_ms
 
-    def fence_passed(self, now_ms: float) -> None:
+    def horizon_passed(self, now_ms: float) -> None:
         """Nobody of the fence is left."""
-        self._require(Stage.FENCED)
-        self.stage = Stage.PASSED
+        self._require(ExpiryStage.FENCED)
+        self.stage = ExpiryStage.PASSED
         self._ask_at_ms = now_ms + self._period_ms
 
-    def _require(self, stage: Stage) -> None:
+    def _require(self, stage: ExpiryStage) -> None:
         if self.stage is not stage:
             raise IllegalStageError(f"in stage {self.stage.name}, not {stage.name}")
 
 
-def takeable(position: GapsPosition, ids: Sequence[int]) -> int:
+def rows_within_gap_limit(position: GapsPosition, ids: Sequence[int]) -> int:
     """How many of these rows, the first ones, can be taken without too many ids missing.
 
     Not always as many as possible; but all if they can be, and the first if it alone can be.
@@ -131,7 +131,7 @@ def late_rows(position: GapsPosition, rows: Sequence[JournalRow]) -> Collection[
     return {RowKey(row[0], row[1]) for row in rows if int(row.place[0]) in retired}
 
 
-def never_handed_out(missing: IdRanges, increment: int) -> IdRanges:
+def never_allocated(missing: IdRanges, increment: int) -> IdRanges:
     """Of ranges that lie between ids taken, those that are too short to hold another one.
 
     Where ids are handed out in steps, each row leaves such a range behind, and while any writer's

@@ -7,15 +7,15 @@ from contextlib import ExitStack, contextmanager
 import structlog
 
 from bridge.config import Config
+from bridge.demo.cleanup import delete_topics_and_groups
+from bridge.demo.mock_cluster import MockCluster
 from bridge.demo.readmodel import PROJECTION
 from bridge.errors import BridgeError, UnavailableError
-from bridge.kafka.brokers import Brokers, brokers_of
-from bridge.kafka.mock_cluster import MockCluster
-from bridge.kafka.removal import remove
+from bridge.kafka.client.brokers import Brokers, brokers_of
 
-__all__ = ["Reach", "cleaning", "open_brokers", "tidied"]
+__all__ = ["BrokersFactory", "open_brokers", "remove_topics_on_exit", "warn_if_not_removed"]
 
-Reach = Callable[[Config], Brokers]
+BrokersFactory = Callable[[Config], Brokers]
 """Makes what reaches the brokers."""
 
 _REMOVAL_S = 10.0
@@ -24,7 +24,7 @@ _PAUSE_S = 0.2
 _log = structlog.get_logger("bridge.demo")
 
 
-def open_brokers(stack: ExitStack, bootstrap_servers: str | None) -> tuple[str, Reach]:
+def open_brokers(stack: ExitStack, bootstrap_servers: str | None) -> tuple[str, BrokersFactory]:
     """Address of the brokers, and how they are reached.
 
     Args:
@@ -38,7 +38,7 @@ def open_brokers(stack: ExitStack, bootstrap_servers: str | None) -> tuple[str, 
 
 
 @contextmanager
-def tidied(brokers: Brokers, run: str) -> Iterator[None]:
+def remove_topics_on_exit(brokers: Brokers, run: str) -> Iterator[None]:
     """Remove at the end what the run named `run` has made on real brokers.
 
     Raises:
@@ -48,8 +48,10 @@ def tidied(brokers: Brokers, run: str) -> Iterator[None]:
     try:
         yield
     finally:
-        with cleaning(f"topics and groups whose names begin with {run}"):
-            remove(brokers.settings, _topics_of(brokers, run), [f"{run}--projection--{PROJECTION}"])
+        with warn_if_not_removed(f"topics and groups whose names begin with {run}"):
+            delete_topics_and_groups(
+                brokers.settings, _topics_of(brokers, run), [f"{run}--projection--{PROJECTION}"]
+            )
             _await_removal(brokers, run)
 
 
@@ -66,11 +68,11 @@ def _await_removal(brokers: Brokers, run: str) -> None:
                 f"Kafka: topics {', '.join(left)} do not go", code="kafka-unavailable"
             )
         time.sleep(_PAUSE_S)
-        remove(brokers.settings, left, [])
+        delete_topics_and_groups(brokers.settings, left, [])
 
 
 @contextmanager
-def cleaning(what: str) -> Iterator[None]:
+def warn_if_not_removed(what: str) -> Iterator[None]:
     """Say what is left behind when it cannot be removed."""
     try:
         yield

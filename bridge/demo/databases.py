@@ -8,14 +8,14 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from bridge.core.rows import RowKey
-from bridge.demo.story import TAG, Deposit
+from bridge.core.model.rows import RowKey
+from bridge.demo.scenario import TAG, Deposit
 from bridge.drivers.extras import require_driver
 from bridge.errors import ConfigError
-from bridge.journals.named_sql import named_statements
-from bridge.journals.sqlite.session import database_errors, path_of
+from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.sqlite.db.session import database_errors, path_of
 
-__all__ = ["BEGINNING", "Database", "Session", "SqliteDatabase", "open_database"]
+__all__ = ["BEGINNING", "DemoDatabase", "DemoSession", "SqliteDatabase", "open_database"]
 
 Cursor = tuple[int, str, int]
 """Timestamp, persistence id and sequence number of the last event seen."""
@@ -27,7 +27,7 @@ _SIDE_FILES = ("", "-wal", "-shm", "-journal")
 
 
 @dataclass(frozen=True, slots=True)
-class Dialect:
+class DemoDialect:
     """What differs between databases.
 
     Attributes:
@@ -46,13 +46,13 @@ class Dialect:
     serialize: str | None
 
 
-class Session:
+class DemoSession:
     """One connection; used by one thread."""
 
     def __init__(
         self,
         conn: Any,
-        dialect: Dialect,
+        dialect: DemoDialect,
         errors: Callable[[str], AbstractContextManager[None]],
     ) -> None:
         self._conn = conn
@@ -128,7 +128,7 @@ class Session:
         return text.format(prefix=self._dialect.prefix, mark=self._dialect.mark)
 
 
-class Database(Protocol):
+class DemoDatabase(Protocol):
     """Where the journal is."""
 
     name: str
@@ -143,7 +143,7 @@ class Database(Protocol):
     def create(self) -> None:
         """Make the tables of an empty journal; refuses to touch what is there already."""
 
-    def connect(self) -> Session:
+    def connect(self) -> DemoSession:
         """A connection of its own."""
 
     def remove(self) -> None:
@@ -168,13 +168,13 @@ class SqliteDatabase:
             session.execute("PRAGMA journal_mode = WAL")
             session.create()
 
-    def connect(self) -> Session:
+    def connect(self) -> DemoSession:
         """See the port."""
         with database_errors(f"opening {self._path}"):
             conn = sqlite3.connect(self._path, timeout=_LOCK_WAIT_S, isolation_level=None)
             conn.execute("PRAGMA synchronous = NORMAL")
-        dialect = Dialect(self.name, "?", "", "BEGIN IMMEDIATE", None)
-        return Session(conn, dialect, lambda doing: database_errors(f"{doing} in {self._path}"))
+        dialect = DemoDialect(self.name, "?", "", "BEGIN IMMEDIATE", None)
+        return DemoSession(conn, dialect, lambda doing: database_errors(f"{doing} in {self._path}"))
 
     def remove(self) -> None:
         """See the port."""
@@ -220,17 +220,19 @@ class PostgresDatabase:
             self._made = True
             session.create()
 
-    def connect(self) -> Session:
+    def connect(self) -> DemoSession:
         """See the port."""
-        from bridge.journals.postgres.session import (  # noqa: PLC0415 - an extra
+        from bridge.journals.postgres.db.session import (  # noqa: PLC0415 - an extra
             connect,
             database_errors,
         )
 
         serialize = f"LOCK TABLE {self._schema}.events IN SHARE ROW EXCLUSIVE MODE"
-        dialect = Dialect(self.name, "%s", f"{self._schema}.", "BEGIN", serialize)
+        dialect = DemoDialect(self.name, "%s", f"{self._schema}.", "BEGIN", serialize)
         conn = connect(self._url, "bridge demo")
-        return Session(conn, dialect, lambda doing: database_errors(f"{doing} in {self._schema}"))
+        return DemoSession(
+            conn, dialect, lambda doing: database_errors(f"{doing} in {self._schema}")
+        )
 
     def remove(self) -> None:
         """See the port."""
@@ -241,7 +243,7 @@ class PostgresDatabase:
             session.execute(f"{limit}; DROP SCHEMA IF EXISTS {self._schema} CASCADE")
 
 
-def open_database(url: str, run: str) -> Database:
+def open_database(url: str, run: str) -> DemoDatabase:
     """The database behind an address; nothing is connected yet.
 
     Args:
@@ -264,7 +266,7 @@ def open_database(url: str, run: str) -> Database:
 
 
 @contextmanager
-def _closing(session: Session) -> Iterator[Session]:
+def _closing(session: DemoSession) -> Iterator[DemoSession]:
     try:
         yield session
     finally:

@@ -7,10 +7,10 @@ from typing import Any
 
 from sqlalchemy import text
 
-from bridge.core.rows import RowKey
-from bridge.demo.story import TAG
-from bridge.demo.tally import Balance
-from bridge.journals.named_sql import named_statements
+from bridge.core.model.rows import RowKey
+from bridge.demo.counts import Balance
+from bridge.demo.scenario import TAG
+from bridge.journals.shared.named_sql import named_statements
 from bridge.projections import Event, Projection, SqlStore
 
 __all__ = ["PROJECTION", "ReadModel"]

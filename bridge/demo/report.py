@@ -4,18 +4,18 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any
 
-from bridge.demo.result import Progress, Result, Side
-from bridge.demo.run import Options
-from bridge.demo.story import ACCOUNTS, WRITERS
-from bridge.demo.tally import Tally
-from bridge.demo.usual_way import Missed
+from bridge.demo.counts import DeliveryCounts
+from bridge.demo.result import DemoProgress, DemoResult, ReaderResult
+from bridge.demo.run import DemoOptions
+from bridge.demo.scenario import ACCOUNTS, WRITERS
+from bridge.demo.timestamp_reader import MissedEvent
 
 __all__ = ["introduction", "progress_text", "report_json", "report_text"]
 
 _CURSOR = "(timestamp, persistence_id, sequence_nr) > cursor"
 
 
-def introduction(options: Options) -> str:
+def introduction(options: DemoOptions) -> str:
     """What is about to happen."""
     return "\n".join(
         [
@@ -30,16 +30,16 @@ def introduction(options: Options) -> str:
     )
 
 
-def progress_text(progress: Progress) -> str:
+def progress_text(progress: DemoProgress) -> str:
     """One line."""
     return (
         f"{progress.seconds:5.1f} s  appended {progress.appended:>6,}  "
-        f"usual way {progress.usual:>6,}, passed over {progress.passed_over:>5,}  "
+        f"usual way {progress.usual:>6,}, passed over {progress.skipped:>5,}  "
         f"bridge {progress.applied:>6,}"
     )
 
 
-def report_text(options: Options, result: Result) -> str:
+def report_text(options: DemoOptions, result: DemoResult) -> str:
     """The tables at the end."""
     parts = [
         f"{result.appended:,} events appended in {result.seconds:.1f} s",
@@ -65,7 +65,7 @@ def report_text(options: Options, result: Result) -> str:
     return "\n".join(parts)
 
 
-def report_json(options: Options, result: Result) -> dict[str, Any]:
+def report_json(options: DemoOptions, result: DemoResult) -> dict[str, Any]:
     """The same for programs."""
     mock = options.kafka is None
     return {
@@ -77,16 +77,16 @@ def report_json(options: Options, result: Result) -> dict[str, Any]:
     }
 
 
-def _database(options: Options) -> str:
+def _database(options: DemoOptions) -> str:
     scheme = (options.journal or "sqlite").partition(":")[0]
     return "SQLite" if scheme.startswith("sqlite") else "PostgreSQL"
 
 
-def _cluster(options: Options) -> str:
+def _cluster(options: DemoOptions) -> str:
     return "librdkafka's test cluster" if options.kafka is None else f"Kafka at {options.kafka}"
 
 
-def _skew(options: Options) -> str:
+def _skew(options: DemoOptions) -> str:
     if options.fair:
         return (
             "--fair: each takes its event's time when no other writer is at work, so times\n"
@@ -111,8 +111,8 @@ def _table(heading: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
     ]
 
 
-def _counts(side: Side) -> list[str]:
-    found: Tally = side.tally
+def _counts(side: ReaderResult) -> list[str]:
+    found: DeliveryCounts = side.tally
     numbers = (found.delivered, found.lost, found.duplicated, found.inverted)
     return [f"{number:,}" for number in numbers]
 
@@ -123,11 +123,11 @@ def _sums(balances: Any) -> list[str]:
     return [f"{number:,}" for number in (len(balances), deposits, total)]
 
 
-def _model(result: Result, side: Side) -> list[str]:
+def _model(result: DemoResult, side: ReaderResult) -> list[str]:
     return [*_sums(side.balances), f"{result.differing(side):,}"]
 
 
-def _lines_about_loss(options: Options, result: Result) -> list[str]:
+def _lines_about_loss(options: DemoOptions, result: DemoResult) -> list[str]:
     lost = result.usual.tally.lost
     share = 100 * lost / max(1, result.appended)
     if lost == 0:
@@ -140,7 +140,7 @@ def _lines_about_loss(options: Options, result: Result) -> list[str]:
     return [text, *_example(result.example), ""]
 
 
-def _example(missed: Missed | None) -> list[str]:
+def _example(missed: MissedEvent | None) -> list[str]:
     if missed is None:
         return []
     pid, number = missed.event.key
@@ -157,7 +157,7 @@ def _clock(ms: int) -> str:
     return datetime.fromtimestamp(ms / 1000).strftime("%H:%M:%S.%f")[:-3]
 
 
-def _verdict(result: Result) -> list[str]:
+def _verdict(result: DemoResult) -> list[str]:
     if result.clean:
         return [
             "bridge has delivered every event once and in order. `bridge verify` agrees, and the",
@@ -173,7 +173,7 @@ def _verdict(result: Result) -> list[str]:
     ]
 
 
-def _caveat(options: Options) -> list[str]:
+def _caveat(options: DemoOptions) -> list[str]:
     if options.kafka is None:
         return [
             "The broker was librdkafka's built-in test cluster, inside this process: volatile, and",

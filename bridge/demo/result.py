@@ -4,41 +4,41 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bridge.demo.tally import Balance, Tally, differing
-from bridge.demo.usual_way import Missed
+from bridge.demo.counts import Balance, DeliveryCounts, count_wrong_accounts
+from bridge.demo.timestamp_reader import MissedEvent
 
-__all__ = ["Progress", "Result", "Side"]
+__all__ = ["DemoProgress", "DemoResult", "ReaderResult"]
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class DemoProgress:
     """Where a demonstration is.
 
     Attributes:
         seconds: since its beginning.
         appended: events committed.
         usual: events that the usual way has delivered.
-        passed_over: events that it will never deliver.
+        skipped: events that it will never deliver.
         applied: events that bridge's projection has applied.
     """
 
     seconds: float
     appended: int
     usual: int
-    passed_over: int
+    skipped: int
     applied: int
 
 
 @dataclass(frozen=True, slots=True)
-class Side:
+class ReaderResult:
     """One of the two ways: what arrived, and the read model made of it."""
 
-    tally: Tally
+    tally: DeliveryCounts
     balances: Mapping[str, Balance]
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class DemoResult:
     """Both ways beside the journal.
 
     Attributes:
@@ -52,19 +52,19 @@ class Result:
     appended: int
     seconds: float
     truth: Mapping[str, Balance]
-    usual: Side
-    bridge: Side
+    usual: ReaderResult
+    bridge: ReaderResult
     verified: bool
-    example: Missed | None
+    example: MissedEvent | None
 
     @property
     def clean(self) -> bool:
         """Whether bridge has kept its promise."""
         return self.bridge.tally.clean and self.verified and not self.differing(self.bridge)
 
-    def differing(self, side: Side) -> int:
+    def differing(self, side: ReaderResult) -> int:
         """Accounts that a side's read model does not have as the journal says."""
-        return differing(side.balances, self.truth)
+        return count_wrong_accounts(side.balances, self.truth)
 
     def as_dict(self) -> dict[str, Any]:
         """For JSON."""
@@ -85,7 +85,7 @@ class Result:
         }
 
 
-def _counts(tally: Tally) -> dict[str, int]:
+def _counts(tally: DeliveryCounts) -> dict[str, int]:
     return {
         "delivered": tally.delivered,
         "lost": tally.lost,

@@ -8,20 +8,20 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bridge.config import Config
-from bridge.core.rows import RowKey
-from bridge.demo.bridge_way import BridgeWay
-from bridge.demo.cluster import cleaning, open_brokers, tidied
-from bridge.demo.databases import Database, open_database
+from bridge.core.model.rows import RowKey
+from bridge.demo.cluster import open_brokers, remove_topics_on_exit, warn_if_not_removed
+from bridge.demo.counts import count_deliveries, fold
+from bridge.demo.databases import DemoDatabase, open_database
+from bridge.demo.pipeline import BridgePipeline
 from bridge.demo.readmodel import ReadModel
-from bridge.demo.result import Progress, Result, Side
-from bridge.demo.story import TAG, Deposit
-from bridge.demo.tally import fold, tally
-from bridge.demo.usual_way import TimestampReader
+from bridge.demo.result import DemoProgress, DemoResult, ReaderResult
+from bridge.demo.scenario import TAG, Deposit
+from bridge.demo.timestamp_reader import TimestampReader
 from bridge.demo.writers import Writers
-from bridge.journals.opening import open_installer
-from bridge.verify.audit import verify
+from bridge.journals.registry import open_installer
+from bridge.ops.verify.run import verify
 
-__all__ = ["Options", "run_demo"]
+__all__ = ["DemoOptions", "run_demo"]
 
 JOURNAL = "journal"
 
@@ -31,7 +31,7 @@ _STALLED_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class DemoOptions:
     """What is to be shown.
 
     Attributes:
@@ -51,7 +51,7 @@ class Options:
     kafka: str | None
 
 
-def run_demo(options: Options, show: Callable[[Progress], None]) -> Result:
+def run_demo(options: DemoOptions, show: Callable[[DemoProgress], None]) -> DemoResult:
     """Write, read both ways, compare.
 
     Args:
@@ -68,13 +68,13 @@ def run_demo(options: Options, show: Callable[[Progress], None]) -> Result:
         config = _config(options.run, database, servers)
         brokers = reach(config)
         if options.kafka is not None:
-            stack.enter_context(tidied(brokers, options.run))
+            stack.enter_context(remove_topics_on_exit(brokers, options.run))
         stack.enter_context(_created(database))
         open_installer(config, JOURNAL).install(None)
         brokers.topics.ensure([f"{options.run}.{TAG}"])
         model = ReadModel(folder / "readmodel.db")
         stack.callback(model.close)
-        bridge = BridgeWay(config, JOURNAL, brokers, model)
+        bridge = BridgePipeline(config, JOURNAL, brokers, model)
         stack.callback(bridge.stop)
         reader = TimestampReader(database)
         stack.callback(reader.finish)
@@ -86,7 +86,7 @@ def run_demo(options: Options, show: Callable[[Progress], None]) -> Result:
         return run.result(_everything(database), verify(config, JOURNAL, brokers).clean, seconds)
 
 
-def _config(run: str, database: Database, servers: str) -> Config:
+def _config(run: str, database: DemoDatabase, servers: str) -> Config:
     return Config.model_validate(
         {
             "app": run,
@@ -97,16 +97,16 @@ def _config(run: str, database: Database, servers: str) -> Config:
 
 
 @contextmanager
-def _created(database: Database) -> Iterator[None]:
+def _created(database: DemoDatabase) -> Iterator[None]:
     try:
         database.create()
         yield
     finally:
-        with cleaning(database.stays):
+        with warn_if_not_removed(database.stays):
             database.remove()
 
 
-def _everything(database: Database) -> list[Deposit]:
+def _everything(database: DemoDatabase) -> list[Deposit]:
     session = database.connect()
     try:
         return session.everything()
@@ -119,9 +119,9 @@ class _Run:
         self,
         writers: Writers,
         reader: TimestampReader,
-        bridge: BridgeWay,
+        bridge: BridgePipeline,
         model: ReadModel,
-        show: Callable[[Progress], None],
+        show: Callable[[DemoProgress], None],
     ) -> None:
         self._writers = writers
         self._reader = reader
@@ -150,33 +150,34 @@ class _Run:
         self._bridge.finish()
         self._look()
 
-    def result(self, journal: list[Deposit], verified: bool, seconds: float) -> Result:
+    def result(self, journal: list[Deposit], verified: bool, seconds: float) -> DemoResult:
         """Compare all with the journal."""
         keys = [deposit.key for deposit in journal]
-        usual = Side(
-            tally(keys, [d.key for d in self._reader.arrivals]), fold(self._reader.arrivals)
+        usual = ReaderResult(
+            count_deliveries(keys, [d.key for d in self._reader.arrivals]),
+            fold(self._reader.arrivals),
         )
         balances, arrivals = self._model.read()
         lost = set[RowKey](keys) - {d.key for d in self._reader.arrivals}
-        return Result(
+        return DemoResult(
             appended=len(journal),
             seconds=seconds,
             truth=fold(journal),
             usual=usual,
-            bridge=Side(tally(keys, arrivals), balances),
+            bridge=ReaderResult(count_deliveries(keys, arrivals), balances),
             verified=verified,
             example=self._reader.example(self._writers.committed, lost),
         )
 
-    def _look(self) -> Progress:
+    def _look(self) -> DemoProgress:
         self._reader.check()
         self._bridge.check()
         committed = list(self._writers.committed)
-        progress = Progress(
+        progress = DemoProgress(
             seconds=time.monotonic() - self._began,
             appended=len(committed),
             usual=len(self._reader.arrivals),
-            passed_over=len(self._reader.passed_over(committed)),
+            skipped=len(self._reader.skipped(committed)),
             applied=self._model.applied(),
         )
         self._show(progress)

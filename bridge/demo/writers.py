@@ -7,16 +7,16 @@ import threading
 import time
 from dataclasses import dataclass
 
-from bridge.core.rows import RowKey
+from bridge.core.model.rows import RowKey
 from bridge.demo.background import Background
-from bridge.demo.databases import Database
-from bridge.demo.story import ACCOUNTS, WRITERS, account, work_of
+from bridge.demo.databases import DemoDatabase
+from bridge.demo.scenario import ACCOUNTS, WRITERS, account, work_of
 
-__all__ = ["Committed", "Writers"]
+__all__ = ["CommittedEvent", "Writers"]
 
 
 @dataclass(frozen=True, slots=True)
-class Committed:
+class CommittedEvent:
     """An event that was committed, as its writer knows.
 
     Attributes:
@@ -37,8 +37,8 @@ class Writers:
         fair: take an event's time when no other writer is at work.
     """
 
-    def __init__(self, database: Database, events: int, limit_s: float, *, fair: bool) -> None:
-        self.committed: list[Committed] = []
+    def __init__(self, database: DemoDatabase, events: int, limit_s: float, *, fair: bool) -> None:
+        self.committed: list[CommittedEvent] = []
         self._database = database
         self._fair = fair
         self._numbers = itertools.count(1)
@@ -80,7 +80,7 @@ class Writers:
                     fair=self._fair,
                 )
                 last[pid] += 1
-                self.committed.append(Committed(key, at_ms, time.time_ns() // 1_000_000))
+                self.committed.append(CommittedEvent(key, at_ms, time.time_ns() // 1_000_000))
         finally:
             session.close()
 

@@ -4,7 +4,7 @@ from collections import Counter
 from dataclasses import asdict, fields
 from typing import Any
 
-from bridge.core.cursor import (
+from bridge.core.model.cursor import (
     Cursor,
     EventDigest,
     JournalIdentity,
@@ -13,22 +13,22 @@ from bridge.core.cursor import (
     Routing,
     TopicIdentity,
 )
-from bridge.core.gtids import GtidState
-from bridge.core.id_ranges import IdRanges
-from bridge.core.lateness import Lateness
-from bridge.core.positions import (
+from bridge.core.model.discovery_stats import DiscoveryStats, FoundBy
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.lateness import LatenessHistogram
+from bridge.core.model.pg_snapshot import PgSnapshot
+from bridge.core.model.positions import (
+    BackfillPosition,
     BinlogPosition,
     GapsPosition,
-    HistoryPosition,
-    Place,
     Position,
     SequencePosition,
+    SortKey,
     WalPosition,
     WatermarkPosition,
     WindowPosition,
 )
-from bridge.core.snapshot import PgSnapshot
-from bridge.core.tally import FoundBy, Tally
 from bridge.envelope.avro_object import AvroObject, Record
 from bridge.envelope.parked_codec import persistence_id_bytes
 
@@ -113,7 +113,7 @@ def _last_events(record: Record) -> LastEvents:
 
 def _position_record(position: Position) -> tuple[str, Record]:
     match position:
-        case HistoryPosition(by_entity, after):
+        case BackfillPosition(by_entity, after):
             record: Record = {"by_entity": by_entity, "after": _list(after)}
             return "bridge.cursor.History", record
         case WindowPosition(old, new, after):
@@ -133,7 +133,7 @@ def _position_record(position: Position) -> tuple[str, Record]:
             return "bridge.cursor.Watermark", {**places, "tally": _tally_record(tally)}
 
 
-def _tally_record(tally: Tally) -> Record:
+def _tally_record(tally: DiscoveryStats) -> Record:
     return {
         **{field.name: getattr(tally, field.name) for field in fields(tally)},
         "found": tally.by_name,
@@ -141,10 +141,12 @@ def _tally_record(tally: Tally) -> Record:
     }
 
 
-def _tally(record: Record) -> Tally:
+def _tally(record: Record) -> DiscoveryStats:
     found = Counter({FoundBy(by): count for by, count in record["found"].items() if count})
-    lateness = Lateness(tuple((one["up_to_ms"], one["samples"]) for one in record["lateness"]))
-    return Tally(**{**record, "found": found, "lateness": lateness})
+    lateness = LatenessHistogram(
+        tuple((one["up_to_ms"], one["samples"]) for one in record["lateness"])
+    )
+    return DiscoveryStats(**{**record, "found": found, "lateness": lateness})
 
 
 def _from_record(record: Any) -> Cursor:
@@ -169,7 +171,7 @@ def _from_record(record: Any) -> Cursor:
 
 def _position(record: Record) -> Position:
     if "by_entity" in record:
-        return HistoryPosition(record["by_entity"], _place(record["after"]))
+        return BackfillPosition(record["by_entity"], _place(record["after"]))
     if "old" in record:
         new = record["new"]
         return WindowPosition(
@@ -207,9 +209,9 @@ def _ranges(distances: list[int]) -> IdRanges:
     return IdRanges(tuple(found))
 
 
-def _list(place: Place | None) -> list[int | str] | None:
+def _list(place: SortKey | None) -> list[int | str] | None:
     return None if place is None else list(place)
 
 
-def _place(items: list[int | str] | None) -> Place | None:
+def _place(items: list[int | str] | None) -> SortKey | None:
     return None if items is None else tuple(items)

@@ -8,12 +8,12 @@ from collections.abc import Iterable
 from datetime import date
 from typing import TypeVar
 
-from bridge.core.murmur2 import murmur2
-from bridge.core.rows import JournalRow
+from bridge.core.model.murmur2 import murmur2
+from bridge.core.model.rows import JournalRow
 
 __all__ = [
+    "APPENDED_HEADER_BYTES",
     "HEADER_FRAME",
-    "LATER_BYTES",
     "LATE_HEADER",
     "TRANSACTION_HEADER",
     "Envelope",
@@ -21,15 +21,15 @@ __all__ = [
     "HeaderFactory",
     "HeaderNameError",
     "ReservedHeaderError",
-    "foreign_metadata",
-    "untruncated",
+    "encode_nul_values",
+    "unreserved_metadata",
 ]
 
 K = TypeVar("K")
 V = TypeVar("V")
 
 Header = tuple[str, str | bytes]
-"""Name and value. A value is bytes only if it holds U+0000: see `untruncated`."""
+"""Name and value. A value is bytes only if it holds U+0000: see `encode_nul_values`."""
 
 Envelope = tuple[bytes, int, list[Header], int]
 """What a row's records share in each of its topics: key (UTF-8 of the persistence id), Kafka's hash
@@ -50,7 +50,7 @@ TRANSACTION_HEADER = "bridge_transaction"
 
 _TRANSACTION_DIGITS = 30
 
-LATER_BYTES = 2 * HEADER_FRAME + sum(
+APPENDED_HEADER_BYTES = 2 * HEADER_FRAME + sum(
     (len(TRANSACTION_HEADER), _TRANSACTION_DIGITS, *map(len, LATE_HEADER))
 )
 """Most bytes of the headers that a record gets after its size was checked."""
@@ -123,7 +123,7 @@ class HeaderFactory:
             size += len(text) + HEADER_FRAME * len(metadata)
             has_nul = has_nul or 0 in text
         if has_nul or nul_in_id:
-            headers = untruncated(headers)
+            headers = encode_nul_values(headers)
         return key, key_hash, headers, size
 
     def _entity(self, persistence_id: str) -> "_Entity":
@@ -153,7 +153,7 @@ class HeaderFactory:
         return ("ce_time", text + _MILLISECONDS[ms])
 
 
-def untruncated(headers: Iterable[Header]) -> list[Header]:
+def encode_nul_values(headers: Iterable[Header]) -> list[Header]:
     """Encode the values that hold U+0000: confluent-kafka truncates a string there, not bytes."""
     found: list[Header] = []
     for name, value in headers:
@@ -163,7 +163,7 @@ def untruncated(headers: Iterable[Header]) -> list[Header]:
     return found
 
 
-def foreign_metadata(metadata: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+def unreserved_metadata(metadata: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Metadata without what poses as a header of bridge's own."""
     return [(name, value) for name, value in metadata if not _is_reserved(name)]
 

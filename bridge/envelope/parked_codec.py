@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from bridge.core.parking import ParkedEntity, ReleaseRequest, Runs, in_runs
+from bridge.core.model.parking import ParkedEntity, ReleaseRequest, Runs, in_runs
 from bridge.envelope.avro_object import AvroObject, Record
 from bridge.errors import OperatorError
 
@@ -18,7 +18,7 @@ __all__ = [
     "lost_key",
     "persistence_id_bytes",
     "request_key",
-    "sendable",
+    "truncate_text",
 ]
 
 K = TypeVar("K")
@@ -31,7 +31,7 @@ _MAX_TEXT = 2_000
 _DAMAGE = (EOFError, ValueError, IndexError, KeyError, TypeError)
 
 
-def sendable(text: str) -> str:
+def truncate_text(text: str) -> str:
     """Text for people in a length and an encoding that every record takes."""
     return text[:_MAX_TEXT].encode("utf-8", "backslashreplace").decode()
 
@@ -73,7 +73,7 @@ def encode_entity(entity: ParkedEntity) -> bytes:
             "persistence_id": persistence_id_bytes(entity.persistence_id),
             "waiting": _run_records(entity.waiting),
             "order_from": entity.order_from,
-            "reason": sendable(entity.reason),
+            "reason": truncate_text(entity.reason),
             "parked_at_ms": entity.parked_at_ms,
         }
     )
@@ -86,8 +86,8 @@ def encode_request(request: ReleaseRequest) -> bytes:
             "persistence_id": persistence_id_bytes(request.persistence_id),
             "request_id": request.request_id,
             "discard": request.discard,
-            "by": sendable(request.by),
-            "note": sendable(request.note),
+            "by": truncate_text(request.by),
+            "note": truncate_text(request.note),
             "requested_at_ms": request.requested_at_ms,
         }
     )

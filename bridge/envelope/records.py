@@ -5,18 +5,18 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from bridge.core.batching import EncodedRow
-from bridge.core.limits import EventLimits
-from bridge.core.rows import JournalRow, UnreadableRow
+from bridge.core.model.limits import EventLimits
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.headers import (
+    APPENDED_HEADER_BYTES,
     LATE_HEADER,
-    LATER_BYTES,
     Header,
     HeaderFactory,
     HeaderNameError,
     ReservedHeaderError,
 )
-from bridge.envelope.naming import TopicNames
+from bridge.envelope.topic_names import TopicNames
 from bridge.errors import shortened
 
 __all__ = ["OutboundRecord", "RowEncoder", "TopicFacts", "exact_size", "mark_late"]
@@ -129,7 +129,7 @@ class RowEncoder:
         self._stored_in = f"; it is read from {stored_in}" if stored_in else ""
         self._names = names
         self._headers = HeaderFactory(source)
-        self._reserved = LATER_BYTES if late else 0
+        self._reserved = APPENDED_HEADER_BYTES if late else 0
 
     def topics_of(self, rows: Sequence[JournalRow]) -> set[str]:
         """All topics that the rows go to; none for a row that is known to be unsendable."""

@@ -1,15 +1,15 @@
 """Decide whether a change of the configuration would move events to other topics or keys."""
 
-from bridge.core.cursor import Cursor, Routing
-from bridge.envelope.naming import TopicNames
+from bridge.core.model.cursor import Cursor, Routing
+from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError, shortened
 
-__all__ = ["moves", "require_same_routing"]
+__all__ = ["require_same_routing", "routing_changes"]
 
 _SHOWN = 3
 
 
-def moves(cursor: Cursor, configured: Routing) -> list[str]:
+def routing_changes(cursor: Cursor, configured: Routing) -> list[str]:
     """Describe each change that would split the events published so far from later ones.
 
     A tag that gets its first topic, or is no longer relayed, moves nothing. Neither does anything
@@ -45,7 +45,7 @@ def moves(cursor: Cursor, configured: Routing) -> list[str]:
 
 def require_same_routing(cursor: Cursor, configured: Routing) -> None:
     """Raise `OperatorError` if the configured routing would move events."""
-    found = moves(cursor, configured)
+    found = routing_changes(cursor, configured)
     if not found:
         return
     more = f"; and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""

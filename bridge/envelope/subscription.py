@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from bridge.envelope.inbound import Event
-from bridge.envelope.naming import TopicNames
+from bridge.envelope.topic_names import TopicNames
 
 __all__ = ["Subscription"]
 
@@ -29,7 +29,7 @@ class Subscription:
         for journal, names in journals.items():
             for tag in sorted(self._tags):
                 topic = names.of_tag(tag)
-                if topic is None or names.taken_by(topic):
+                if topic is None or names.other_owner(topic):
                     self.without_topic.append(tag)
                 else:
                     self._routes[topic] = _Route(journal, names)

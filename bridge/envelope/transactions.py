@@ -3,23 +3,23 @@
 import re
 from collections.abc import Iterable
 
-from bridge.core.batching import EncodedRow
-from bridge.core.unmarked import TransactionId
+from bridge.core.relay.batching import EncodedRow
+from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.headers import TRANSACTION_HEADER, Header
 from bridge.envelope.records import OutboundRecord
 
 __all__ = [
-    "ENDING",
-    "named",
-    "named_of_rows",
+    "ABORT_ONLY_ID",
+    "records_with_transaction_header",
     "transaction_header",
     "transaction_of",
+    "with_transaction_header",
     "without_transaction",
 ]
 
 _VALUE = re.compile(r"(\d+)\.(\d+)", re.ASCII)
 
-ENDING = TransactionId(0, 0)
+ABORT_ONLY_ID = TransactionId(0, 0)
 """Names records that are written only to be aborted; no producer has this number."""
 
 
@@ -43,7 +43,9 @@ def without_transaction(record: OutboundRecord) -> OutboundRecord:
     )
 
 
-def named(record: OutboundRecord, begins: Header, begun: set[tuple[str, int]]) -> OutboundRecord:
+def with_transaction_header(
+    record: OutboundRecord, begins: Header, begun: set[tuple[str, int]]
+) -> OutboundRecord:
     """The record, with the transaction's header if it is the first one in its partition.
 
     Args:
@@ -56,7 +58,7 @@ def named(record: OutboundRecord, begins: Header, begun: set[tuple[str, int]]) -
     return record._replace(headers=[*record.headers, begins])
 
 
-def named_of_rows(
+def records_with_transaction_header(
     rows: Iterable[EncodedRow[OutboundRecord]], begins: Header, begun: set[tuple[str, int]]
 ) -> list[OutboundRecord]:
     """The same for the records of many rows, nearly all of which are not the first ones."""
@@ -65,5 +67,5 @@ def named_of_rows(
         if begun.issuperset(row.partitions):
             found += row.records
         else:
-            found += [named(record, begins, begun) for record in row.records]
+            found += [with_transaction_header(record, begins, begun) for record in row.records]
     return found

@@ -7,7 +7,9 @@ from bridge.layouts.actor_ts import ACTOR_TS
 from bridge.layouts.akka import AKKA_CASSANDRA, AKKA_JDBC, AKKA_R2DBC, PEKKO_JDBC
 from bridge.layouts.debezium import DEBEZIUM_OUTBOX
 from bridge.layouts.eventsourcing import EVENTSOURCING
-from bridge.layouts.layout import (
+from bridge.layouts.marten import MARTEN
+from bridge.layouts.message_db import MESSAGE_DB
+from bridge.layouts.model import (
     FixedTags,
     Layout,
     TagColumn,
@@ -16,11 +18,9 @@ from bridge.layouts.layout import (
     TagTable,
     TimeFormat,
 )
-from bridge.layouts.marten import MARTEN
-from bridge.layouts.message_db import MESSAGE_DB
 
 __all__ = [
-    "FOREIGN",
+    "THIRD_PARTY_LAYOUTS",
     "FixedTags",
     "Layout",
     "TagColumn",
@@ -30,7 +30,7 @@ __all__ = [
     "TimeFormat",
 ]
 
-FOREIGN: Final[Mapping[str, Layout]] = {
+THIRD_PARTY_LAYOUTS: Final[Mapping[str, Layout]] = {
     "actor-ts": ACTOR_TS,
     "akka-cassandra": AKKA_CASSANDRA,
     "akka-jdbc": AKKA_JDBC,

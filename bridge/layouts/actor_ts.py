@@ -1,6 +1,6 @@
 """actor-ts, a TypeScript actor framework: the same table on each database."""
 
-from bridge.layouts.layout import Layout, TagColumn
+from bridge.layouts.model import Layout, TagColumn
 
 __all__ = ["ACTOR_TS"]
 

@@ -6,7 +6,7 @@ are deleted, a marked row keeps its highest number.
 
 from dataclasses import replace
 
-from bridge.layouts.layout import Layout, TagColumn, TagTable
+from bridge.layouts.model import Layout, TagColumn, TagTable
 
 __all__ = ["AKKA_CASSANDRA", "AKKA_JDBC", "AKKA_R2DBC", "PEKKO_JDBC"]
 

@@ -3,7 +3,7 @@
 It has no numbers: events are numbered as they come in. They are routed by their aggregate's type.
 """
 
-from bridge.layouts.layout import Layout, TagColumn
+from bridge.layouts.model import Layout, TagColumn
 
 __all__ = ["DEBEZIUM_OUTBOX"]
 

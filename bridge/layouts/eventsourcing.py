@@ -1,6 +1,6 @@
 """The Python library `eventsourcing`: a topic names an event's class, its time is in its state."""
 
-from bridge.layouts.layout import FixedTags, Layout
+from bridge.layouts.model import FixedTags, Layout
 
 __all__ = ["EVENTSOURCING"]
 

@@ -5,7 +5,7 @@ not used with events of type `tombstone`. A binary serializer writes to `bdata` 
 placeholder in `data`. Archiving a stream updates its rows, or moves them to another partition.
 """
 
-from bridge.layouts.layout import FixedTags, Layout
+from bridge.layouts.model import FixedTags, Layout
 
 __all__ = ["MARTEN"]
 

@@ -1,7 +1,7 @@
 """Message DB, an event store in PostgreSQL. Positions begin at 0; a stream `order-7` is of category
 `order`."""
 
-from bridge.layouts.layout import Layout, TagColumn
+from bridge.layouts.model import Layout, TagColumn
 
 __all__ = ["MESSAGE_DB"]
 

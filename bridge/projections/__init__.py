@@ -3,7 +3,7 @@
 from bridge.envelope.inbound import Event
 from bridge.projections.projection import Projection
 from bridge.projections.running import Running
-from bridge.readmodels.memory import MemoryStore
-from bridge.readmodels.sql import SqlStore
+from bridge.projections.stores.memory import MemoryStore
+from bridge.projections.stores.sql import SqlStore
 
 __all__ = ["Event", "MemoryStore", "Projection", "Running", "SqlStore"]

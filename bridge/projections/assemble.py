@@ -3,12 +3,12 @@
 from bridge.config import Config
 from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError
-from bridge.kafka.acls import projection_group_name
-from bridge.kafka.brokers import Brokers, brokers_of
-from bridge.kafka.consuming import GroupConsumer
-from bridge.kafka.from_config import topic_names
-from bridge.kafka.partition_logs import PartitionLogs
-from bridge.projections.claiming import Claims
+from bridge.kafka.acl.required import projection_group_name
+from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.consume.group_consumer import GroupConsumer
+from bridge.kafka.factory import topic_names
+from bridge.projections.claimer import PartitionClaimer
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.projection import Projection
 from bridge.projections.worker import Worker
@@ -28,14 +28,14 @@ def assemble_worker(
         brokers: in place of the configured ones.
     """
     brokers = brokers or brokers_of(config)
-    topics, logs = brokers.topics, PartitionLogs(brokers.settings)
+    topics, logs = brokers.topics, LogRangeReader(brokers.settings)
     group = projection_group_name(config.app, projection.name)
     return Worker(
         projection,
         subscription_of(projection, config),
         GroupConsumer(brokers.settings, group, check_crcs=brokers.check_crcs),
         topics,
-        Claims(projection, topics, logs),
+        PartitionClaimer(projection, topics, logs),
         observer,
     )
 

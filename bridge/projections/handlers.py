@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from bridge.envelope.inbound import Event
-from bridge.readmodels.base import HandlerMisuseError, OffsetStore
+from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
 
-__all__ = ["Caller", "RepeatBatchError", "cause_of", "is_generator"]
+__all__ = ["HandlerCaller", "RepeatBatchError", "cause_of", "is_generator"]
 
 _Handler = Callable[..., Any]
 
@@ -20,7 +20,7 @@ class RepeatBatchError(Exception):
     """The handler was given the wrong kind of connection: roll back, and apply the batch again."""
 
 
-class Caller:
+class HandlerCaller:
     """Calls the handler of one projection."""
 
     def __init__(self, handler: _Handler, store: OffsetStore[Any]) -> None:

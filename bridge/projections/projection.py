@@ -9,10 +9,10 @@ from typing import Any, Final, Literal
 
 from bridge.config import Config
 from bridge.errors import ConfigError
-from bridge.kafka.brokers import Brokers
+from bridge.kafka.client.brokers import Brokers
 from bridge.projections.handlers import is_generator
-from bridge.projections.running import Running, run_beside
-from bridge.readmodels.base import OffsetStore
+from bridge.projections.running import Running, run_in_background
+from bridge.projections.stores.base import OffsetStore
 
 __all__ = ["Projection"]
 
@@ -96,5 +96,5 @@ class Projection:
         # The parts know this class; they are put together when they are needed.
         from bridge.projections.assemble import assemble_worker  # noqa: PLC0415
 
-        async with run_beside(assemble_worker(self, config, brokers)) as running:
+        async with run_in_background(assemble_worker(self, config, brokers)) as running:
             yield running

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from bridge.errors import OperatorError
 
-__all__ = ["Runnable", "Running", "run_beside"]
+__all__ = ["Runnable", "Running", "run_in_background"]
 
 _LAST_BATCH_S = 15.0
 """How long the end waits for the batch in flight; after that it is broken off, and rolls back."""
@@ -60,7 +60,7 @@ class Running:
 
 
 @asynccontextmanager
-async def run_beside(worker: Runnable) -> AsyncIterator[Running]:
+async def run_in_background(worker: Runnable) -> AsyncIterator[Running]:
     """Run a worker as a task; its failure cancels the block and is raised in its place."""
     block = asyncio.current_task()
     if block is None:

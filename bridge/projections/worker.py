@@ -6,16 +6,16 @@ from functools import partial
 
 import structlog
 
-from bridge.core.backoff import Backoff
-from bridge.core.projected import Claim
+from bridge.core.model.backoff import Backoff
+from bridge.core.projection.offsets import PartitionOwnership
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, UnavailableError
-from bridge.kafka.acl_errors import is_acl_missing_at_start
-from bridge.projections.applying import Applier
-from bridge.projections.claiming import Claims
+from bridge.kafka.acl.errors import is_acl_missing_at_start
+from bridge.projections.applier import Applier
+from bridge.projections.claimer import PartitionClaimer
 from bridge.projections.observer import WorkerObserver
-from bridge.projections.ports import Consumer, Place, Topics
+from bridge.projections.ports import Consumer, PartitionId, TopicAdmin
 from bridge.projections.projection import Projection
 
 __all__ = ["Worker"]
@@ -49,8 +49,8 @@ class Worker:
         projection: Projection,
         subscription: Subscription,
         consumer: Consumer,
-        topics: Topics,
-        claims: Claims,
+        topics: TopicAdmin,
+        claims: PartitionClaimer,
         observer: WorkerObserver | None = None,
     ) -> None:
         self.error: BridgeError | None = None
@@ -61,8 +61,8 @@ class Worker:
         self._topics = topics
         self._claiming = claims
         self._applier = Applier(projection, subscription, self._pause, observer)
-        self._claims: dict[Place, Claim] = {}
-        self._not_before: dict[Place, float] = {}
+        self._claims: dict[PartitionId, PartitionOwnership] = {}
+        self._not_before: dict[PartitionId, float] = {}
         self._batch = asyncio.Lock()
         self._looking = asyncio.Lock()
         self._give_up = asyncio.Event()
@@ -78,7 +78,7 @@ class Worker:
         return self._stopping
 
     @property
-    def owned(self) -> frozenset[Place]:
+    def owned(self) -> frozenset[PartitionId]:
         """The partitions that the group has assigned to it."""
         return frozenset(self._consumer.assigned() if self._subscribed else ())
 
@@ -154,7 +154,7 @@ class Worker:
                     return True
             await asyncio.sleep(_CAUGHT_UP_PAUSE_S)
 
-    async def lag(self) -> Mapping[Place, int]:
+    async def lag(self) -> Mapping[PartitionId, int]:
         """Return, for every partition, the offsets between the stored one and the end of the log.
 
         It waits until the worker has started, and queries both the brokers and the read model.
@@ -233,7 +233,9 @@ class Worker:
                     _log.info("claimed", offset=claim.next_offset, **_where(claim))
 
     async def _take(
-        self, owned: Mapping[Place, Claim], fetched: Mapping[Place, Sequence[InboundRecord]]
+        self,
+        owned: Mapping[PartitionId, PartitionOwnership],
+        fetched: Mapping[PartitionId, Sequence[InboundRecord]],
     ) -> None:
         moved = await self._claiming.check(owned)
         for place, claim in owned.items():
@@ -245,9 +247,9 @@ class Worker:
 
     async def _move(
         self,
-        place: Place,
-        moved: set[Place],
-        move: Callable[[], Awaitable[Claim | None]],
+        place: PartitionId,
+        moved: set[PartitionId],
+        move: Callable[[], Awaitable[PartitionOwnership | None]],
     ) -> None:
         """Keep what becomes of a claim, unless the group has moved partitions meanwhile.
 
@@ -268,7 +270,7 @@ class Worker:
 
     async def _pass_markers(self) -> None:
         """Store that markers and aborted records were passed: retention may delete them now."""
-        ahead: dict[Place, tuple[Claim, int]] = {}
+        ahead: dict[PartitionId, tuple[PartitionOwnership, int]] = {}
         for place, claim in list(self._claims.items()):
             position = await self._consumer.position(place)
             if position is not None and position > claim.next_offset:
@@ -287,5 +289,5 @@ def _now_s() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _where(claim: Claim) -> dict[str, object]:
+def _where(claim: PartitionOwnership) -> dict[str, object]:
     return claim.key._asdict() | {"epoch": claim.epoch}

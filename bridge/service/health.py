@@ -10,11 +10,11 @@ from prometheus_client import CollectorRegistry
 from bridge.errors import BridgeError, ErrorCode, needs_operator
 from bridge.redact import redact
 
-__all__ = ["Health", "HealthLog", "Monitor", "State", "error_json"]
+__all__ = ["Health", "HealthLog", "Monitor", "ProcessState", "error_json"]
 
 _log = structlog.get_logger("bridge.service")
 
-State = Literal[
+ProcessState = Literal[
     "starting", "leading", "standby", "running", "unavailable", "needs_operator", "stopping"
 ]
 
@@ -25,7 +25,7 @@ _MAX_MESSAGE = 1_000
 class Health:
     """A state, and the error that causes it if there is one."""
 
-    state: State
+    state: ProcessState
     error: BridgeError | None = None
 
     @classmethod
@@ -71,7 +71,7 @@ class HealthLog:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._last: tuple[State, ErrorCode | None] = ("starting", None)
+        self._last: tuple[ProcessState, ErrorCode | None] = ("starting", None)
 
     def note(self, health: Health) -> Health:
         """Log `health` if it is new, and return it."""

@@ -6,15 +6,15 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 
 from bridge.config import Config
-from bridge.core.cursor import Cursor
+from bridge.core.model.cursor import Cursor
 from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
-from bridge.journals.health import Blocker, JournalHealth, KeptLog, Lag
-from bridge.journals.opening import open_health, open_installer
-from bridge.kafka.from_config import kafka_topics
-from bridge.status.cursors import read_cursors
-from bridge.status.journal_status import BYPASSED_LIMIT, health_of, waiting_rows
+from bridge.journals.ports.health import Blocker, JournalHealth, Lag, RetainedLog
+from bridge.journals.registry import open_health, open_installer
+from bridge.kafka.factory import kafka_topics
+from bridge.ops.cursors.show import read_cursors
+from bridge.ops.status.collect import BYPASSED_LIMIT, open_journal_health, unpublished_rows
 
-__all__ = ["BypassedRows", "JournalContact", "JournalFacts", "LagMeter", "MeasuredLag"]
+__all__ = ["BypassedRows", "JournalFacts", "JournalProbe", "LagMeter", "MeasuredLag"]
 
 _REST_FACTOR = 50
 """A query is followed by a pause this many times as long, so it takes 2 % of the time at most."""
@@ -35,11 +35,11 @@ class JournalFacts:
 
     unfit: BridgeError | None
     blockers: Sequence[Blocker] | None
-    kept_log: KeptLog | None
+    kept_log: RetainedLog | None
     at_s: float
 
 
-class JournalContact:
+class JournalProbe:
     """Checks that the journal responds, over one connection that it keeps.
 
     Args:
@@ -129,7 +129,7 @@ class LagMeter:
         leaderless = [shard for shard, cursor in watched.items() if cursor is None]
         cursors = {shard: cursor for shard, cursor in watched.items() if cursor is not None}
         health = (
-            health_of(config, self._journal, kafka_topics(config))
+            open_journal_health(config, self._journal, kafka_topics(config))
             if unordered
             else open_health(config, self._journal)
         )
@@ -140,7 +140,7 @@ class LagMeter:
             found = {
                 shard: MeasuredLag(lag, time.time())
                 for shard, cursor in {**stored, **cursors}.items()
-                if (lag := waiting_rows(config, self._journal, health, cursor)) is not None
+                if (lag := unpublished_rows(config, self._journal, health, cursor)) is not None
             }
         ended_s = time.monotonic()
         least_s = settings.watermark.reconcile_period_ms / 1000 if unordered else 0

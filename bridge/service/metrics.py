@@ -7,7 +7,7 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from bridge import __version__
-from bridge.service.health import Health, State
+from bridge.service.health import Health, ProcessState
 
 __all__ = ["LATENCY_BUCKETS", "TRANSACTION_BUCKETS", "gauge", "health_gauges", "new_registry"]
 
@@ -48,7 +48,7 @@ def gauge(name: str, description: str, samples: Iterable[Sample]) -> Metric:
 
 
 def health_gauges(
-    prefix: str, labels: Mapping[str, str], states: Sequence[State], health: Health
+    prefix: str, labels: Mapping[str, str], states: Sequence[ProcessState], health: Health
 ) -> Iterator[Metric]:
     """Yield ``{prefix}_state`` and ``{prefix}_error``."""
     yield gauge(

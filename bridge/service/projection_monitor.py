@@ -12,10 +12,9 @@ from bridge import __version__
 from bridge.config import Config
 from bridge.projections import Event, Projection
 from bridge.projections.observer import WorkerObserver
-from bridge.projections.ports import Place
+from bridge.projections.ports import PartitionId
 from bridge.projections.worker import Worker
-from bridge.service.checks import OVERDUE_S, Result, failure_of, overdue
-from bridge.service.health import Health, HealthLog, State
+from bridge.service.health import Health, HealthLog, ProcessState
 from bridge.service.metrics import (
     LATENCY_BUCKETS,
     TRANSACTION_BUCKETS,
@@ -23,6 +22,7 @@ from bridge.service.metrics import (
     health_gauges,
     new_registry,
 )
+from bridge.service.periodic import OVERDUE_S, CheckOutcome, failure_of, overdue
 
 __all__ = ["STUCK_S", "ProjectionMonitor"]
 
@@ -31,7 +31,13 @@ STUCK_S = 240.0
 
 _TICK_S = 0.5
 _SUBJECT = "the brokers and the read model"
-_STATES: Sequence[State] = ("starting", "running", "unavailable", "needs_operator", "stopping")
+_STATES: Sequence[ProcessState] = (
+    "starting",
+    "running",
+    "unavailable",
+    "needs_operator",
+    "stopping",
+)
 
 
 class ProjectionMonitor(WorkerObserver):
@@ -43,8 +49,8 @@ class ProjectionMonitor(WorkerObserver):
         self._log = HealthLog()
         self._health = Health("starting")
         self._turned_s = time.monotonic()
-        self._lag: Result[Mapping[Place, int]] = Result()
-        self._owned: frozenset[Place] = frozenset()
+        self._lag: CheckOutcome[Mapping[PartitionId, int]] = CheckOutcome()
+        self._owned: frozenset[PartitionId] = frozenset()
         self._applied = 0
         self._committed_at_ms: int | None = None
         self.registry = registry = new_registry(self._gauges)
@@ -152,10 +158,10 @@ class ProjectionMonitor(WorkerObserver):
             try:
                 await asyncio.wait({measuring}, timeout=OVERDUE_S)
                 if not measuring.done():
-                    self._lag = Result(error=self._lag.error or overdue(_SUBJECT, OVERDUE_S))
-                self._lag = Result(await measuring)
+                    self._lag = CheckOutcome(error=self._lag.error or overdue(_SUBJECT, OVERDUE_S))
+                self._lag = CheckOutcome(await measuring)
             except Exception as error:  # noqa: BLE001 - monitoring must not end the process
-                self._lag = Result(error=failure_of(_SUBJECT, error, self._lag.error))
+                self._lag = CheckOutcome(error=failure_of(_SUBJECT, error, self._lag.error))
             finally:
                 measuring.cancel()
             await asyncio.sleep(self._config.service.check_interval_ms / 1000)

@@ -9,15 +9,15 @@ from operator import attrgetter
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
-from bridge.core.batching import EncodedRow
-from bridge.core.cursor import Cursor
-from bridge.core.effects import Failed, Verdict
-from bridge.core.parking import ParkedEntity
-from bridge.core.positions import GapsPosition, Position, WatermarkPosition
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.parking import ParkedEntity
+from bridge.core.model.positions import GapsPosition, Position, WatermarkPosition
+from bridge.core.relay.batching import EncodedRow
+from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.headers import LATE_HEADER
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import BridgeError
-from bridge.relay.observer import Commit, ShardObserver
+from bridge.relay.shard.observer import CommitReport, ShardObserver
 from bridge.service.metrics import LATENCY_BUCKETS, TRANSACTION_BUCKETS
 
 __all__ = ["LastCommit", "RelayActivity"]
@@ -87,7 +87,7 @@ class RelayActivity(ShardObserver):
             for outcome in ("filled", "expired"):
                 self._gaps.labels(journal, shard, outcome)
 
-    def committed(self, commit: Commit) -> None:
+    def committed(self, commit: CommitReport) -> None:
         shard = commit.after.shard
         labels = (self._journal, shard)
         for topic, count in Tally(map(attrgetter("topic"), _records(commit))).items():
@@ -124,11 +124,11 @@ class RelayActivity(ShardObserver):
             self._fenced.labels(self._journal, shard).inc()
 
 
-def _rows(commit: Commit) -> Iterator[EncodedRow[OutboundRecord]]:
+def _rows(commit: CommitReport) -> Iterator[EncodedRow[OutboundRecord]]:
     return filter(None, map(attrgetter("row"), commit.steps))
 
 
-def _records(commit: Commit) -> Iterator[OutboundRecord]:
+def _records(commit: CommitReport) -> Iterator[OutboundRecord]:
     """Iterate without a loop in Python: this runs for every record that is published."""
     return chain.from_iterable(map(attrgetter("records"), _rows(commit)))
 

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bridge.errors import BridgeError
-from bridge.relay.observer import InstanceReport
-from bridge.service.health import Health, State
+from bridge.relay.shard.observer import InstanceReport
+from bridge.service.health import Health, ProcessState
 
 __all__ = ["RELAY_STATES", "RelayFacts", "relay_health"]
 
-RELAY_STATES: Sequence[State] = (
+RELAY_STATES: Sequence[ProcessState] = (
     "starting",
     "leading",
     "standby",

@@ -10,16 +10,16 @@ from typing import Any
 from prometheus_client import Metric
 
 from bridge import __version__
-from bridge.core.cursor import Cursor
-from bridge.core.positions import WatermarkPosition
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import WatermarkPosition
 from bridge.errors import BridgeError
-from bridge.kafka.from_config import relay_group, topic_names
-from bridge.kafka.membership import GroupMember, RelayGroup
-from bridge.relay.supervisor import RelaySupervisor
-from bridge.service.checks import OVERDUE_S, Check, running
+from bridge.kafka.consume.membership import GroupMember, RelayGroup
+from bridge.kafka.factory import relay_group, topic_names
+from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.service.health import Health, HealthLog, error_json
-from bridge.service.journal_checks import BypassedRows, JournalContact, LagMeter, MeasuredLag
+from bridge.service.journal_checks import BypassedRows, JournalProbe, LagMeter, MeasuredLag
 from bridge.service.metrics import gauge, health_gauges, new_registry
+from bridge.service.periodic import OVERDUE_S, PeriodicCheck, run_checks
 from bridge.service.relay_activity import LastCommit, RelayActivity
 from bridge.service.relay_health import RELAY_STATES, RelayFacts, relay_health
 
@@ -54,20 +54,24 @@ class RelayMonitor:
         self._group: RelayGroup | None = None
         self._held_at_s = float("-inf")
         interval_s = config.service.check_interval_ms / 1000
-        contact = JournalContact(config, self._journal, lambda: bool(self._led()))
-        self._contact = Check("the journal", contact.measure, interval_s, OVERDUE_S, contact.close)
-        self._members = Check(
+        contact = JournalProbe(config, self._journal, lambda: bool(self._led()))
+        self._contact = PeriodicCheck(
+            "the journal", contact.measure, interval_s, OVERDUE_S, contact.close
+        )
+        self._members = PeriodicCheck(
             "the relay group", self._read_members, interval_s, OVERDUE_S, self._drop_group
         )
         meter = LagMeter(lambda: process.config, self._journal, self._watched, self._last_cursor)
-        self._lag = Check("the lag", meter.measure, interval_s)
+        self._lag = PeriodicCheck("the lag", meter.measure, interval_s)
         bypassed = BypassedRows(config, self._journal, self._counts_bypassed)
-        self._bypassed = Check("for bypassed rows", bypassed.measure, interval_s)
+        self._bypassed = PeriodicCheck("for bypassed rows", bypassed.measure, interval_s)
 
     def checking(self) -> AbstractContextManager[None]:
         """Run the checks while the block runs."""
-        state = Check("the state", self.health, _LOG_INTERVAL_S)  # logs changes that nobody probes
-        return running(self._contact, self._members, self._lag, self._bypassed, state)
+        state = PeriodicCheck(
+            "the state", self.health, _LOG_INTERVAL_S
+        )  # logs changes that nobody probes
+        return run_checks(self._contact, self._members, self._lag, self._bypassed, state)
 
     def stuck(self) -> str | None:
         silent_ms = self._process.silent_ms

@@ -6,7 +6,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from tests.chaos.blows import BLOWS
+from tests.chaos.faults import FAULTS
 from tests.chaos.journals import JOURNALS
 from tests.chaos.rolling import restart_in_turn
 from tests.chaos.running import Report, run
@@ -18,7 +18,7 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default=10.0, help="how long to strike")
     parser.add_argument("--blows", type=int, help="strike so often instead")
     parser.add_argument("--seed", type=int, default=random.randrange(2**32))
-    parser.add_argument("--kind", action="append", choices=list(BLOWS), help="only these")
+    parser.add_argument("--kind", action="append", choices=list(FAULTS), help="only these")
     parser.add_argument("--journal", choices=list(JOURNALS), default="bridge")
     parser.add_argument("--no-rolling", action="store_true", help="without the rolling restart")
     arguments = parser.parse_args()

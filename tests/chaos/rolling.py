@@ -12,7 +12,7 @@ from typing import Self
 
 import psycopg
 
-from tests.chaos.crew import Crew
+from tests.chaos.cluster import Cluster
 from tests.chaos.deliveries import Deliveries
 from tests.chaos.running import servers
 from tests.hostile.events import Event, EventId
@@ -62,7 +62,7 @@ def restart_in_turn(folder: Path, rows_per_s: float = 2_000, calm_s: float = 10.
     """
     with (
         servers(folder, _PARTITIONS, shards=2) as (stage, _, _),
-        Crew(stage, relays=2) as crew,
+        Cluster(stage, relays=2) as crew,
         Deliveries(stage.servers, stage.topic(), _PARTITIONS) as deliveries,
     ):
         wait_until(lambda: len(crew.leaders()) == len(crew.relays()), _LIMIT_S, "their shards")
@@ -83,7 +83,7 @@ def restart_in_turn(folder: Path, rows_per_s: float = 2_000, calm_s: float = 10.
         return _measured(stream, deliveries, began_s, calm_s)
 
 
-def _leads(crew: Crew, name: str) -> bool:
+def _leads(crew: Cluster, name: str) -> bool:
     return name in crew.leaders()
 
 

@@ -12,9 +12,9 @@ from dataclasses import field as field_
 from pathlib import Path
 from statistics import median
 
-from tests.chaos.blows import BLOWS, Field, kinds_for
-from tests.chaos.crew import Crew
+from tests.chaos.cluster import Cluster
 from tests.chaos.deliveries import Deliveries
+from tests.chaos.faults import FAULTS, FaultTargets, kinds_for
 from tests.chaos.journals import ChaosTarget, Database, database_of, writers_of
 from tests.hostile import read_model
 from tests.hostile.events import Event
@@ -111,10 +111,10 @@ def run(
         _read_model(database) as model,
     ):
         with (
-            Crew(stage, _RELAYS, _PROJECTIONS) as crew,
+            Cluster(stage, _RELAYS, _PROJECTIONS) as crew,
             Deliveries(stage.servers, stage.topic(ALL_EVENTS), _PARTITIONS) as deliveries,
         ):
-            field = Field(stage, crew, database, brokers, rng)
+            field = FaultTargets(stage, crew, database, brokers, rng)
             load = writers_of(target, stage.url, seed)
             written = _battle(
                 field, deliveries, load, is_over, kinds or kinds_for(target), report, say
@@ -129,7 +129,7 @@ def run(
 
 
 def _battle(
-    field: Field,
+    field: FaultTargets,
     deliveries: Deliveries,
     load: Appenders,
     is_over: Callable[[Report], bool],
@@ -152,10 +152,10 @@ def _battle(
     return written
 
 
-def _strike(kind: str, field: Field, deliveries: Deliveries) -> float:
+def _strike(kind: str, field: FaultTargets, deliveries: Deliveries) -> float:
     """The longest silence, in s, from the blow until events flow again."""
     began_s = time.monotonic()
-    BLOWS[kind](field)
+    FAULTS[kind](field)
     deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S, field.crew.revive)
     return deliveries.longest_gap_s(began_s, time.monotonic())
 

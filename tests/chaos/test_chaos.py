@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos.blows import BLOWS, kinds_for
+from tests.chaos.faults import FAULTS, kinds_for
 from tests.chaos.journals import JOURNALS
 from tests.chaos.rolling import restart_in_turn
 from tests.chaos.running import run
@@ -24,7 +24,7 @@ def test_blows_to_relays_brokers_and_database_lose_and_double_nothing(tmp_path: 
 @pytest.mark.timeout(1_200)
 @pytest.mark.parametrize("journal", JOURNALS)
 def test_blows_of_all_kinds_lose_and_double_nothing(journal: str, tmp_path: Path) -> None:
-    report = run(tmp_path, 3, lambda found: found.blows >= len(BLOWS), target=JOURNALS[journal])
+    report = run(tmp_path, 3, lambda found: found.blows >= len(FAULTS), target=JOURNALS[journal])
     assert report.gaps_s.keys() == set(kinds_for(JOURNALS[journal]))
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.cli.exits import run
+from bridge.cli.entry_point import run
 
 
 def test_without_a_terminal_it_has_to_be_told(

@@ -1,14 +1,14 @@
-"""What `bridge verify` takes and prints; the comparison itself is in tests/verify."""
+"""What `bridge verify` takes and prints; the comparison itself is in tests/ops/verify."""
 
 import json
 
 import pytest
 
-from bridge.cli.exits import run
+from bridge.cli.entry_point import run
 from bridge.cli.progress import progress_of
-from bridge.cli.watching import json_lines, text_lines
-from bridge.verify.report import EXAMPLES, Example, Kind, Report, Told
-from bridge.verify.watch import Round
+from bridge.cli.verify_watch import json_lines, text_lines
+from bridge.ops.verify.report import EXAMPLES, Example, FindingKind, Report, ReportedFindings
+from bridge.ops.verify.watch import Round
 
 
 @pytest.mark.parametrize(
@@ -30,11 +30,11 @@ def test_options_that_make_no_sense_are_refused(
 
 
 def test_a_round_tells_each_difference_once_and_counts_all_that_are_new() -> None:
-    told: Told = set()
+    told: ReportedFindings = set()
     report = Report("orders", told)
     lost = [Example("shop.red", None, None, "a", number) for number in range(EXAMPLES + 2)]
     for example in [*lost, *lost]:
-        report.add(Kind.MISSING, example)
+        report.add(FindingKind.MISSING, example)
     *differences, last = map(json.loads, json_lines(Round(3, 0, 102, report)))
     assert [one["sequence_nr"] for one in differences] == list(range(EXAMPLES))
     assert {one["difference"] for one in differences} == {"missing"}
@@ -44,7 +44,7 @@ def test_a_round_tells_each_difference_once_and_counts_all_that_are_new() -> Non
     assert text[EXAMPLES] == "missing: 2 more"
     assert text[-1].endswith("share 1 of 102: journal and topics differ")
     again = Report("orders", told)
-    again.add(Kind.MISSING, lost[0])
+    again.add(FindingKind.MISSING, lost[0])
     assert again.clean
 
 

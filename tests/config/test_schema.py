@@ -6,7 +6,7 @@ import pytest
 from jsonschema import Draft7Validator
 from ruamel.yaml import YAML
 
-from bridge.cli.exits import run
+from bridge.cli.entry_point import run
 from bridge.config.paths import known_paths
 from bridge.config.schema import config_schema
 from bridge.errors import ConfigError

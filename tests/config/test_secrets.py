@@ -4,7 +4,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 import pytest
 
-from bridge.cli.exits import run
+from bridge.cli.entry_point import run
 from bridge.config import as_text, shown_values
 from bridge.errors import ConfigError
 from tests.config.build import SOUND, load_text

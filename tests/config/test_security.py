@@ -6,7 +6,7 @@ import pytest
 
 from bridge.config import load_config
 from bridge.errors import ConfigError
-from bridge.status.configuration_checks import check_configuration
+from bridge.ops.check.configuration import check_configuration
 
 CA = {"ssl.ca.location": "/etc/kafka/ca.crt"}
 LOGIN = {"sasl.mechanism": "PLAIN", "sasl.username": "shop", "sasl.password": "s3cr3t"}

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from bridge import __version__
-from bridge.cli.exits import run
+from bridge.cli.entry_point import run
 from bridge.config import load_config
 from tests.config.build import SOUND, load_text
 

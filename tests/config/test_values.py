@@ -205,7 +205,7 @@ def test_no_secret_in_errors_or_what_they_chain(tmp_path: Path) -> None:
 
 def test_every_described_layout_can_be_configured() -> None:
     names = get_args(Journal.model_fields["layout"].annotation)
-    assert sorted(names) == sorted(["bridge", "custom", *layouts.FOREIGN])
+    assert sorted(names) == sorted(["bridge", "custom", *layouts.THIRD_PARTY_LAYOUTS])
 
 
 @pytest.mark.parametrize("layout", ["bridge", "actor-ts"])

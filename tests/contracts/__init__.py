@@ -4,7 +4,7 @@ import pytest
 
 pytest.register_assert_rewrite(
     "tests.contracts.journal",
-    "tests.contracts.journal_history",
+    "tests.contracts.journal_backfill",
     "tests.contracts.journal_subject",
     "tests.contracts.offset_store",
     "tests.contracts.publisher",

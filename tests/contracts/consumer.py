@@ -11,7 +11,7 @@ import pytest
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.records import OutboundRecord
-from bridge.projections.ports import Consumer, Place
+from bridge.projections.ports import Consumer, PartitionId
 from tests.contracts.publisher import BATCH_BYTES, KafkaSubject, a_cursor
 
 __all__ = ["ConsumerContract", "ConsumerSubject"]
@@ -68,7 +68,7 @@ class _Member:
     def assigned(self) -> None:
         self.told.append("assigned")
 
-    async def until_given(self, number: int) -> list[Place]:
+    async def until_given(self, number: int) -> list[PartitionId]:
         """Its partitions, once they are so many."""
 
         async def given() -> bool:
@@ -78,7 +78,9 @@ class _Member:
         await _until(given, f"{number} partitions")
         return sorted(self.consumer.assigned())
 
-    async def read(self, place: Place, number: int, *, each: int = 100) -> Sequence[InboundRecord]:
+    async def read(
+        self, place: PartitionId, number: int, *, each: int = 100
+    ) -> Sequence[InboundRecord]:
         """At least so many records, from fetches of at most `each`."""
         records: list[InboundRecord] = []
 

@@ -6,15 +6,15 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from bridge.core.batching import EncodedRow, Step
-from bridge.core.id_ranges import IdRanges
-from bridge.core.positions import WatermarkPosition
-from bridge.core.published import PublishedHead
-from bridge.envelope.heads import HeadRecords
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.positions import WatermarkPosition
+from bridge.core.model.published_head import PublishedHead
+from bridge.core.relay.batching import BatchStep, EncodedRow
+from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
 from bridge.journals.watermark.store import HeadsView
-from bridge.relay.ports import Publisher
+from bridge.relay.shard.ports import Publisher
 from tests.waiting import wait_until
 
 __all__ = ["HeadsContract", "HeadsSubject"]
@@ -47,7 +47,7 @@ class HeadsSubject(ABC):
         """Publish events that leave the entities at these heads."""
         here = WatermarkPosition()
         steps = [
-            Step(
+            BatchStep(
                 EncodedRow[OutboundRecord](pid, head.last, head.place(1), (), 0, (), None),
                 here,
                 None,

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from bridge.core.positions import HistoryPosition
-from bridge.core.rows import JournalRow, RowKey
+from bridge.core.model.positions import BackfillPosition
+from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import OperatorError, UnavailableError
-from bridge.journals.base import PageLimits
+from bridge.journals.ports.journal import PageLimits
 from tests.contracts.journal_bounded import BoundedJournalContract
 from tests.contracts.journal_subject import WIDE, JournalSubject, Reading, keys
 
@@ -324,7 +324,7 @@ class JournalContract(BoundedJournalContract):
         reading.poll()
         subject.commit(*EIGHT[2:])
         page = reading.page()
-        assert not isinstance(page.window, HistoryPosition)
+        assert not isinstance(page.window, BackfillPosition)
         reading.keep(page.window.behind(page.rows[0].place))
         reading.restart()
         assert reading.recent == [RowKey(*key) for key in EIGHT[:3]]

@@ -1,11 +1,11 @@
-"""What holds of every journal that is read up to a place; see `bridge.relay.bounded`."""
+"""What holds of every journal that is read up to a place; see `bounded_journal`."""
 
 import pytest
 
-from bridge.core.positions import HistoryPosition
+from bridge.core.model.positions import BackfillPosition
 from bridge.errors import OperatorError
-from bridge.journals.base import PageLimits
-from bridge.relay.bounded import BoundedJournal
+from bridge.journals.ports.journal import PageLimits
+from bridge.relay.shard.bounded_journal import BoundedJournal
 from tests.contracts.journal_subject import JournalSubject, Reading, keys
 
 __all__ = ["BoundedJournalContract"]
@@ -57,4 +57,4 @@ class BoundedJournalContract:
         reading.poll()
         bounded = BoundedJournal(reading.journal, reading.cursor.position)
         with pytest.raises(OperatorError, match="history"):
-            bounded.read(HistoryPosition(by_entity=False), settle=False)
+            bounded.read(BackfillPosition(by_entity=False), settle=False)

@@ -1,6 +1,6 @@
 """What an inspection says of a journal that is read in its own table, on every database."""
 
-from tests.contracts.journal_history import ForeignSubject
+from tests.contracts.journal_backfill import ForeignSubject
 
 __all__ = ["InspectedContract"]
 

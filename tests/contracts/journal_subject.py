@@ -6,11 +6,11 @@ from copy import copy
 from dataclasses import replace
 from typing import ClassVar, Protocol, TypeVar
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.positions import Position
-from bridge.core.rows import JournalRow, Page
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.positions import Position
+from bridge.core.model.rows import JournalRow, Page
 from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
-from bridge.journals.base import Journal, PageLimits
+from bridge.journals.ports.journal import JournalReader, PageLimits
 
 __all__ = ["APP", "NAME", "WIDE", "JournalSubject", "Key", "Reading", "Writing", "keys"]
 
@@ -81,7 +81,7 @@ class JournalSubject(ABC):
     def __init__(self) -> None:
         self._adapters: list[_Closable] = []
 
-    def journal(self, limits: PageLimits = WIDE, start: str = "beginning") -> Journal:
+    def journal(self, limits: PageLimits = WIDE, start: str = "beginning") -> JournalReader:
         """A new adapter, not attached."""
         return self.closed_later(self.make_journal(limits, start))
 
@@ -96,7 +96,7 @@ class JournalSubject(ABC):
             adapter.close()
 
     @abstractmethod
-    def make_journal(self, limits: PageLimits, start: str) -> Journal:
+    def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         """Make an adapter."""
 
     @abstractmethod

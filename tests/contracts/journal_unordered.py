@@ -4,10 +4,10 @@ import time
 
 import pytest
 
-from bridge.core.paging import PageLimits
-from bridge.core.positions import WatermarkPosition
-from bridge.core.rows import Page
-from bridge.relay.bounded import BoundedJournal
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.positions import WatermarkPosition
+from bridge.core.model.rows import Page
+from bridge.relay.shard.bounded_journal import BoundedJournal
 from tests.contracts.journal import EIGHT, NARROW, JournalContract
 from tests.contracts.journal_subject import JournalSubject, Reading, keys
 

@@ -8,8 +8,8 @@ from typing import Protocol, TypeVar
 import pytest
 
 from bridge.errors import UnavailableError
-from bridge.relay.instance import Membership
-from bridge.relay.runtime import Runtime
+from bridge.relay.process.instance import Membership
+from bridge.relay.shard.runtime import Runtime
 
 __all__ = ["SHARDS", "AskedMembership", "GroupSubject", "MembershipContract"]
 

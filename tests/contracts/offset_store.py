@@ -8,8 +8,14 @@ from typing import Any
 
 import pytest
 
-from bridge.core.projected import MEMORY_OFFSETS, Claim, EntityKey, PartitionKey, Seen
-from bridge.readmodels.base import ClaimLostError, OffsetStore
+from bridge.core.projection.offsets import (
+    DEDUPE_WINDOW_OFFSETS,
+    EntityKey,
+    IncomingEvent,
+    PartitionKey,
+    PartitionOwnership,
+)
+from bridge.projections.stores.base import ClaimLostError, OffsetStore
 
 __all__ = ["OffsetStoreContract", "ReadModelSubject"]
 
@@ -52,10 +58,12 @@ class _Worker:
     async def __aexit__(self, *_: object) -> None:
         await self.store.close()
 
-    async def claim(self, key: PartitionKey = KEY, topic_id: str = "id-1") -> Claim:
+    async def claim(self, key: PartitionKey = KEY, topic_id: str = "id-1") -> PartitionOwnership:
         return await self.store.claim(key, topic_id, 0)
 
-    async def move(self, claim: Claim, to: int, *seen: Seen) -> Claim:
+    async def move(
+        self, claim: PartitionOwnership, to: int, *seen: IncomingEvent
+    ) -> PartitionOwnership:
         """Move the offset; the effect is a row that says so."""
         async with self.store.advance(claim, to, seen) as tx:
             await self._subject.put(tx, "at", to)
@@ -66,8 +74,8 @@ class _Worker:
         return stored[key.topic, key.partition].next_offset
 
 
-def _seen(number: int, *, late: bool = False, offset: int | None = None) -> Seen:
-    return Seen(ANNA, number, late, number if offset is None else offset)
+def _seen(number: int, *, late: bool = False, offset: int | None = None) -> IncomingEvent:
+    return IncomingEvent(ANNA, number, late, number if offset is None else offset)
 
 
 class OffsetStoreContract:
@@ -87,7 +95,7 @@ class OffsetStoreContract:
         async def act(one: _Worker, _: _Worker) -> None:
             assert await one.store.stored("totals") == {}
             claim = await one.store.claim(KEY, "id-1", 600)
-            assert claim == Claim(KEY, 1, 600, "id-1", None)
+            assert claim == PartitionOwnership(KEY, 1, 600, "id-1", None)
             assert await one.offset() == 600
 
         self._play(subject, act)
@@ -98,7 +106,7 @@ class OffsetStoreContract:
             await one.move(claim, 5)
             assert await subject.rows() == {"at": 5}
             after = await other.claim()
-            assert after == Claim(KEY, claim.epoch + 1, 5, "id-1", 7)
+            assert after == PartitionOwnership(KEY, claim.epoch + 1, 5, "id-1", 7)
 
         self._play(subject, act)
 
@@ -163,7 +171,7 @@ class OffsetStoreContract:
         async def act(one: _Worker, other: _Worker) -> None:
             held, release = asyncio.Event(), asyncio.Event()
 
-            async def hold(claim: Claim) -> bool:
+            async def hold(claim: PartitionOwnership) -> bool:
                 try:
                     async with one.store.advance(claim, 10, ()) as tx:
                         await subject.put(tx, "held", 1)
@@ -229,7 +237,9 @@ class OffsetStoreContract:
             bert = ANNA._replace(entity=b"bert")
             claim = await one.move(await one.claim(), 10, _seen(5, offset=9))
             await one.move(
-                claim, MEMORY_OFFSETS + 20_000, Seen(bert, 5, False, MEMORY_OFFSETS + 19_999)
+                claim,
+                DEDUPE_WINDOW_OFFSETS + 20_000,
+                IncomingEvent(bert, 5, False, DEDUPE_WINDOW_OFFSETS + 19_999),
             )
             known = await one.store.known(KEY, [ANNA, bert])
             assert known.is_new(_seen(1))

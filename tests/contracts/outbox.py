@@ -5,10 +5,10 @@ from collections.abc import Collection, Iterator
 
 import pytest
 
-from bridge.core.cursor import Cursor
-from bridge.core.parking import ParkedEntity
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.parking import ParkedEntity
 from bridge.errors import OperatorError
-from bridge.journals.outbox import Claim, Outbox
+from bridge.journals.ports.outbox import Outbox, PurgeCheckpoint
 from tests.contracts.journal_subject import JournalSubject, Key, Reading, keys
 
 __all__ = ["OutboxContract", "OutboxSubject", "purge", "sizes"]
@@ -245,7 +245,7 @@ class OutboxContract:
             " WHERE key = 'outbox'"
         )
         outbox = subject.outbox()
-        outbox.release(Claim("unknown", system), reading.cursor, [])
+        outbox.release(PurgeCheckpoint("unknown", system), reading.cursor, [])
         assert not outbox.purge()
         assert len(subject.copies()) == 1
 

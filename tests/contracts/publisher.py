@@ -7,13 +7,13 @@ from typing import NamedTuple
 
 import pytest
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.effects import Verdict
-from bridge.core.positions import SequencePosition
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.positions import SequencePosition
+from bridge.core.relay.effects import Verdict
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import OperatorError, UnavailableError
-from bridge.relay.ports import CursorStore, ParkedStore, Publisher
+from bridge.relay.shard.ports import CursorStore, ParkedStore, Publisher
 
 __all__ = ["CursorStoreContract", "KafkaSubject", "PublisherContract", "Seen", "a_cursor"]
 

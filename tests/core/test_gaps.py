@@ -7,9 +7,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.core import gaps
-from bridge.core.gaps import IllegalStageError, Retirement, Stage, never_handed_out, takeable
-from bridge.core.id_ranges import NO_IDS, IdRanges
-from bridge.core.positions import MAX_RETIRED, GapsPosition
+from bridge.core.gaps import (
+    ExpiryStage,
+    GapExpiry,
+    IllegalStageError,
+    never_allocated,
+    rows_within_gap_limit,
+)
+from bridge.core.model.id_ranges import NO_IDS, IdRanges
+from bridge.core.model.positions import MAX_RETIRED, GapsPosition
 
 
 @dataclass
@@ -49,7 +55,7 @@ class Reader:
         self.restart()
 
     def restart(self) -> None:
-        self.retirement = Retirement(0)
+        self.retirement = GapExpiry(0)
         self.fence: set[int] = set()
 
     def read(self, limit: int, keep: int) -> None:
@@ -70,14 +76,14 @@ class Reader:
         self.position = end
 
     def ask(self) -> None:
-        if self.retirement.wants_fence(0):
+        if self.retirement.wants_horizon(0):
             self.fence = set(self.table.open)
-            self.retirement.fence_taken(0)
-        elif self.retirement.wants_answer(0):
+            self.retirement.horizon_taken(0)
+        elif self.retirement.wants_horizon_check(0):
             if self.fence & set(self.table.open):
-                self.retirement.fence_holds(0)
+                self.retirement.horizon_pending(0)
             else:
-                self.retirement.fence_passed(0)
+                self.retirement.horizon_passed(0)
 
 
 _ACTIONS = st.one_of(
@@ -146,38 +152,38 @@ def test_at_the_bound_no_row_is_taken_that_leaves_more_missing(
 ) -> None:
     monkeypatch.setattr(gaps, "MAX_MISSING", 3)
     position = GapsPosition(9, IdRanges(((2, 2), (4, 4), (6, 8))))
-    assert takeable(position, [10, 11, 12]) == 3
-    assert takeable(position, [11]) == 0, "a fourth range"
-    assert takeable(position, [7]) == 0, "a range made two"
-    assert takeable(position, [4, 11]) == 2
-    assert takeable(position, [10, 12]) == 1
+    assert rows_within_gap_limit(position, [10, 11, 12]) == 3
+    assert rows_within_gap_limit(position, [11]) == 0, "a fourth range"
+    assert rows_within_gap_limit(position, [7]) == 0, "a range made two"
+    assert rows_within_gap_limit(position, [4, 11]) == 2
+    assert rows_within_gap_limit(position, [10, 12]) == 1
 
 
 def test_ids_between_steps_are_told_from_ids_that_somebody_may_hold() -> None:
     position = GapsPosition(1).having_taken([11, 21, 31, 61, 71])
-    assert never_handed_out(position.missing, 10).ranges == ((2, 10), (12, 20), (22, 30), (62, 70))
-    assert never_handed_out(position.missing, 1) == NO_IDS
-    assert never_handed_out(position.having_taken([73]).missing, 10) == NO_IDS, "hi/lo allocation"
+    assert never_allocated(position.missing, 10).ranges == ((2, 10), (12, 20), (22, 30), (62, 70))
+    assert never_allocated(position.missing, 1) == NO_IDS
+    assert never_allocated(position.having_taken([73]).missing, 10) == NO_IDS, "hi/lo allocation"
 
 
 def test_a_fence_that_nobody_asked_for_is_a_defect() -> None:
-    retirement = Retirement(10)
+    retirement = GapExpiry(10)
     with pytest.raises(IllegalStageError):
-        retirement.fence_taken(0)
+        retirement.horizon_taken(0)
     retirement.read(IdRanges.between(1, 1), None)
     with pytest.raises(IllegalStageError):
-        retirement.fence_passed(0)
-    assert retirement.stage is Stage.MISSING
+        retirement.horizon_passed(0)
+    assert retirement.stage is ExpiryStage.MISSING
 
 
 def test_the_fence_is_asked_once_a_period() -> None:
-    retirement = Retirement(10)
+    retirement = GapExpiry(10)
     assert retirement.read(IdRanges.between(1, 3), None) == NO_IDS
-    assert retirement.wants_fence(0)
-    retirement.fence_taken(0)
-    assert (retirement.wants_fence(0), retirement.wants_answer(0)) == (False, True)
-    retirement.fence_holds(0)
-    assert (retirement.wants_answer(9), retirement.wants_answer(10)) == (False, True)
-    retirement.fence_passed(10)
+    assert retirement.wants_horizon(0)
+    retirement.horizon_taken(0)
+    assert (retirement.wants_horizon(0), retirement.wants_horizon_check(0)) == (False, True)
+    retirement.horizon_pending(0)
+    assert (retirement.wants_horizon_check(9), retirement.wants_horizon_check(10)) == (False, True)
+    retirement.horizon_passed(10)
     assert retirement.read(IdRanges.between(2, 9), None) == IdRanges.between(2, 3)
-    assert retirement.stage is Stage.MISSING, "the others are doubted next"
+    assert retirement.stage is ExpiryStage.MISSING, "the others are doubted next"

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from bridge.core.rows import RowKey
-from bridge.demo.databases import BEGINNING, Database, open_database
-from bridge.demo.story import Deposit
+from bridge.core.model.rows import RowKey
+from bridge.demo.databases import BEGINNING, DemoDatabase, open_database
+from bridge.demo.scenario import Deposit
 from bridge.errors import BridgeError, ConfigError
 
 
@@ -19,7 +19,7 @@ def url(request: pytest.FixtureRequest, tmp_path: Path) -> str:
 
 
 @pytest.fixture
-def database(url: str) -> Database:
+def database(url: str) -> DemoDatabase:
     """A journal that is not made yet."""
     return open_database(url, "bridge-demo-test")
 
@@ -28,7 +28,7 @@ def _idle() -> None:
     """Work that takes no time."""
 
 
-def test_an_event_committed_late_lies_behind_the_cursor(database: Database) -> None:
+def test_an_event_committed_late_lies_behind_the_cursor(database: DemoDatabase) -> None:
     database.create()
     one, other = database.connect(), database.connect()
     seen: list[Deposit] = []
@@ -47,7 +47,7 @@ def test_an_event_committed_late_lies_behind_the_cursor(database: Database) -> N
     database.remove()
 
 
-def test_a_fair_time_is_taken_after_the_work(database: Database) -> None:
+def test_a_fair_time_is_taken_after_the_work(database: DemoDatabase) -> None:
     database.create()
     session = database.connect()
     times = []
@@ -62,7 +62,9 @@ def test_a_fair_time_is_taken_after_the_work(database: Database) -> None:
     database.remove()
 
 
-def test_what_is_there_already_is_neither_used_nor_removed(url: str, database: Database) -> None:
+def test_what_is_there_already_is_neither_used_nor_removed(
+    url: str, database: DemoDatabase
+) -> None:
     database.create()
     session = database.connect()
     session.append(RowKey("a", 1), '{"amount": 1}', _idle, fair=False)

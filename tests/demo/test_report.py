@@ -7,29 +7,29 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.cli.exits import run
-from bridge.core.rows import RowKey
+from bridge.cli.entry_point import run
+from bridge.core.model.rows import RowKey
+from bridge.demo.counts import Balance, DeliveryCounts
 from bridge.demo.report import report_json, report_text
-from bridge.demo.result import Result, Side
-from bridge.demo.run import Options
-from bridge.demo.tally import Balance, Tally
-from bridge.demo.usual_way import Missed
-from bridge.demo.writers import Committed
+from bridge.demo.result import DemoResult, ReaderResult
+from bridge.demo.run import DemoOptions
+from bridge.demo.timestamp_reader import MissedEvent
+from bridge.demo.writers import CommittedEvent
 
-OPTIONS = Options("bridge-demo-test", 3, 1.0, fair=False, journal=None, kafka=None)
+OPTIONS = DemoOptions("bridge-demo-test", 3, 1.0, fair=False, journal=None, kafka=None)
 WHOLE = {"a": Balance(3, 30)}
-GOOD = Side(Tally(3, 0, 0, 0, 0), WHOLE)
-MISSED = Missed(Committed(RowKey("a", 2), 1_000, 1_250), cursor_ms=1_100)
-LOSING = Side(Tally(2, 1, 0, 0, 0), {"a": Balance(2, 20)})
-RESULT = Result(3, 1.0, WHOLE, usual=LOSING, bridge=GOOD, verified=True, example=MISSED)
+GOOD = ReaderResult(DeliveryCounts(3, 0, 0, 0, 0), WHOLE)
+MISSED = MissedEvent(CommittedEvent(RowKey("a", 2), 1_000, 1_250), cursor_ms=1_100)
+LOSING = ReaderResult(DeliveryCounts(2, 1, 0, 0, 0), {"a": Balance(2, 20)})
+RESULT = DemoResult(3, 1.0, WHOLE, usual=LOSING, bridge=GOOD, verified=True, example=MISSED)
 
 BROKEN = {
     "lost": replace(RESULT, bridge=LOSING),
-    "duplicated": replace(RESULT, bridge=Side(Tally(3, 0, 1, 0, 0), WHOLE)),
-    "inverted": replace(RESULT, bridge=Side(Tally(3, 0, 0, 1, 0), WHOLE)),
-    "unexpected": replace(RESULT, bridge=Side(Tally(3, 0, 0, 0, 1), WHOLE)),
+    "duplicated": replace(RESULT, bridge=ReaderResult(DeliveryCounts(3, 0, 1, 0, 0), WHOLE)),
+    "inverted": replace(RESULT, bridge=ReaderResult(DeliveryCounts(3, 0, 0, 1, 0), WHOLE)),
+    "unexpected": replace(RESULT, bridge=ReaderResult(DeliveryCounts(3, 0, 0, 0, 1), WHOLE)),
     "not verified": replace(RESULT, verified=False),
-    "read model wrong": replace(RESULT, bridge=Side(GOOD.tally, {"a": Balance(3, 31)})),
+    "read model wrong": replace(RESULT, bridge=ReaderResult(GOOD.tally, {"a": Balance(3, 31)})),
 }
 
 
@@ -40,7 +40,7 @@ def _signals() -> Iterator[None]:
     signal.signal(signal.SIGTERM, before)
 
 
-def _command(monkeypatch: pytest.MonkeyPatch, result: Result, *arguments: str) -> int:
+def _command(monkeypatch: pytest.MonkeyPatch, result: DemoResult, *arguments: str) -> int:
     monkeypatch.setattr("bridge.demo.run.run_demo", lambda *_: result)
     return run(["demo", *arguments])
 

@@ -5,9 +5,9 @@ from contextlib import closing
 
 from bridge.config import Config
 from bridge.errors import BridgeError
-from bridge.journals.opening import open_installer
+from bridge.journals.registry import open_installer
+from bridge.ops.verify.sources import open_source
 from bridge.projections import SqlStore
-from bridge.verify.opening import open_source
 
 __all__ = [
     "BAD_URL",

@@ -10,7 +10,7 @@ import pytest
 
 from tests.hostile.relays import Bridge
 from tests.integration.forwarder import Forwarder
-from tests.status.shop import Shop
+from tests.ops.shop import Shop
 from tests.waiting import wait_until
 
 _COMMANDS = [

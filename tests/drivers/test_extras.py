@@ -35,9 +35,10 @@ def test_no_command_imports_a_driver_before_it_is_checked():
 import importlib, pkgutil, sys
 drivers = ["psycopg", "pymysql", "cassandra", "pymongo", "boto3", "botocore"]
 sys.modules.update(dict.fromkeys(drivers))
-for package in ("cli", "status", "relay", "reanchor", "projections", "readmodels", "demo"):
-    for module in pkgutil.iter_modules(importlib.import_module(f"bridge.{package}").__path__):
-        importlib.import_module(f"bridge.{package}.{module.name}")
+for package in ("cli", "ops", "relay", "projections", "demo"):
+    path = importlib.import_module(f"bridge.{package}").__path__
+    for module in pkgutil.walk_packages(path, f"bridge.{package}."):
+        importlib.import_module(module.name)
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, check=False)
     assert done.returncode == 0, done.stderr.decode()

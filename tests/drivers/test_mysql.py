@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.drivers import failures
-from bridge.journals.mysql.session import connect
+from bridge.journals.mysql.db.session import connect
 from tests.drivers.probes import (
     BAD_URL,
     CONNECTED,

@@ -11,8 +11,8 @@ import pytest
 
 from bridge.drivers import failures
 from bridge.errors import UnavailableError
-from bridge.journals.generic.session import Session
-from bridge.journals.postgres.session import connect, database_errors
+from bridge.journals.generic.session import GenericSession
+from bridge.journals.postgres.db.session import connect, database_errors
 from bridge.journals.postgres.wal.stream import WalStream
 from bridge.projections import SqlStore
 from tests.drivers.probes import (
@@ -146,7 +146,10 @@ def test_a_handshake_has_a_limit(probe, silent_server, monkeypatch):
 def test_a_statement_has_a_limit(postgres, monkeypatch):
     with Forwarder(postgres.host, postgres.port) as way:
         url = postgres.url().replace(f":{postgres.port}", f":{way.port}")
-        with closing(connect(url, "test")) as native, closing(Session(url, "test")) as generic:
+        with (
+            closing(connect(url, "test")) as native,
+            closing(GenericSession(url, "test")) as generic,
+        ):
             way.silence()
             monkeypatch.setattr(failures, "RESPONSE_TIMEOUT_S", 0.2)
             with pytest.raises(UnavailableError, match="did not respond"), database_errors("test"):

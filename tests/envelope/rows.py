@@ -1,6 +1,6 @@
 """Journal rows and topic facts for tests of the envelope."""
 
-from bridge.core.rows import JournalRow
+from bridge.core.model.rows import JournalRow
 from bridge.envelope.records import TopicFacts
 
 __all__ = ["facts", "row"]

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from bridge.core.cursor import (
+from bridge.core.model.cursor import (
     Cursor,
     EventDigest,
     JournalIdentity,
@@ -18,21 +18,21 @@ from bridge.core.cursor import (
     Routing,
     TopicIdentity,
 )
-from bridge.core.gtids import Gtid, GtidState
-from bridge.core.id_ranges import IdRanges
-from bridge.core.lateness import Lateness
-from bridge.core.positions import (
+from bridge.core.model.discovery_stats import DiscoveryStats, FoundBy
+from bridge.core.model.gtids import Gtid, GtidState
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.lateness import LatenessHistogram
+from bridge.core.model.pg_snapshot import GENESIS, PgSnapshot
+from bridge.core.model.positions import (
+    BackfillPosition,
     BinlogPosition,
     GapsPosition,
-    HistoryPosition,
     Position,
     SequencePosition,
     WalPosition,
     WatermarkPosition,
     WindowPosition,
 )
-from bridge.core.snapshot import GENESIS, PgSnapshot
-from bridge.core.tally import FoundBy, Tally
 from bridge.envelope import cursor_codec
 from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
 from bridge.errors import OperatorError
@@ -67,7 +67,7 @@ _GTIDS = st.dictionaries(st.integers(0, 2**32), st.integers(1, 2**63), max_size=
     lambda last: GtidState(tuple(Gtid(domain, 7, last[domain]) for domain in sorted(last)))
 )
 _POSITIONS: st.SearchStrategy[Position] = st.one_of(
-    st.builds(HistoryPosition, st.booleans(), st.none() | _PLACES),
+    st.builds(BackfillPosition, st.booleans(), st.none() | _PLACES),
     _windows(),
     st.builds(SequencePosition, _LONG),
     st.builds(GapsPosition, _LONG, _IDS, _IDS),
@@ -117,11 +117,11 @@ _OLD = PgSnapshot(700, 720, frozenset({700, 710}))
 _NEW = PgSnapshot(710, 800, frozenset({710, 799}))
 _GOLDEN_CURSORS = {
     "window": _fixed(
-        HistoryPosition(False), WindowPosition(_OLD, _NEW, (5_000_000_000, "order-ж", 17)), "w-1"
+        BackfillPosition(False), WindowPosition(_OLD, _NEW, (5_000_000_000, "order-ж", 17)), "w-1"
     ),
     "between-windows": _fixed(WindowPosition(GENESIS), WindowPosition(_OLD), "w-2"),
     "history": _fixed(
-        HistoryPosition(True), HistoryPosition(True, (1_699_999_999_999, "order-1", 4)), None
+        BackfillPosition(True), BackfillPosition(True, (1_699_999_999_999, "order-1", 4)), None
     ),
     "sequence": _fixed(SequencePosition(0), SequencePosition(9_876_543_210), None),
 }
@@ -145,9 +145,9 @@ _THIRD = _fixed(
 
 
 _FOURTH = {
-    "wal": _fixed(HistoryPosition(False), WalPosition(9_876_543_210, 17), "w-4"),
+    "wal": _fixed(BackfillPosition(False), WalPosition(9_876_543_210, 17), "w-4"),
     "binlog": _fixed(
-        HistoryPosition(False),
+        BackfillPosition(False),
         BinlogPosition(GtidState((Gtid(0, 1, 5_000_000_000), Gtid(3, 2, 7))), 12),
         "w-4",
     ),
@@ -157,8 +157,10 @@ _FOURTH = {
             (1_700_000_000_123, "order-ж", 7),
             "-3074457345",
             "8265",
-            Tally(
-                Counter({FoundBy.FEED: 9, FoundBy.DOUBT: 8}), Lateness.of([7, 840]), *range(1, 7)
+            DiscoveryStats(
+                Counter({FoundBy.FEED: 9, FoundBy.DOUBT: 8}),
+                LatenessHistogram.of([7, 840]),
+                *range(1, 7),
             ),
         ),
         "w-4",

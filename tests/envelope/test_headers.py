@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.core.rows import JournalRow
+from bridge.core.model.rows import JournalRow
 from bridge.envelope.headers import Header, HeaderFactory
 from tests.envelope.rows import row
 

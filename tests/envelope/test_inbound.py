@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from bridge.core.rows import JournalRow
+from bridge.core.model.rows import JournalRow
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
-from bridge.envelope.naming import TopicNames
 from bridge.envelope.records import RowEncoder, TopicFacts, mark_late
 from bridge.envelope.subscription import Subscription
+from bridge.envelope.topic_names import TopicNames
 
 NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}", mapping={"b2": "shop.b"})
 FAR_MS = 253_402_300_800_000  # the year 10000, which ce_time cannot express

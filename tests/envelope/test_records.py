@@ -5,12 +5,12 @@ from aiokafka.record.default_records import DefaultRecordBatchBuilder
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.core.batching import EncodedRow
-from bridge.core.murmur2 import partition_of
-from bridge.core.rows import JournalRow
-from bridge.envelope.headers import LATER_BYTES
-from bridge.envelope.naming import TopicNames
+from bridge.core.model.murmur2 import partition_of
+from bridge.core.model.rows import JournalRow
+from bridge.core.relay.batching import EncodedRow
+from bridge.envelope.headers import APPENDED_HEADER_BYTES
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts, exact_size, mark_late
+from bridge.envelope.topic_names import TopicNames
 from tests.envelope.rows import FOREVER, facts, row
 
 _NOW_MS = 1_800_000_000_000
@@ -155,9 +155,9 @@ def test_room_is_kept_for_the_mark_of_a_late_record() -> None:
     assert _encode(event, facts("shop.a", max_message_bytes=size)).problem is None
     assert _encode(event, facts("shop.a", max_message_bytes=size), late=True).problem is not None
     late = mark_late(
-        _encode(event, facts("shop.a", max_message_bytes=size + LATER_BYTES), late=True)
+        _encode(event, facts("shop.a", max_message_bytes=size + APPENDED_HEADER_BYTES), late=True)
     )
-    assert exact_size(late.records[0]) <= size + LATER_BYTES
+    assert exact_size(late.records[0]) <= size + APPENDED_HEADER_BYTES
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,10 @@ import pytest
 from pydantic import ValidationError
 
 from bridge.config import Config
-from bridge.core.cursor import TopicIdentity
-from bridge.envelope.routing import moves
-from bridge.kafka.from_config import routing_of, topic_names
-from tests.core.relay_desk import committed
+from bridge.core.model.cursor import TopicIdentity
+from bridge.envelope.routing import routing_changes
+from bridge.kafka.factory import routing_of, topic_names
+from tests.core.relay.relay_desk import committed
 
 _JOURNAL = {"url": "sqlite:///journal.db", "layout": "actor-ts"}
 _BEFORE = {"map": {"paid": "payments"}, "all": "everything"}
@@ -33,7 +33,7 @@ def _cursor(*tags):
 
 
 def _moves(cursor, topics, /, **journal):
-    return moves(cursor, routing_of(_config(_BEFORE | topics, orders=journal), "orders"))
+    return routing_changes(cursor, routing_of(_config(_BEFORE | topics, orders=journal), "orders"))
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,7 @@ def test_the_journal_that_names_a_topic_more_exactly_owns_it():
     ]:
         assert owner.may_be_tag_topic(topic)
         assert not other.may_be_tag_topic(topic)
-        assert other.taken_by(topic) == owner.journal
+        assert other.other_owner(topic) == owner.journal
 
 
 @pytest.mark.parametrize(

@@ -20,11 +20,11 @@ __all__ = ["Process", "launch"]
 _ROOT = Path(__file__).parents[2]
 _LOADED = [
     __name__,
-    "bridge.journals.mysql.journal",
-    "bridge.journals.postgres.gaps",
-    "bridge.journals.postgres.journal",
-    "bridge.journals.postgres.outbox",
-    "bridge.relay.assemble",
+    "bridge.journals.mysql.polling.journal",
+    "bridge.journals.postgres.polling.gaps",
+    "bridge.journals.postgres.polling.journal",
+    "bridge.journals.postgres.polling.outbox",
+    "bridge.relay.factory",
 ]
 
 

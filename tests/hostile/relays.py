@@ -17,7 +17,7 @@ from typing import Any, Self
 
 from ruamel.yaml import YAML
 
-from bridge.cli.exits import run
+from bridge.cli.entry_point import run
 from tests.hostile.launching import Process, launch
 from tests.waiting import wait_until
 

@@ -10,11 +10,11 @@ from random import Random
 import pytest
 
 from bridge.config import load_config
-from bridge.core.positions import WatermarkPosition
-from bridge.core.tally import Tally
+from bridge.core.model.discovery_stats import DiscoveryStats
+from bridge.core.model.positions import WatermarkPosition
 from bridge.errors import UnavailableError
-from bridge.kafka.from_config import kafka_topics
-from bridge.status.cursors import read_cursors
+from bridge.kafka.factory import kafka_topics
+from bridge.ops.cursors.show import read_cursors
 from tests.hostile.checker import check
 from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event, EventId, Record
@@ -127,7 +127,7 @@ class _Run:
         """Events that are written, and in no topic."""
         return {event.id for event in self._writers.written} - set(event_ids(self.reader.read()))
 
-    def _await_more(self, relay: Relay, count: Callable[[Tally], int]) -> None:
+    def _await_more(self, relay: Relay, count: Callable[[DiscoveryStats], int]) -> None:
         """Let a relay live until it has committed a cursor in which a count has risen."""
         config = load_config(self.bridge.config, {})
         topics, [journal] = kafka_topics(config), config.journals

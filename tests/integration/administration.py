@@ -17,8 +17,8 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from bridge.kafka.settings import KafkaSettings
-from bridge.kafka.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.client.settings import KafkaSettings
 from tests.waiting import wait_until
 
 __all__ = ["Administrator", "Right"]

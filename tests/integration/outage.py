@@ -9,12 +9,11 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from bridge.envelope.records import OutboundRecord
-from bridge.kafka.cursors import KafkaCursorStore
-from bridge.kafka.publisher import KafkaPublisher
-from bridge.kafka.settings import KafkaSettings
-from bridge.kafka.tails import KafkaTails
-from tests.contracts.publisher import BATCH_BYTES, Seen
-from tests.contracts.unmarked import (
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.kafka.state.cursors import KafkaCursorStore
+from tests.contracts.missing_markers import (
     CURSORS,
     HELD,
     OTHER,
@@ -22,6 +21,7 @@ from tests.contracts.unmarked import (
     OutageSubject,
     cursor_key,
 )
+from tests.contracts.publisher import BATCH_BYTES, Seen
 from tests.kafka.test_contract import read_committed
 from tests.services import KafkaBroker
 from tests.waiting import wait_until

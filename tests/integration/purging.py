@@ -3,12 +3,12 @@
 from pathlib import Path
 
 from bridge.config import Config, load_config
-from bridge.journals.mysql.outbox import MysqlOutbox
-from bridge.journals.opening import mysql_table, postgres_table
-from bridge.journals.outbox import Outbox
-from bridge.journals.postgres.outbox import PostgresOutbox
-from bridge.kafka.brokers import brokers_of
-from bridge.relay.purging import published_by_all
+from bridge.journals.mysql.polling.outbox import MysqlOutbox
+from bridge.journals.ports.outbox import Outbox
+from bridge.journals.postgres.polling.outbox import PostgresOutbox
+from bridge.journals.registry import mysql_table, postgres_table
+from bridge.kafka.client.brokers import brokers_of
+from bridge.relay.process.outbox_purger import published_by_all
 
 __all__ = ["purge_all"]
 

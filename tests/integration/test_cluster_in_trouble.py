@@ -7,9 +7,9 @@ from contextlib import suppress
 import pytest
 
 from bridge.errors import UnavailableError
-from bridge.kafka.settings import KafkaSettings
-from bridge.kafka.topics import TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
-from tests.contracts.unmarked import OutageContract
+from bridge.kafka.admin.topics import TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
+from bridge.kafka.client.settings import KafkaSettings
+from tests.contracts.missing_markers import OutageContract
 from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator
 from tests.integration.conftest import IMPATIENT, StageFactory

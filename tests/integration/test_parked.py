@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from bridge.cli.exits import run
+from bridge.cli.entry_point import run
 from bridge.config import load_config
-from bridge.relay.assemble import assemble_relay
+from bridge.relay.factory import assemble_relay
 from tests.hostile.events import Event
 from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory

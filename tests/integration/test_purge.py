@@ -9,19 +9,19 @@ import psycopg
 import pytest
 
 from bridge.config import load_config
-from bridge.journals.base import RECENT_EVENTS
-from bridge.journals.outbox import PURGE_ROWS, SLACK_ROWS
-from bridge.kafka.brokers import brokers_of
-from bridge.relay.purging import published_by_all
-from bridge.relay.runtime import ThreadRuntime
-from bridge.relay.shards import RelayShards
+from bridge.journals.ports.journal import RECENT_EVENTS
+from bridge.journals.ports.outbox import PURGE_ROWS, SLACK_ROWS
+from bridge.kafka.client.brokers import brokers_of
+from bridge.relay.process.outbox_purger import published_by_all
+from bridge.relay.shard.runtime import ThreadRuntime
+from bridge.relay.shard_factory import KafkaShardFactory
 from tests.hostile.targets import ACTOR_TS_OUTBOX
 from tests.integration.administration import Administrator
 from tests.integration.foreign import ForeignStage, Place, foreign_stage
 from tests.integration.purging import purge_all
 from tests.integration.stage import TAG, event_ids, rows
+from tests.ops.verify.shop import EVENTS, Shop
 from tests.services import KafkaBroker
-from tests.verify.shop import EVENTS, Shop
 from tests.waiting import wait_until
 
 _ENTITIES = 50
@@ -132,7 +132,7 @@ def test_a_shard_that_has_not_begun_holds_every_row(
         shop.append(f"e-{number}", 1, 2)
     config = load_config(shop.file, {})
     brokers, runtime = brokers_of(config), ThreadRuntime()
-    shards = RelayShards(config, "orders", "me", brokers, 2, runtime, until_caught_up=True)
+    shards = KafkaShardFactory(config, "orders", "me", brokers, 2, runtime, until_caught_up=True)
     shards.prepare()
     shards.driver(0).run()
     assert published_by_all(config, "orders", brokers) is None

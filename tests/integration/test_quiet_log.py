@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.core.gtids import GtidState
+from bridge.core.model.gtids import GtidState
 from tests.hostile.mysql import MYSQL_BRIDGE_BINLOG
 from tests.hostile.plans import ALL_EVENTS
 from tests.integration.stage import Stage, rows

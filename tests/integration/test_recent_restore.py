@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 
 from bridge.config import load_config
-from bridge.core.last_events import is_witnessed
-from bridge.kafka.from_config import cursor_store
+from bridge.core.model.restore_digests import is_witnessed
+from bridge.kafka.factory import cursor_store
 from tests.hostile.relays import Relay
 from tests.waiting import wait_until
 

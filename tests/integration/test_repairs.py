@@ -8,7 +8,7 @@ import pytest
 from tests.hostile.targets import ACTOR_TS_OUTBOX
 from tests.integration.stage import Stage
 from tests.journals.postgres.application import EVENTS
-from tests.journals.postgres.test_changes import SWAP
+from tests.journals.postgres.polling.test_catalog_changes import SWAP
 from tests.services import KafkaBroker
 
 

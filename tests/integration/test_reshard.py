@@ -7,9 +7,9 @@ from itertools import count
 import pytest
 
 from bridge.config import load_config
-from bridge.core.cursor import Cursor
+from bridge.core.model.cursor import Cursor
 from bridge.envelope.records import OutboundRecord
-from bridge.relay.reshard import Resharder
+from bridge.ops.cursors.reshard import Resharder
 from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
 from tests.integration.stage import Stage, rows

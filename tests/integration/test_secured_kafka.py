@@ -18,12 +18,13 @@ from ruamel.yaml import YAML
 
 from bridge.config import load_config
 from bridge.errors import BridgeError, SetupError, UnavailableError
-from bridge.kafka import diagnosis, tokens
-from bridge.kafka.consuming import GroupConsumer
-from bridge.kafka.diagnosis import diagnose
-from bridge.kafka.from_config import kafka_topics
-from bridge.kafka.settings import KafkaSettings
-from bridge.kafka.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.client import diagnosis
+from bridge.kafka.client import oauth_tokens as tokens
+from bridge.kafka.client.diagnosis import diagnose
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.consume.group_consumer import GroupConsumer
+from bridge.kafka.factory import kafka_topics
 from bridge.projections import MemoryStore, Projection
 from tests.hostile.relays import Bridge, Relay
 from tests.services.certificates import Identity

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from bridge.core.sharding import Shard
+from bridge.core.model.sharding import Shard
 from tests.hostile.events import Event
 from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator

@@ -6,23 +6,23 @@ The broker is real; the answer of its deposed predecessor is replayed.
 import pytest
 
 from bridge.config import load_config
-from bridge.kafka.from_config import kafka_settings
-from bridge.kafka.partition_log import PartitionLog
+from bridge.kafka.factory import kafka_settings
+from bridge.kafka.state.state_partition import StatePartition
 
 
 def _end(stage, topic):
-    return PartitionLog(kafka_settings(load_config(stage.bridge.config, {})), topic, 0).span()
+    return StatePartition(kafka_settings(load_config(stage.bridge.config, {})), topic, 0).span()
 
 
 def _answer_once(monkeypatch, topic, span):
     """Make the next request for the topic's offsets get `span`; the list is empty afterwards."""
-    answers, true_span = [span], PartitionLog.span
+    answers, true_span = [span], StatePartition.span
 
     def told(log, **options):
         stale = answers and log.shown == f"{topic}[0]"
         return answers.pop() if stale else true_span(log, **options)
 
-    monkeypatch.setattr(PartitionLog, "span", told)
+    monkeypatch.setattr(StatePartition, "span", told)
     return answers
 
 

@@ -12,8 +12,8 @@ from ruamel.yaml import YAML
 
 from bridge.config import load_config
 from bridge.envelope.records import OutboundRecord
-from bridge.reanchor.reanchorer import Reanchorer
-from bridge.relay.fenced_commit import Change
+from bridge.ops.cursors.fenced_commit import CursorUpdate
+from bridge.ops.reanchor.reanchorer import Reanchorer
 from tests.hostile.relays import Bridge, Relay
 from tests.hostile.targets import BRIDGE
 from tests.integration.stage import Stage, event_ids, rows
@@ -240,7 +240,9 @@ class _Fragile(Reanchorer):
 
     left = 0
 
-    def _commit(self, shard: int, change: Change, records: Sequence[OutboundRecord] = ()) -> None:
+    def _commit(
+        self, shard: int, change: CursorUpdate, records: Sequence[OutboundRecord] = ()
+    ) -> None:
         if self.left == 0:
             raise _BrokenOffError
         self.left -= 1

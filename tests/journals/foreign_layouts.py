@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from bridge.config.columns import Columns, shape_of
-from bridge.core.rows import JournalRow
+from bridge.core.model.rows import JournalRow
 from bridge.layouts import Layout
 
 __all__ = ["LAYOUTS", "TAGS", "Event", "ForeignLayout", "events_of", "require_same"]

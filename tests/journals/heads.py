@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-from bridge.core.published import PublishedHead
-from bridge.core.rows import JournalRow
+from bridge.core.model.published_head import PublishedHead
+from bridge.core.model.rows import JournalRow
 
 __all__ = ["KeptHeads"]
 

@@ -10,16 +10,16 @@ from pathlib import Path
 
 import pytest
 
-from bridge.core.limits import STAND_IN_PREFIX, EventLimits
-from bridge.core.rows import JournalRow, UnreadableRow
+from bridge.core.model.limits import STAND_IN_PREFIX, EventLimits
+from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import BridgeError, OperatorError, SetupError
-from bridge.journals.base import PageLimits
-from bridge.journals.health import JournalHealth
-from bridge.verify.source import VerifySource
-from tests.contracts.journal_history import ForeignSubject
+from bridge.journals.ports.health import JournalHealth
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.ports.verify import VerifySource
+from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.contracts.outbox import OutboxSubject, parked, purge
-from tests.verify.contents import require_same_content
+from tests.ops.verify.content_check import require_same_content
 
 __all__ = ["TriggerContract", "TriggerSubject", "frozen_statements", "odd_rows", "reasons"]
 

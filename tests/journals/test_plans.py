@@ -13,10 +13,10 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from bridge.journals.mysql.table import MysqlTable
-from bridge.journals.outbox import PURGE_ROWS
-from bridge.journals.postgres.table import JournalTable
-from tests.contracts.journal_history import ForeignSubject
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.ports.outbox import PURGE_ROWS
+from bridge.journals.postgres.db.table import JournalTable
+from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import OutboxSubject
 from tests.journals.generic.subject import CountedSubject, GenericSubject
@@ -25,8 +25,8 @@ from tests.journals.mysql.subject import ACTOR_TS_LOG as MYSQL_LOG
 from tests.journals.mysql.subject import BRIDGE as MYSQL_BRIDGE
 from tests.journals.mysql.subject import MysqlSubject
 from tests.journals.mysql.test_outbox import OutboxDatabase
+from tests.journals.postgres.polling.test_outbox import OutboxTables
 from tests.journals.postgres.subject import OUTBOX, PostgresSubject
-from tests.journals.postgres.test_outbox import OutboxTables
 from tests.journals.sqlite.subject import ACTOR_TS as SQLITE_ACTOR_TS
 from tests.journals.sqlite.subject import BRIDGE as SQLITE_BRIDGE
 from tests.journals.sqlite.subject import SqliteSubject
@@ -114,7 +114,7 @@ def _sqlite(layout: str, request: pytest.FixtureRequest) -> Made:
         return connection
 
     patch: pytest.MonkeyPatch = request.getfixturevalue("monkeypatch")
-    patch.setattr("bridge.journals.sqlite.session.sqlite3.connect", counting)
+    patch.setattr("bridge.journals.sqlite.db.session.sqlite3.connect", counting)
     insert = _BRIDGE if ours else _FOREIGN
     return subject, insert.format(**_SQLITE), lambda: steps[0] // 10
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import psycopg
 
 from bridge.config.columns import Columns, shape_of
-from bridge.journals.mysql.table import MysqlTable
-from bridge.journals.postgres.table import JournalTable
-from bridge.journals.sqlite.table import SqliteTable
-from tests.contracts.journal_history import ForeignSubject
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.sqlite.db.table import SqliteTable
+from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import Reading
 from tests.journals.mysql.subject import MysqlSubject
 from tests.journals.outbox_trigger import reasons

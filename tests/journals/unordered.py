@@ -3,10 +3,10 @@
 from abc import abstractmethod
 from collections.abc import Sequence
 
-from bridge.core.rows import JournalRow
-from bridge.core.sharding import Shard
-from bridge.core.watermark import WatermarkSettings
-from bridge.journals.base import Journal, PageLimits
+from bridge.core.model.rows import JournalRow
+from bridge.core.model.sharding import Shard
+from bridge.core.watermark.planner import WatermarkSettings
+from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.watermark.journal import WatermarkJournal
 from bridge.journals.watermark.store import UnorderedStore
 from tests.contracts.journal_subject import JournalSubject
@@ -81,7 +81,7 @@ class UnorderedSubject(JournalSubject):
     def claim(self, pid: str, last: int) -> None:
         """A writer takes numbers up to this one, where it does so before it writes."""
 
-    def make_journal(self, limits: PageLimits, start: str) -> Journal:  # noqa: ARG002
+    def make_journal(self, limits: PageLimits, start: str) -> JournalReader:  # noqa: ARG002
         return WatermarkJournal(self.make_store(), self._heads, limits, AT_ONCE, Shard(0, 1))
 
     def published(self, rows: Sequence[JournalRow]) -> None:

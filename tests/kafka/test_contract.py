@@ -11,11 +11,11 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.errors import UnavailableError
-from bridge.kafka.cursors import KafkaCursorStore
-from bridge.kafka.parked import KafkaParkedStore
-from bridge.kafka.publisher import KafkaPublisher
-from bridge.kafka.settings import KafkaSettings
-from bridge.kafka.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.kafka.state.cursors import KafkaCursorStore
+from bridge.kafka.state.parked import KafkaParkedStore
 from tests.contracts.parked_store import ParkedStoreContract
 from tests.contracts.publisher import (
     BATCH_BYTES,
@@ -143,7 +143,7 @@ class TestKafkaCursorStore(CursorStoreContract):
         publisher = subject.publisher()
         assert (publisher.open(BATCH_BYTES) or publisher.begin()) is None
         assert publisher.commit(encode_cursor(a_cursor(7))) is None
-        monkeypatch.setattr("bridge.kafka.hearsay._LIMIT_S", 0)
+        monkeypatch.setattr("bridge.kafka.client.stale_metadata._LIMIT_S", 0)
         with Proxy(kafka.bootstrap_servers) as proxy:
             proxy.lose_answers(Api.LIST_OFFSETS, sys.maxsize)
             store = KafkaCursorStore(KafkaSettings(proxy.address, {}), f"{app}--orders--cursors", 0)

@@ -13,13 +13,13 @@ from sqlalchemy import Connection, text
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.config import Config
-from bridge.core.positions import Place
-from bridge.core.rows import JournalRow
-from bridge.envelope.naming import TopicNames
+from bridge.core.model.positions import SortKey
+from bridge.core.model.rows import JournalRow
 from bridge.envelope.records import RowEncoder, mark_late
-from bridge.kafka.from_config import kafka_topics, topic_names
+from bridge.envelope.topic_names import TopicNames
+from bridge.kafka.factory import kafka_topics, topic_names
 from bridge.projections import Event, Projection, SqlStore
-from bridge.readmodels.base import OffsetStore
+from bridge.projections.stores.base import OffsetStore
 from tests.waiting import wait_until
 
 __all__ = ["Applied", "ReadModel", "Shop", "catch_up", "numbers", "soon"]
@@ -147,7 +147,7 @@ class Shop:
 
 def _row(event: Applied, tags: tuple[str, ...]) -> JournalRow:
     payload = json.dumps({"entity": event.entity, "number": event.number}).encode()
-    place: Place = (event.number, event.entity, event.number)
+    place: SortKey = (event.number, event.entity, event.number)
     return JournalRow(
         event.entity, event.number, payload, tags, 1_000, "happened", "application/json", (), place
     )

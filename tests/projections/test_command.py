@@ -11,7 +11,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from bridge.errors import ConfigError
-from bridge.projections.loading import load_projection
+from bridge.projections.loader import load_projection
 from tests.docs.pages import code_blocks
 from tests.projections.shop import ReadModel, Shop, numbers
 from tests.waiting import wait_until

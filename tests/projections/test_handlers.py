@@ -16,18 +16,18 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, create_async_e
 from sqlalchemy.orm import Session
 
 from bridge.config import Config
-from bridge.core.backoff import Backoff
-from bridge.core.projected import PartitionKey
-from bridge.core.rows import JournalRow
+from bridge.core.model.backoff import Backoff
+from bridge.core.model.rows import JournalRow
+from bridge.core.projection.offsets import PartitionKey
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.records import RowEncoder, TopicFacts
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
-from bridge.kafka.from_config import topic_names
+from bridge.kafka.factory import topic_names
 from bridge.projections import Event, MemoryStore, Projection, SqlStore
-from bridge.projections.applying import Applier
+from bridge.projections.applier import Applier
 from bridge.projections.assemble import subscription_of
-from bridge.projections.running import run_beside
-from bridge.readmodels.base import ClaimLostError
+from bridge.projections.running import run_in_background
+from bridge.projections.stores.base import ClaimLostError
 from tests.services import PostgresServer
 from tests.services.pgbouncer import PgBouncer, session_states
 
@@ -47,7 +47,7 @@ Mistake = Callable[[Any], Awaitable[object]]
 
 @pytest.fixture(autouse=True)
 def _no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("bridge.projections.applying.RETRY_PAUSE", Backoff(first_ms=1, max_ms=1))
+    monkeypatch.setattr("bridge.projections.applier.RETRY_PAUSE", Backoff(first_ms=1, max_ms=1))
 
 
 class Model:
@@ -449,7 +449,7 @@ def test_a_cancelled_worker_interrupts_the_block() -> None:
             return False
 
     async def block() -> None:
-        async with run_beside(Cancelling()):
+        async with run_in_background(Cancelling()):
             await asyncio.Event().wait()
 
     with pytest.raises(OperatorError, match="was cancelled"):

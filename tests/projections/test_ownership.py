@@ -7,13 +7,13 @@ from pathlib import Path
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from bridge.kafka.consuming import GroupConsumer
-from bridge.kafka.from_config import kafka_settings, kafka_topics
-from bridge.kafka.partition_logs import PartitionLogs
+from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.consume.group_consumer import GroupConsumer
+from bridge.kafka.factory import kafka_settings, kafka_topics
 from bridge.projections import Event, Projection
 from bridge.projections.assemble import subscription_of
-from bridge.projections.claiming import Claims
-from bridge.projections.running import run_beside
+from bridge.projections.claimer import PartitionClaimer
+from bridge.projections.running import run_in_background
 from bridge.projections.worker import Worker
 from tests.projections.shop import ReadModel, Shop, numbers
 from tests.services import KafkaBroker
@@ -46,7 +46,7 @@ def test_who_is_held_in_its_handler_is_fenced_by_who_takes_over(
             await asyncio.to_thread(shop.publish, numbers("anna", 11, 40))
             await held.wait()
             second = _in_another_group(model.projection(), shop)
-            await both.enter_async_context(run_beside(second))
+            await both.enter_async_context(run_in_background(second))
             await model.holds(40)
             before = await asyncio.to_thread(model.offsets, topic)
             release.set()
@@ -65,7 +65,7 @@ def _in_another_group(projection: Projection, shop: Shop) -> Worker:
         subscription_of(projection, shop.config),
         GroupConsumer(settings, f"{shop.config.app}--elsewhere"),
         topics,
-        Claims(projection, topics, PartitionLogs(settings)),
+        PartitionClaimer(projection, topics, LogRangeReader(settings)),
     )
 
 

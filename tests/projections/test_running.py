@@ -7,7 +7,7 @@ import pytest
 
 from bridge.errors import ConfigError, OperatorError
 from bridge.projections import Event, MemoryStore, Projection
-from bridge.projections.running import run_beside
+from bridge.projections.running import run_in_background
 
 
 class FakeWorker:
@@ -38,7 +38,7 @@ class FakeWorker:
 def test_the_end_of_the_block_is_the_end_of_the_projection() -> None:
     async def play() -> FakeWorker:
         worker = FakeWorker()
-        async with run_beside(worker):
+        async with run_in_background(worker):
             await asyncio.sleep(0)
         return worker
 
@@ -48,7 +48,7 @@ def test_the_end_of_the_block_is_the_end_of_the_projection() -> None:
 def test_a_failure_takes_the_place_of_the_block() -> None:
     async def play() -> None:
         worker = FakeWorker()
-        async with run_beside(worker):
+        async with run_in_background(worker):
             worker.fail.set()
             await asyncio.Event().wait()
 
@@ -59,7 +59,7 @@ def test_a_failure_takes_the_place_of_the_block() -> None:
 def test_waiting_for_it_tells_why_it_failed() -> None:
     async def play() -> None:
         worker = FakeWorker()
-        async with run_beside(worker) as running:
+        async with run_in_background(worker) as running:
             worker.fail.set()
             await running.until_caught_up()
 
@@ -69,7 +69,7 @@ def test_waiting_for_it_tells_why_it_failed() -> None:
 
 def test_a_stop_ends_the_waiting() -> None:
     async def play() -> None:
-        async with run_beside(FakeWorker()) as running:
+        async with run_in_background(FakeWorker()) as running:
             running.stop()
             await running.until_caught_up()
             await running.ended()
@@ -83,7 +83,7 @@ def test_an_error_of_the_block_is_raised_and_the_projection_ends() -> None:
     async def play() -> None:
         nonlocal worker
         worker = FakeWorker()
-        async with run_beside(worker):
+        async with run_in_background(worker):
             raise ZeroDivisionError
 
     with pytest.raises(ZeroDivisionError):
@@ -95,7 +95,7 @@ def test_an_error_of_the_block_is_raised_and_the_projection_ends() -> None:
 def test_a_cancelled_block_stays_cancelled() -> None:
     async def play() -> None:
         async def block() -> None:
-            async with run_beside(FakeWorker()):
+            async with run_in_background(FakeWorker()):
                 await asyncio.Event().wait()
 
         task = asyncio.create_task(block())

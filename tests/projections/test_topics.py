@@ -6,8 +6,8 @@ import psycopg
 import pytest
 
 from bridge.errors import OperatorError
-from bridge.kafka.from_config import kafka_settings
-from bridge.kafka.partition_logs import PartitionLogs
+from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.factory import kafka_settings
 from tests.projections.shop import ReadModel, Shop, catch_up, numbers
 
 
@@ -84,7 +84,7 @@ def test_an_offset_behind_the_end_is_no_place_to_wait_at(shop: Shop, model: Read
     catch_up(model.projection(), shop.config)
     with psycopg.connect(model.url, autocommit=True) as connection:
         connection.execute("UPDATE bridge_projection_offsets SET next_offset = 500")
-    logs = PartitionLogs(kafka_settings(shop.config))
+    logs = LogRangeReader(kafka_settings(shop.config))
     place = (shop.topic("orders"), 0)
     assert logs.was_truncated(place, 500, leader_epoch=0)
     assert not logs.was_truncated(place, 11, leader_epoch=0)

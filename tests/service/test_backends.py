@@ -6,7 +6,7 @@ import pytest
 from sqlalchemy import create_engine
 
 from bridge.config import load_config
-from bridge.service.journal_checks import JournalContact, LagMeter
+from bridge.service.journal_checks import JournalProbe, LagMeter
 from bridge.writer import Event, append
 from tests.hostile.relays import Bridge, write_config
 from tests.hostile.stores import Store, cassandra_store
@@ -35,7 +35,7 @@ def measure(kafka, app, tmp_path):
             meter = LagMeter(lambda: config, "orders", lambda: {0: None}, lambda _: None)
             return meter.measure()[0]
 
-        with closing(JournalContact(config, "orders", lambda: False)) as contact:
+        with closing(JournalProbe(config, "orders", lambda: False)) as contact:
             assert contact.measure().unfit is None
             before = lag()
             bridge.run("relay", "--until-caught-up")

@@ -9,7 +9,7 @@ import pytest
 from bridge.config import Config
 from bridge.errors import UnavailableError
 from bridge.projections import MemoryStore, Projection
-from bridge.service.checks import Check, running
+from bridge.service.periodic import PeriodicCheck, run_checks
 from bridge.service.projection_monitor import STUCK_S, ProjectionMonitor
 from bridge.service.relay_monitor import RelayMonitor
 from tests.waiting import wait_until
@@ -29,7 +29,7 @@ def test_a_check_survives_failures_and_does_not_vouch_for_a_silent_server():
             raise reply
         return reply
 
-    check = Check("the journal", measure, 0, 20, lambda: closed.append(1), lambda: clock[0])
+    check = PeriodicCheck("the journal", measure, 0, 20, lambda: closed.append(1), lambda: clock[0])
 
     def code():
         return check.result.error and check.result.error.code
@@ -38,7 +38,7 @@ def test_a_check_survives_failures_and_does_not_vouch_for_a_silent_server():
         clock[0] += 21
         return code() == "check-overdue"
 
-    with running(check):
+    with run_checks(check):
         for error, expected in (
             (UnavailableError("down"), "unavailable"),
             (KeyError(), "internal"),

@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.errors import FencedError, OperatorError, SetupError, UnavailableError
-from bridge.relay.observer import InstanceReport, ShardReport
+from bridge.relay.shard.observer import InstanceReport, ShardReport
 from bridge.service.relay_health import RelayFacts, relay_health
 
 _DOWN, _BROKEN, _UNFIT = UnavailableError("down"), OperatorError("broken"), SetupError("unfit")

@@ -6,12 +6,12 @@ from random import Random
 
 from bridge.envelope.cursor_codec import decode_cursor
 from bridge.envelope.records import OutboundRecord
-from bridge.journals.memory_database import MemoryDatabase, State, StoredRow
-from bridge.kafka.memory_broker import MemoryBroker, Session
-from bridge.kafka.memory_broker import _Fate as Fate
-from bridge.kafka.memory_broker import _Owner as Owner
-from bridge.kafka.memory_broker import _Transaction as Transaction
-from tests.simulation.truth import Truth
+from bridge.journals.memory.database import MemoryDatabase, State, StoredRow
+from bridge.kafka.memory.broker import MemoryBroker, ProducerSession
+from bridge.kafka.memory.broker import _Fate as Fate
+from bridge.kafka.memory.broker import _Owner as Owner
+from bridge.kafka.memory.broker import _Transaction as Transaction
+from tests.simulation.oracle import Oracle
 
 __all__ = ["CURSORS", "HEADS", "PARKED", "CountingDatabase", "SimBroker", "SimDatabase"]
 
@@ -33,7 +33,7 @@ class SimBroker(MemoryBroker):
         deposed: last stable offset and end of partitions, as their former leader still tells them.
     """
 
-    def __init__(self, truth: Truth, rng: Random, counts: Counter[str]) -> None:
+    def __init__(self, truth: Oracle, rng: Random, counts: Counter[str]) -> None:
         super().__init__()
         self.leader_epoch = 1
         self.deposed: dict[tuple[str, int], tuple[int, int]] = {}
@@ -42,7 +42,7 @@ class SimBroker(MemoryBroker):
         self._rng = rng
         self._unmarked: list[tuple[float, Transaction]] = []
         self._written: dict[int, list[tuple[int, OutboundRecord]]] = {}
-        self._committed: set[Session] = set()
+        self._committed: set[ProducerSession] = set()
         self._undecided: dict[tuple[int, str, int], list[tuple[int, OutboundRecord]]] = {}
 
     def advance(self, ms: float) -> None:
@@ -53,19 +53,19 @@ class SimBroker(MemoryBroker):
             entry[1].fate = Fate.COMMITTED
             self._unmarked.remove(entry)
 
-    def begin(self, session: Session) -> None:
+    def begin(self, session: ProducerSession) -> None:
         """See the base."""
         self._committed.discard(session)
         super().begin(session)
 
-    def produce(self, session: Session, record: OutboundRecord) -> int:
+    def produce(self, session: ProducerSession, record: OutboundRecord) -> int:
         """See the base."""
         offset = super().produce(session, record)
         transaction = self._owners[session.transactional_id].transaction
         self._written.setdefault(id(transaction), []).append((offset, record))
         return offset
 
-    def commit(self, session: Session) -> None:
+    def commit(self, session: ProducerSession) -> None:
         """Commit; asked again for what is committed already, say yes as Kafka does."""
         owner = self._owners[session.transactional_id]
         done = session in self._committed and owner.epoch == session.epoch
@@ -85,7 +85,7 @@ class SimBroker(MemoryBroker):
         open_ = (self._written.get(id(owner.transaction), ()) for owner in self._owners.values())
         return sorted({(r.topic, r.partition) for records in open_ for _, r in records})
 
-    def transaction_of(self, session: Session) -> object:
+    def transaction_of(self, session: ProducerSession) -> object:
         """The transaction that is open now; None if there is none, or it is another producer's."""
         owner = self._owners[session.transactional_id]
         return owner.transaction if owner.epoch == session.epoch else None
@@ -127,7 +127,7 @@ class SimBroker(MemoryBroker):
 class SimDatabase(MemoryDatabase):
     """A database whose log is looked at."""
 
-    def __init__(self, truth: Truth) -> None:
+    def __init__(self, truth: Oracle) -> None:
         super().__init__()
         self._truth = truth
 

@@ -1,18 +1,18 @@
-"""How a simulated projection reads topics; see `bridge.kafka.consuming.GroupConsumer`."""
+"""How a simulated projection reads topics; see `GroupConsumer`."""
 
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
-from bridge.core.cursor import TopicIdentity
+from bridge.core.model.cursor import TopicIdentity
 from bridge.envelope.inbound import InboundRecord
 from bridge.errors import UnavailableError
-from bridge.kafka.consuming import Listener
-from bridge.kafka.memory import MemoryTopics
-from bridge.kafka.memory_broker import BrokerError, StoredRecord
-from bridge.kafka.partition_logs import LogRange
-from bridge.projections.ports import Place
+from bridge.kafka.admin.log_ranges import LogRange
+from bridge.kafka.consume.group_consumer import RebalanceListener
+from bridge.kafka.memory.adapters import MemoryTopics
+from bridge.kafka.memory.broker import BrokerError, StoredRecord
+from bridge.projections.ports import PartitionId
 from tests.simulation.cluster import SimBroker
 from tests.simulation.coordinator import Coordinator, UnknownMemberError
 from tests.simulation.network import BrokerLink
@@ -28,7 +28,7 @@ _FETCH_WAIT_S = 0.1
 
 
 class SimTopics:
-    """See :class:`bridge.projections.ports.Topics`."""
+    """See :class:`bridge.projections.ports.TopicAdmin`."""
 
     def __init__(self, link: BrokerLink) -> None:
         self._topics = MemoryTopics(link, 0)
@@ -43,13 +43,13 @@ class SimTopics:
 
 
 class SimLogs:
-    """See :class:`bridge.projections.ports.Logs`; no broker here ever loses a record."""
+    """See :class:`bridge.projections.ports.LogInspector`; no broker here ever loses a record."""
 
     def __init__(self, link: BrokerLink, broker: SimBroker) -> None:
         self._link = link
         self._broker = broker
 
-    def ranges(self, places: Iterable[Place]) -> Mapping[Place, LogRange]:
+    def ranges(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogRange]:
         """See the protocol."""
         with _translated():
             return {
@@ -57,11 +57,11 @@ class SimLogs:
                 for place in places
             }
 
-    def leader_epochs(self, places: Iterable[Place]) -> Mapping[Place, int | None]:
+    def leader_epochs(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, int | None]:
         """See the protocol."""
         return {place: log.leader_epoch for place, log in self.ranges(places).items()}
 
-    def was_truncated(self, place: Place, offset: int, leader_epoch: int) -> bool:  # noqa: ARG002
+    def was_truncated(self, place: PartitionId, offset: int, leader_epoch: int) -> bool:  # noqa: ARG002
         """See the protocol."""
         return False
 
@@ -74,19 +74,19 @@ class SimConsumer:
     """
 
     def __init__(
-        self, group: Coordinator, places: Sequence[Place], link: BrokerLink, owner: str
+        self, group: Coordinator, places: Sequence[PartitionId], link: BrokerLink, owner: str
     ) -> None:
         self._group = group
         self._places = places
         self._link = link
         self._owner = owner
         self._topics: Collection[str] = ()
-        self._given: tuple[Place, ...] = ()
-        self._positions: dict[Place, int] = {}
+        self._given: tuple[PartitionId, ...] = ()
+        self._positions: dict[PartitionId, int] = {}
         self._number: int | None = None
         self._serving: asyncio.Task[None] | None = None
 
-    async def start(self, listener: Listener) -> None:
+    async def start(self, listener: RebalanceListener) -> None:
         """See the protocol."""
         self._listener = listener
         self._serving = asyncio.create_task(self._serve())
@@ -106,19 +106,19 @@ class SimConsumer:
         """See the protocol."""
         self._topics = topics
 
-    def assigned(self) -> Collection[Place]:
+    def assigned(self) -> Collection[PartitionId]:
         """See the protocol."""
         return [place for place in self._given if place[0] in self._topics]
 
-    def seek(self, place: Place, offset: int) -> bool:
+    def seek(self, place: PartitionId, offset: int) -> bool:
         """See the protocol."""
         if place in self._given:
             self._positions[place] = offset
         return place in self._given
 
     async def fetch(
-        self, places: Collection[Place], max_records: int
-    ) -> Mapping[Place, Sequence[InboundRecord]]:
+        self, places: Collection[PartitionId], max_records: int
+    ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
         """See the protocol."""
         wanted = {place: self._positions[place] for place in places if place in self._positions}
         with _translated():
@@ -133,13 +133,13 @@ class SimConsumer:
             await asyncio.sleep(_FETCH_WAIT_S)
         return fetched
 
-    async def position(self, place: Place) -> int | None:
+    async def position(self, place: PartitionId) -> int | None:
         """See the protocol."""
         return self._positions.get(place)
 
     def _read(
-        self, wanted: Mapping[Place, int], max_records: int
-    ) -> dict[Place, tuple[list[InboundRecord], int]]:
+        self, wanted: Mapping[PartitionId, int], max_records: int
+    ) -> dict[PartitionId, tuple[list[InboundRecord], int]]:
         found = {}
         for (topic, partition), begin in wanted.items():
             stable = self._link.stable(topic, partition)

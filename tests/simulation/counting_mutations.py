@@ -1,14 +1,14 @@
-"""Deliberate faults of the generic path and of its counter; see `tests.simulation.mutations`."""
+"""Deliberate faults in the id counter, and in the id-reuse detector."""
 
 from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
-from bridge.journals.generic.assembling import Found
-from tests.simulation import statements
+from bridge.journals.generic.page_assembly import IdRow
+from tests.simulation import generic_link as statements
 from tests.simulation.cluster import CountingDatabase
+from tests.simulation.generic_link import GenericLink
 from tests.simulation.mutation import Mutation
-from tests.simulation.statements import GenericLink
 
 __all__ = ["COUNTING_MUTATIONS"]
 
@@ -23,7 +23,7 @@ _MANY_WRITERS = {
 
 
 def _highest_ids_read_last() -> AbstractContextManager[object]:
-    def page(link: GenericLink, above: int, missing: Any, limits: Any, _: int) -> Found:
+    def page(link: GenericLink, above: int, missing: Any, limits: Any, _: int) -> IdRow:
         lower = link.among(missing, limits)
         link.weather.scheduler.sleep(50.0)  # others commit a cause, and its effect
         return link.above(above, limits).behind(lower, limits)

@@ -4,11 +4,11 @@ from contextlib import AbstractContextManager
 from typing import Any, cast
 from unittest.mock import patch
 
-from bridge.core.cursor import Cursor
-from bridge.core.effects import Attached
+from bridge.core.model.cursor import Cursor
+from bridge.core.relay.effects import Attached
 from bridge.envelope import cursor_codec
 from bridge.journals.gaps.journal import GapsJournal
-from bridge.journals.memory_gaps import MemoryFence, MemoryGaps
+from bridge.journals.memory.gaps import MemoryFence, MemoryGaps
 from tests.simulation.mutation import Mutation
 
 __all__ = ["GAPS_MUTATIONS"]

@@ -5,16 +5,17 @@ from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
 
-from bridge.core.batching import Step
-from bridge.core.cursor import Cursor
-from bridge.core.effects import Attached
-from bridge.core.positions import WindowPosition
-from bridge.core.snapshot import PgSnapshot
-from bridge.journals import memory as memory_journal
-from bridge.journals import memory_identity, witness
-from bridge.journals.memory import MemoryJournal
-from bridge.journals.memory_database import MemoryDatabase
-from bridge.relay.journal_lane import JournalLane
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.pg_snapshot import PgSnapshot
+from bridge.core.model.positions import WindowPosition
+from bridge.core.relay.batching import BatchStep
+from bridge.core.relay.effects import Attached
+from bridge.journals.memory import identity as memory_identity
+from bridge.journals.memory import snapshot as memory_journal
+from bridge.journals.memory.database import MemoryDatabase
+from bridge.journals.memory.snapshot import MemoryJournal
+from bridge.journals.shared import witness
+from bridge.relay.shard.reader import ShardReader
 from tests.simulation.mutation import Mutation
 
 __all__ = ["JOURNAL_MUTATIONS"]
@@ -67,13 +68,13 @@ def _no_witness() -> AbstractContextManager[object]:
 
 
 def _position_of_window() -> AbstractContextManager[object]:
-    def position(step: Step[Any]) -> Any:
+    def position(step: BatchStep[Any]) -> Any:
         window = step.window
         if step.end is None and isinstance(window, WindowPosition) and window.new is not None:
             return WindowPosition(window.new)
         return step.end or window
 
-    return patch.object(Step, "position", property(position))
+    return patch.object(BatchStep, "position", property(position))
 
 
 def _first_page_only() -> AbstractContextManager[object]:
@@ -95,7 +96,7 @@ def _witness_driven_out() -> AbstractContextManager[object]:
 
 
 def _begins_on_a_restored_journal() -> AbstractContextManager[object]:
-    return patch.object(JournalLane, "_require_past_of_siblings", lambda lane: None)  # noqa: ARG005
+    return patch.object(ShardReader, "_require_past_of_siblings", lambda lane: None)  # noqa: ARG005
 
 
 JOURNAL_MUTATIONS = (

@@ -1,11 +1,11 @@
-"""Membership of one simulated relay; see `bridge.kafka.membership.GroupMembership`."""
+"""Membership of one simulated relay; see `bridge.kafka.consume.membership.GroupMembership`."""
 
 from collections.abc import Callable, Collection
 from typing import TypeVar
 
 from bridge.errors import UnavailableError
-from bridge.kafka.memory_broker import BrokerError
-from bridge.relay.runtime import Inbox, Runtime
+from bridge.kafka.memory.broker import BrokerError
+from bridge.relay.shard.runtime import Inbox, Runtime
 from tests.simulation.coordinator import Coordinator, UnknownMemberError
 
 __all__ = ["SESSION_MS", "SimMembership"]

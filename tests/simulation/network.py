@@ -5,12 +5,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import TypeVar
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.effects import Attached
-from bridge.core.paging import PageLimits
-from bridge.core.positions import Position
-from bridge.core.rows import JournalRow, Page
-from bridge.core.store_questions import (
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.positions import Position
+from bridge.core.model.rows import JournalRow, Page
+from bridge.core.relay.effects import Attached
+from bridge.core.watermark.requests import (
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -21,18 +21,24 @@ from bridge.core.store_questions import (
 )
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
-from bridge.journals.base import Journal
-from bridge.journals.memory_database import MemoryDatabase
-from bridge.journals.memory_gaps import MemoryFence, MemoryGaps
-from bridge.journals.memory_store import MemoryFeed, MemoryStore
-from bridge.kafka.memory_broker import BrokerError, MemoryBroker, MemoryTopic, Session, StoredRecord
+from bridge.journals.memory.database import MemoryDatabase
+from bridge.journals.memory.gaps import MemoryFence, MemoryGaps
+from bridge.journals.memory.store import MemoryFeed, MemoryUnorderedStore
+from bridge.journals.ports.journal import JournalReader
+from bridge.kafka.memory.broker import (
+    BrokerError,
+    MemoryBroker,
+    MemoryTopic,
+    ProducerSession,
+    StoredRecord,
+)
 from tests.simulation.cluster import SimBroker, SimDatabase
-from tests.simulation.plan import Plan, Streams
+from tests.simulation.oracle import number_of
+from tests.simulation.plan import Plan, RandomStreams
 from tests.simulation.scheduler import Process, Scheduler
-from tests.simulation.truth import number_of
 from tests.simulation.writers import STORE_BEGAN_MS
 
-__all__ = ["BrokerLink", "GapsLink", "JournalLink", "StoreLink", "Weather"]
+__all__ = ["BrokerLink", "GapsLink", "JournalLink", "NetworkModel", "StoreLink"]
 
 T = TypeVar("T")
 
@@ -47,7 +53,7 @@ _CHANCE = {
 """How often a call is hit by a fault that is switched on."""
 
 
-class Weather:
+class NetworkModel:
     """Decides the fate of each call.
 
     Attributes:
@@ -55,7 +61,7 @@ class Weather:
     """
 
     def __init__(
-        self, plan: Plan, streams: Streams, scheduler: Scheduler, counts: Counter[str]
+        self, plan: Plan, streams: RandomStreams, scheduler: Scheduler, counts: Counter[str]
     ) -> None:
         self._faults = plan.faults
         self._streams = streams
@@ -106,7 +112,7 @@ class Weather:
 class BrokerLink(MemoryBroker):
     """The brokers as one process reaches them."""
 
-    def __init__(self, broker: SimBroker, weather: Weather, process: Process) -> None:
+    def __init__(self, broker: SimBroker, weather: NetworkModel, process: Process) -> None:
         super().__init__()
         self._broker = broker
         self._weather = weather
@@ -150,24 +156,24 @@ class BrokerLink(MemoryBroker):
         """See the base."""
         return self.ask(lambda: self._broker.committed(topic, partition))
 
-    def init(self, transactional_id: str) -> Session:
+    def init(self, transactional_id: str) -> ProducerSession:
         """See the base."""
         return self.ask(lambda: self._broker.init(transactional_id))
 
-    def begin(self, session: Session) -> None:
+    def begin(self, session: ProducerSession) -> None:
         """See the base: a client does this by itself."""
         self._broker.begin(session)
 
-    def produce(self, session: Session, record: OutboundRecord) -> int:
+    def produce(self, session: ProducerSession, record: OutboundRecord) -> int:
         """See the base."""
         return self.ask(lambda: self._broker.produce(session, record))
 
-    def abort(self, session: Session) -> None:
+    def abort(self, session: ProducerSession) -> None:
         """See the base; when it fails, nobody hears of it."""
         with suppress(BrokerError):
             self.ask(lambda: self._broker.abort(session))
 
-    def commit(self, session: Session) -> None:
+    def commit(self, session: ProducerSession) -> None:
         """Commit; on an unknown outcome the client tries again, or gives up at some time."""
         self._weather.travel()
         if self._process.cut_off_until_ms > self._weather.scheduler.now_ms:
@@ -180,7 +186,7 @@ class BrokerLink(MemoryBroker):
             self._broker.commit(session)
         self._weather.travel()
 
-    def _lose_answer(self, session: Session) -> None:
+    def _lose_answer(self, session: ProducerSession) -> None:
         way = self._weather.choose("unknown_commit", ("before", "after", "delayed"))
         if way == "after":
             self._broker.commit(session)
@@ -191,7 +197,7 @@ class BrokerLink(MemoryBroker):
             raise BrokerError("_TIMED_OUT")
         self._broker.commit(session)
 
-    def _commit_later(self, session: Session) -> None:
+    def _commit_later(self, session: ProducerSession) -> None:
         """The request is still under way when its sender has given up, or is dead."""
         transaction = self._broker.transaction_of(session)
         delay_ms = self._weather.scheduler.now_ms % 7 * 300.0
@@ -208,9 +214,11 @@ class BrokerLink(MemoryBroker):
 
 
 class JournalLink:
-    """A journal as one process reaches it; see :class:`bridge.journals.base.Journal`."""
+    """A journal as one process reaches it; see
+    :class:`bridge.journals.ports.journal.JournalReader`.
+    """
 
-    def __init__(self, journal: Journal, weather: Weather) -> None:
+    def __init__(self, journal: JournalReader, weather: NetworkModel) -> None:
         self._journal = journal
         self._weather = weather
 
@@ -254,7 +262,7 @@ class GapsLink(MemoryGaps):
     """A journal that is asked several things for a page: writers go on in between."""
 
     def __init__(
-        self, database: SimDatabase, weather: Weather, token: Callable[[], str], shard: int
+        self, database: SimDatabase, weather: NetworkModel, token: Callable[[], str], shard: int
     ) -> None:
         super().__init__("shop", "orders", database, token, shard)
         self._weather = weather
@@ -268,7 +276,7 @@ class GapsLink(MemoryGaps):
 class _FeedLink(MemoryFeed):
     """Writers go on between two reads, and the place of the reader is lost now and then."""
 
-    def __init__(self, database: MemoryDatabase, weather: Weather) -> None:
+    def __init__(self, database: MemoryDatabase, weather: NetworkModel) -> None:
         super().__init__(database)
         self._weather = weather
 
@@ -279,7 +287,7 @@ class _FeedLink(MemoryFeed):
         return FeedLost("it has moved on") if self._weather.hits("lost_answer") else answer
 
 
-class StoreLink(MemoryStore):
+class StoreLink(MemoryUnorderedStore):
     """A store without an order: writers go on between two questions, and its index is late.
 
     Of ten events one is never in the index, and three only after a while.
@@ -288,7 +296,7 @@ class StoreLink(MemoryStore):
     def __init__(
         self,
         database: SimDatabase,
-        weather: Weather,
+        weather: NetworkModel,
         token: Callable[[], str],
         shard: int,
         *,
@@ -332,7 +340,7 @@ class StoreLink(MemoryStore):
 class _FenceLink(MemoryFence):
     """It takes some questions to find out."""
 
-    def __init__(self, database: MemoryDatabase, weather: Weather) -> None:
+    def __init__(self, database: MemoryDatabase, weather: NetworkModel) -> None:
         super().__init__(database)
         self._weather = weather
 

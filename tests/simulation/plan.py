@@ -4,7 +4,7 @@ import os
 from dataclasses import dataclass
 from random import Random
 
-__all__ = ["BY_HEADS", "FAULTS", "Plan", "Streams"]
+__all__ = ["BY_HEADS", "FAULTS", "Plan", "RandomStreams"]
 
 FAULTS = (
     "crash",
@@ -129,7 +129,7 @@ class Plan:
         )
 
 
-class Streams:
+class RandomStreams:
     """Chance by concern: a fault that is switched off leaves the draws of the others alone."""
 
     def __init__(self, plan: Plan) -> None:

@@ -4,7 +4,7 @@ from contextlib import AbstractContextManager
 from unittest.mock import patch
 
 from bridge.envelope.subscription import Subscription
-from bridge.readmodels.memory import MemoryStore
+from bridge.projections.stores.memory import MemoryStore
 from tests.simulation.mutation import Mutation
 
 __all__ = ["PROJECTION_MUTATIONS"]

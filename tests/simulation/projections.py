@@ -1,26 +1,26 @@
 """Processes that run a projection of the product on the servers of a world."""
 
-from bridge.envelope.naming import TopicNames
 from bridge.envelope.subscription import Subscription
+from bridge.envelope.topic_names import TopicNames
 from bridge.errors import BridgeError
 from bridge.projections import Projection
-from bridge.projections.claiming import Claims
+from bridge.projections.claimer import PartitionClaimer
+from bridge.projections.stores.memory import MemoryStore
 from bridge.projections.worker import Worker
-from bridge.readmodels.memory import MemoryStore
 from tests.simulation.cluster import SimBroker
 from tests.simulation.consuming import SimConsumer, SimLogs, SimTopics
 from tests.simulation.coordinator import Coordinator
 from tests.simulation.event_loop import SimLoop, run_coroutine
-from tests.simulation.lives import Life
-from tests.simulation.network import BrokerLink, Weather
+from tests.simulation.network import BrokerLink, NetworkModel
+from tests.simulation.oracle import SUBSCRIBED, Oracle, topic_of
+from tests.simulation.processes import SimProcess
 from tests.simulation.read_model import StoreLink
 from tests.simulation.scheduler import Scheduler
-from tests.simulation.truth import SUBSCRIBED, Truth, topic_of
 
 __all__ = ["ProjectionProcess", "Projections"]
 
 
-class ProjectionProcess(Life):
+class ProjectionProcess(SimProcess):
     """One life of a worker."""
 
     def __init__(self, name: str) -> None:
@@ -59,8 +59,8 @@ class Projections:
         scheduler: Scheduler,
         broker: SimBroker,
         group: Coordinator,
-        truth: Truth,
-        weather: Weather,
+        truth: Oracle,
+        weather: NetworkModel,
         partitions: int,
     ) -> None:
         self._scheduler = scheduler
@@ -96,7 +96,7 @@ class Projections:
             Subscription(SUBSCRIBED, {"orders": names}),
             SimConsumer(self._group, self._places, link, process.name),
             topics,
-            Claims(projection, topics, logs),
+            PartitionClaimer(projection, topics, logs),
         )
 
 

@@ -5,13 +5,20 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Any, TypeVar
 
-from bridge.core.projected import Claim, EntityKey, Known, PartitionKey, Seen, StoredOffset
+from bridge.core.projection.offsets import (
+    AppliedEvents,
+    EntityKey,
+    IncomingEvent,
+    PartitionKey,
+    PartitionOwnership,
+    StoredOffset,
+)
 from bridge.envelope.inbound import Event
 from bridge.errors import UnavailableError
-from bridge.readmodels.memory import MemoryStore
-from tests.simulation.network import Weather
+from bridge.projections.stores.memory import MemoryStore
+from tests.simulation.network import NetworkModel
+from tests.simulation.oracle import Oracle
 from tests.simulation.scheduler import Process, ProcessGoneError
-from tests.simulation.truth import Truth
 
 __all__ = ["StoreLink"]
 
@@ -19,10 +26,10 @@ T = TypeVar("T")
 
 
 class StoreLink:
-    """See :class:`bridge.readmodels.base.OffsetStore`."""
+    """See :class:`bridge.projections.stores.base.OffsetStore`."""
 
     def __init__(
-        self, store: MemoryStore, truth: Truth, weather: Weather, process: Process
+        self, store: MemoryStore, truth: Oracle, weather: NetworkModel, process: Process
     ) -> None:
         self._store = store
         self._truth = truth
@@ -46,19 +53,19 @@ class StoreLink:
         await self._travel()
         return await self._back(await self._store.stored(projection))
 
-    async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> Claim:
+    async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
         """See the protocol."""
         await self._travel()
         return await self._back(await self._store.claim(key, topic_id, initial))
 
-    async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> Known:
+    async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
         """See the protocol."""
         await self._travel()
         return await self._back(await self._store.known(key, entities))
 
     @asynccontextmanager
     async def advance(
-        self, claim: Claim, to: int, seen: Sequence[Seen]
+        self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AsyncIterator[dict[Any, Any]]:
         """See the protocol."""
         await self._travel()

@@ -6,15 +6,16 @@ from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
 
-from bridge.core import relay_beginning, relay_machine
-from bridge.core.batching import Batcher, EncodedRow
-from bridge.core.cursor import Cursor
-from bridge.core.effects import Attached
-from bridge.core.heads import Heads, Sighting, _Run
-from bridge.core.intake import Intake
-from bridge.core.relay_machine import RelayMachine, RelaySettings
-from bridge.core.sharding import Shard
-from bridge.envelope.parking import ParkingRecords
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.sharding import Shard
+from bridge.core.relay import machine as relay_machine
+from bridge.core.relay import startup as relay_beginning
+from bridge.core.relay.accumulator import Accumulator
+from bridge.core.relay.batching import Batcher, EncodedRow
+from bridge.core.relay.dedupe import DedupeResult, DedupeWindow, _Run
+from bridge.core.relay.effects import Attached
+from bridge.core.relay.machine import RelayMachine, RelaySettings
+from bridge.envelope.dead_letters import ParkingRecords
 from tests.simulation.mutation import Mutation
 
 __all__ = ["RELAY_MUTATIONS"]
@@ -41,32 +42,32 @@ def _no_generations() -> AbstractContextManager[object]:
 
 
 def _no_put_back() -> AbstractContextManager[object]:
-    return patch.object(Intake, "put_back", lambda intake, steps: None)  # noqa: ARG005
+    return patch.object(Accumulator, "put_back", lambda intake, steps: None)  # noqa: ARG005
 
 
-def _sightings(taken_for_next: set[Sighting]) -> AbstractContextManager[object]:
-    observe = Heads.observe
+def _sightings(taken_for_next: set[DedupeResult]) -> AbstractContextManager[object]:
+    observe = DedupeWindow.observe
 
-    def blind(heads: Heads, persistence_id: str, sequence_nr: int) -> Sighting:
+    def blind(heads: DedupeWindow, persistence_id: str, sequence_nr: int) -> DedupeResult:
         sighting = observe(heads, persistence_id, sequence_nr)
-        return Sighting.NEXT if sighting in taken_for_next else sighting
+        return DedupeResult.NEXT if sighting in taken_for_next else sighting
 
-    return patch.object(Heads, "observe", blind)
+    return patch.object(DedupeWindow, "observe", blind)
 
 
 def _heads_kept() -> AbstractContextManager[object]:
-    return patch.object(Heads, "clear", lambda heads: None)  # noqa: ARG005
+    return patch.object(DedupeWindow, "clear", lambda heads: None)  # noqa: ARG005
 
 
 @contextmanager
 def _read_ahead_kept() -> Iterator[None]:
-    reset, clear = Intake.reset, Batcher.clear
+    reset, clear = Accumulator.reset, Batcher.clear
 
-    def keeping(intake: Intake[Any], *args: Any) -> None:
+    def keeping(intake: Accumulator[Any], *args: Any) -> None:
         with patch.object(Batcher, "clear", lambda batcher: None):  # noqa: ARG005
             reset(intake, *args)
 
-    with patch.object(Intake, "reset", keeping), patch.object(Batcher, "clear", clear):
+    with patch.object(Accumulator, "reset", keeping), patch.object(Batcher, "clear", clear):
         yield
 
 
@@ -78,15 +79,15 @@ def _not_marked_late() -> AbstractContextManager[object]:
 
 
 def _inverted_as_next() -> AbstractContextManager[object]:
-    return _sightings({Sighting.INVERTED, Sighting.UNKNOWN})
+    return _sightings({DedupeResult.INVERTED, DedupeResult.UNKNOWN})
 
 
 def _duplicates_as_next() -> AbstractContextManager[object]:
-    return _sightings({Sighting.DUPLICATE})
+    return _sightings({DedupeResult.DUPLICATE})
 
 
 def _forgets_what_came_late() -> AbstractContextManager[object]:
-    return patch.object(_Run, "_judge_below", lambda *_: Sighting.UNKNOWN)
+    return patch.object(_Run, "_judge_below", lambda *_: DedupeResult.UNKNOWN)
 
 
 def _shards_not_told_apart() -> AbstractContextManager[object]:
@@ -94,12 +95,12 @@ def _shards_not_told_apart() -> AbstractContextManager[object]:
 
 
 def _begins_where_others_stand() -> AbstractContextManager[object]:
-    begin = relay_beginning.beginning
+    begin = relay_beginning.start_position
 
     def at_sibling(settings: RelaySettings, attached: Attached, sibling: Cursor | None) -> Any:
         return begin(settings, attached, sibling and replace(sibling, origin=sibling.position))
 
-    return patch.object(relay_machine, "beginning", at_sibling)
+    return patch.object(relay_machine, "start_position", at_sibling)
 
 
 def _goes_back_to_where_others_began() -> AbstractContextManager[object]:

@@ -6,15 +6,15 @@ from functools import partial
 from itertools import count
 
 from bridge.errors import BridgeError
-from bridge.kafka.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
-from bridge.relay.alone import AloneMembership
-from bridge.relay.instance import InstanceSettings, Membership, RelayInstance
+from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
+from bridge.relay.process.instance import InstanceSettings, Membership, RelayInstance
+from bridge.relay.process.standalone import StandaloneMembership
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimBroker, SimDatabase
 from tests.simulation.coordinator import Coordinator
-from tests.simulation.lives import Life
 from tests.simulation.membership import SimMembership
-from tests.simulation.network import BrokerLink, Weather
+from tests.simulation.network import BrokerLink, NetworkModel
 from tests.simulation.plan import Plan
+from tests.simulation.processes import SimProcess
 from tests.simulation.scheduler import Scheduler, SimRuntime
 from tests.simulation.shards import LETTERS, SimShards
 
@@ -26,7 +26,7 @@ PARTITIONS = {1: 2, 2: 2, 3: 3, 4: 4}
 _POLL_MS = 400.0
 
 
-class RelayProcess(Life):
+class RelayProcess(SimProcess):
     """One life of a relay."""
 
     instance: RelayInstance
@@ -55,7 +55,7 @@ class Relays:
         broker: SimBroker,
         coordinator: Coordinator,
         database: SimDatabase,
-        weather: Weather,
+        weather: NetworkModel,
         counts: Counter[str],
     ) -> None:
         self.grouped = plan.shards > 0
@@ -104,7 +104,7 @@ class Relays:
         if self.grouped:
             call: Callable[[Callable[[], object]], object] = partial(self._weather.reach, process)
             held = SimMembership(self._coordinator, process.name, call, runtime)
-        membership: Membership = held or AloneMembership(1, lambda: None, runtime)
+        membership: Membership = held or StandaloneMembership(1, lambda: None, runtime)
         shards = SimShards(
             process.name,
             self._database,

@@ -149,7 +149,7 @@ class Scheduler:
 
 
 class SimRuntime:
-    """Time, waiting and threads of one process; see :class:`bridge.relay.runtime.Runtime`."""
+    """Time, waiting and threads of one process; see :class:`bridge.relay.shard.runtime.Runtime`."""
 
     def __init__(self, scheduler: Scheduler, process: Process) -> None:
         self._scheduler = scheduler

@@ -1,22 +1,22 @@
-"""Makes the relays of shards on the servers of a world; see `bridge.relay.shards`."""
+"""Makes the relays of shards on the servers of a world; see `bridge.relay.shard_factory`."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from bridge.core.batching import BatchLimits
-from bridge.core.relay_machine import RelayMachine, RelaySettings
-from bridge.core.sharding import Shard
-from bridge.core.watermark import WatermarkSettings
-from bridge.envelope.heads import HeadRecords
-from bridge.envelope.naming import TopicNames
-from bridge.envelope.parking import ParkingRecords
+from bridge.core.model.sharding import Shard
+from bridge.core.relay.batching import BatchLimits
+from bridge.core.relay.machine import RelayMachine, RelaySettings
+from bridge.core.watermark.planner import WatermarkSettings
+from bridge.envelope.dead_letters import ParkingRecords
+from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
-from bridge.journals.base import Journal, PageLimits
+from bridge.envelope.topic_names import TopicNames
 from bridge.journals.gaps.journal import GapsJournal
-from bridge.journals.memory import MemoryJournal
-from bridge.journals.memory_wal import MemoryBinlogJournal, MemoryWalJournal
+from bridge.journals.memory.snapshot import MemoryJournal
+from bridge.journals.memory.wal import MemoryBinlogJournal, MemoryWalJournal
+from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.watermark.journal import WatermarkJournal
-from bridge.kafka.memory import (
+from bridge.kafka.memory.adapters import (
     MemoryCursorStore,
     MemoryHeads,
     MemoryParkedStore,
@@ -24,19 +24,19 @@ from bridge.kafka.memory import (
     MemorySiblings,
     MemoryTopics,
 )
-from bridge.kafka.memory_tails import MemoryTails
-from bridge.relay.aftermath import Aftermath
-from bridge.relay.catalog import TopicCatalog
-from bridge.relay.driver import RelayDriver
-from bridge.relay.journal_lane import JournalLane
-from bridge.relay.left_open import LeftOpen
-from bridge.relay.publisher_lane import PublisherLane
+from bridge.kafka.memory.open_transactions import MemoryTails
+from bridge.relay.shard.driver import RelayDriver
+from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
+from bridge.relay.shard.publisher import ShardPublisher
+from bridge.relay.shard.reader import ShardReader
+from bridge.relay.shard.topic_catalog import TopicCatalog
+from bridge.relay.shard.transaction_recovery import TransactionRecovery
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimDatabase
+from tests.simulation.generic_link import GenericLink
 from tests.simulation.membership import SimMembership
-from tests.simulation.network import BrokerLink, GapsLink, JournalLink, StoreLink, Weather
+from tests.simulation.network import BrokerLink, GapsLink, JournalLink, NetworkModel, StoreLink
 from tests.simulation.plan import BY_HEADS
 from tests.simulation.scheduler import SimRuntime
-from tests.simulation.statements import GenericLink
 
 __all__ = ["LETTERS", "SimShards"]
 
@@ -56,7 +56,7 @@ _LOOKS = WatermarkSettings(
 
 @dataclass(frozen=True, slots=True)
 class SimShards:
-    """See :class:`bridge.relay.instance.ShardMaker`.
+    """See :class:`bridge.relay.process.instance.ShardFactory`.
 
     Attributes:
         facts: of the internal topics.
@@ -70,7 +70,7 @@ class SimShards:
     owner: str
     database: SimDatabase
     link: BrokerLink
-    weather: Weather
+    weather: NetworkModel
     runtime: SimRuntime
     facts: dict[str, TopicFacts]
     partitions: int
@@ -105,7 +105,7 @@ class SimShards:
         topics = MemoryTopics(self.link, self.partitions)
         heads = HeadRecords(self.facts[HEADS]) if self.ordering in BY_HEADS else None
         published = MemoryHeads(self.link, HEADS, self._heads_partitions(shard))
-        journal_lane = JournalLane(
+        journal_lane = ShardReader(
             JournalLink(self._journal(shard, published), self.weather),
             RowEncoder(names, "/shop/orders", late=self.late),
             TopicCatalog(topics, names, "shop--", 50, self.shards),
@@ -113,7 +113,7 @@ class SimShards:
             parked,
             siblings,
             Shard(shard, self.shards),
-            LeftOpen(
+            HangingTransactionDetector(
                 MemoryTails(self.link), Shard(shard, self.shards), self.runtime, _LEFT_OPEN_MS
             ),
             _BATCH_BYTES,
@@ -123,9 +123,9 @@ class SimShards:
         name = f"shop--orders--{shard}"
         publisher = MemoryPublisher(self.link, name, CURSORS, shard, name.encode())
         cursors = MemoryCursorStore(self.link, CURSORS, shard)
-        publisher_lane = PublisherLane(
+        publisher_lane = ShardPublisher(
             publisher,
-            Aftermath(
+            TransactionRecovery(
                 publisher,
                 cursors,
                 MemoryTails(self.link),
@@ -146,7 +146,7 @@ class SimShards:
         )
         return RelayDriver(machine, journal_lane, publisher_lane, self.runtime)
 
-    def _journal(self, shard: int, heads: MemoryHeads) -> Journal:
+    def _journal(self, shard: int, heads: MemoryHeads) -> JournalReader:
         limits, token = PageLimits(5, 10_000), lambda: f"witness-{next(self.tokens)}"
         if self.ordering in BY_HEADS:
             fed = self.ordering == "change_stream"

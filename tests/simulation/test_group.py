@@ -8,17 +8,17 @@ from typing import Any, cast
 
 import pytest
 
-from bridge.kafka.memory_broker import BrokerError
+from bridge.kafka.memory.broker import BrokerError
 from tests.contracts.consumer import ConsumerContract, ConsumerSubject
 from tests.contracts.membership import SHARDS, GroupSubject, MembershipContract
-from tests.kafka.test_memory import MemorySubject
+from tests.kafka.memory.test_adapters import MemorySubject
 from tests.simulation.cluster import SimBroker
 from tests.simulation.consuming import SimConsumer
 from tests.simulation.coordinator import Coordinator
 from tests.simulation.event_loop import SimLoop, run_coroutine
 from tests.simulation.membership import SimMembership
-from tests.simulation.network import BrokerLink, Weather
-from tests.simulation.plan import Plan, Streams
+from tests.simulation.network import BrokerLink, NetworkModel
+from tests.simulation.plan import Plan, RandomStreams
 from tests.simulation.scheduler import Process, Scheduler, SimRuntime
 
 _LIMIT_MS = 60_000
@@ -64,7 +64,7 @@ class _SimConsumers(ConsumerSubject):
         self._scheduler = scheduler
         self._process = Process("consumers")
         plan = Plan.of_seed(0)
-        weather = Weather(plan, Streams(plan), scheduler, Counter())
+        weather = NetworkModel(plan, RandomStreams(plan), scheduler, Counter())
         weather.calm = True
         # What a world's broker adds is for the ground truth, and of no concern to a reader.
         kafka.broker.deposed = {}

@@ -9,8 +9,8 @@ from functools import cache
 
 import pytest
 
+from tests.simulation.all_mutations import MUTATIONS
 from tests.simulation.mutation import Mutation
-from tests.simulation.mutations import MUTATIONS
 from tests.simulation.plan import FAULTS, Plan
 from tests.simulation.shrinking import shrink
 from tests.simulation.silence import silenced

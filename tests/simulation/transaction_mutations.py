@@ -7,19 +7,19 @@ from itertools import count
 from typing import Any
 from unittest.mock import patch
 
-from bridge.core.batching import rows_taken
-from bridge.core.cursor import Cursor
-from bridge.core.effects import CursorRead, Failed, Published
-from bridge.core.relay_machine import RelayMachine
-from bridge.core.unmarked import TransactionId
+from bridge.core.model.cursor import Cursor
+from bridge.core.relay.batching import rows_taken
+from bridge.core.relay.effects import CursorRead, Failed, Published
+from bridge.core.relay.machine import RelayMachine
+from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
 from bridge.errors import UnavailableError
-from bridge.kafka.memory import MemoryCursorStore, MemoryPublisher
-from bridge.kafka.memory_broker import BrokerError, MemoryBroker
-from bridge.relay import aftermath
-from bridge.relay.aftermath import Aftermath, Recalled
-from bridge.relay.publisher_lane import PublisherLane
-from bridge.relay.stale_reads import StaleReadGuard
+from bridge.kafka.memory.adapters import MemoryCursorStore, MemoryPublisher
+from bridge.kafka.memory.broker import BrokerError, MemoryBroker
+from bridge.relay.shard import transaction_recovery as aftermath
+from bridge.relay.shard.publisher import ShardPublisher
+from bridge.relay.shard.stale_reads import StaleReadGuard
+from bridge.relay.shard.transaction_recovery import RecoveredState, TransactionRecovery
 from tests.simulation.mutation import Mutation
 
 __all__ = ["TRANSACTION_MUTATIONS"]
@@ -38,7 +38,7 @@ def _no_fence() -> AbstractContextManager[object]:
 
 
 def _cursor_outside(*, first: bool) -> AbstractContextManager[object]:
-    def publish(lane: PublisherLane, effect: Any, meanwhile: Callable[[], None]) -> Any:
+    def publish(lane: ShardPublisher, effect: Any, meanwhile: Callable[[], None]) -> Any:
         steps, publisher = effect.batch.steps, lane.publisher
         cursor = effect.cursor.moved(steps[-1].position, rows_taken(steps), 0)
         records = [r for step in steps if step.row is not None for r in step.row.records]
@@ -52,7 +52,7 @@ def _cursor_outside(*, first: bool) -> AbstractContextManager[object]:
                 return failure
         return Published(len(steps), cursor)
 
-    return patch.object(PublisherLane, "_publish", publish)
+    return patch.object(ShardPublisher, "_publish", publish)
 
 
 def _unknown_is_committed() -> AbstractContextManager[object]:
@@ -68,15 +68,15 @@ def _unknown_is_committed() -> AbstractContextManager[object]:
 
 
 def _unknown_is_resent() -> AbstractContextManager[object]:
-    publish = PublisherLane._publish
+    publish = ShardPublisher._publish
 
-    def again(lane: PublisherLane, effect: Any, meanwhile: Callable[[], None]) -> Any:
+    def again(lane: ShardPublisher, effect: Any, meanwhile: Callable[[], None]) -> Any:
         outcome = publish(lane, effect, meanwhile)
         if isinstance(outcome, Failed) and "committing" in outcome.error.what:
             return lane.publisher.open(0) or publish(lane, effect, meanwhile)
         return outcome
 
-    return patch.object(PublisherLane, "_publish", again)
+    return patch.object(ShardPublisher, "_publish", again)
 
 
 def _cursor_kept() -> AbstractContextManager[object]:
@@ -90,7 +90,7 @@ def _cursor_kept() -> AbstractContextManager[object]:
 
 @contextmanager
 def _cursor_up_to_stable() -> Iterator[None]:
-    def ends(aftermath: Aftermath, places: Any) -> Any:
+    def ends(aftermath: TransactionRecovery, places: Any) -> Any:
         return aftermath._tails.ends(places)
 
     def latest(store: MemoryCursorStore) -> Cursor | None:
@@ -100,24 +100,27 @@ def _cursor_up_to_stable() -> Iterator[None]:
             raise UnavailableError(e.name) from e
         return decode_cursor(values[-1]) if values and values[-1] else None
 
-    with patch.object(MemoryCursorStore, "latest", latest), patch.object(Aftermath, "_ends", ends):
+    with (
+        patch.object(MemoryCursorStore, "latest", latest),
+        patch.object(TransactionRecovery, "_ends", ends),
+    ):
         yield
 
 
 @contextmanager
 def _marks_believed() -> Iterator[None]:
-    def recall(aftermath: Aftermath) -> Recalled:
-        return Recalled(aftermath._cursors.latest(), TransactionId(1, 0))
+    def recall(aftermath: TransactionRecovery) -> RecoveredState:
+        return RecoveredState(aftermath._cursors.latest(), TransactionId(1, 0))
 
     with (
-        patch.object(Aftermath, "recall", recall),
-        patch.object(Aftermath, "vouch", lambda *_: None),
+        patch.object(TransactionRecovery, "recall", recall),
+        patch.object(TransactionRecovery, "ensure_no_open_transaction", lambda *_: None),
     ):
         yield
 
 
 def _nothing_restored() -> AbstractContextManager[object]:
-    return patch.object(aftermath, "committed_unseen", lambda *_: [])
+    return patch.object(aftermath, "committed_but_invisible", lambda *_: [])
 
 
 def _ends_believed(topic: str) -> AbstractContextManager[object]:

@@ -1,16 +1,16 @@
-"""Deliberate faults of the `watermark` ordering; see `tests.simulation.mutations`."""
+"""Deliberate faults of the `watermark` ordering; see `tests.simulation.all_mutations`."""
 
 from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
-from bridge.core.continuing import Taken
-from bridge.core.feeding import FeedLooks
-from bridge.core.looking import Found, Look
-from bridge.core.positions import WatermarkPosition
-from bridge.core.published import PublishedHead
-from bridge.core.sweeping import Sweep
-from bridge.envelope.heads import HeadRecords
+from bridge.core.model.positions import WatermarkPosition
+from bridge.core.model.published_head import PublishedHead
+from bridge.core.watermark.contiguous import ReadyEvent
+from bridge.core.watermark.feed_scan import FeedScan
+from bridge.core.watermark.scan import Scan, ScanResult
+from bridge.core.watermark.sweep import Sweep
+from bridge.envelope.published_heads import HeadRecords
 from bridge.journals.watermark.journal import WatermarkJournal
 from tests.simulation.mutation import Mutation
 
@@ -38,9 +38,9 @@ def _heads_kept() -> AbstractContextManager[object]:
 
 
 def _no_sweep() -> AbstractContextManager[object]:
-    def look(_: Sweep, position: Any, __: Any) -> Look:
+    def look(_: Sweep, position: Any, __: Any) -> Scan:
         yield from ()
-        return Found(position)
+        return ScanResult(position)
 
     return patch.object(Sweep, "look", look)
 
@@ -52,11 +52,11 @@ def _part_of_a_page_not_counted() -> AbstractContextManager[object]:
 def _feed_believed() -> AbstractContextManager[object]:
     """What the feed tells is published, though the index or a sweep has found it before."""
 
-    def take(_: FeedLooks, told: Any) -> Any:
+    def take(_: FeedScan, told: Any) -> Any:
         yield from ()
-        return [Taken(0, row, PublishedHead(row.sequence_nr), False, None) for row in told], []
+        return [ReadyEvent(0, row, PublishedHead(row.sequence_nr), False, None) for row in told], []
 
-    return patch.object(FeedLooks, "_take", take)
+    return patch.object(FeedScan, "_take", take)
 
 
 UNORDERED_MUTATIONS = (

@@ -6,15 +6,15 @@ from dataclasses import dataclass
 from bridge.errors import OperatorError
 from tests.simulation.cluster import CountingDatabase, SimBroker, SimDatabase
 from tests.simulation.coordinator import Coordinator
-from tests.simulation.lives import Life, Slots
-from tests.simulation.mischief import Field, Mischief
-from tests.simulation.network import Weather
-from tests.simulation.operating import Operator
-from tests.simulation.plan import BY_HEADS, Plan, Streams
+from tests.simulation.nemesis import FaultTargets, Nemesis
+from tests.simulation.network import NetworkModel
+from tests.simulation.oracle import InvariantError, Oracle
+from tests.simulation.plan import BY_HEADS, Plan, RandomStreams
+from tests.simulation.processes import ProcessSlots, SimProcess
 from tests.simulation.projections import Projections, places
 from tests.simulation.relays import PARTITIONS, Relays
 from tests.simulation.scheduler import Fiber, Process, Scheduler
-from tests.simulation.truth import BrokenPromiseError, Truth
+from tests.simulation.sim_operator import Operator
 from tests.simulation.writers import Writers
 
 __all__ = ["Result", "World", "run_plan"]
@@ -48,12 +48,12 @@ class World:
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
-        self._streams = streams = Streams(plan)
+        self._streams = streams = RandomStreams(plan)
         self.counts: Counter[str] = Counter()
         self._steps = self.trace = 0
         self._flush_at_ms = 0.0
         shards = max(1, plan.shards)
-        self.truth = Truth(
+        self.truth = Oracle(
             self.counts,
             inversions="inversion" in plan.faults,
             shards=shards,
@@ -70,7 +70,7 @@ class World:
             Coordinator(len(places(partitions)), streams.of("mixing_projections"), reachable),
         )
         self._scheduler = Scheduler(streams.of("scheduler"), self._advance)
-        self._weather = Weather(plan, streams, self._scheduler, self.counts)
+        self._weather = NetworkModel(plan, streams, self._scheduler, self.counts)
         self._writers = Writers(
             plan, streams, self._scheduler, self._database, self.truth, self.counts
         )
@@ -87,11 +87,11 @@ class World:
             self._scheduler, self._broker, self._groups[1], self.truth, self._weather, partitions
         )
         self._operator = Operator(self._broker, self.truth, shards, partitions, self.counts)
-        self._relay_slots = Slots(plan.relays, self._relays.start, streams.of("starts"))
-        self._projection_slots = Slots(
+        self._relay_slots = ProcessSlots(plan.relays, self._relays.start, streams.of("starts"))
+        self._projection_slots = ProcessSlots(
             plan.projections, projections.start, streams.of("projection_starts")
         )
-        field = Field(
+        field = FaultTargets(
             self._scheduler,
             self._broker,
             self._database,
@@ -101,7 +101,7 @@ class World:
             self._relay_slots,
             self._projection_slots,
         )
-        self._mischief = Mischief(plan, streams, field, self.counts)
+        self._mischief = Nemesis(plan, streams, field, self.counts)
         self._scheduler.spawn(Process("clock"), self._tick)
 
     def run(self) -> None:
@@ -144,7 +144,7 @@ class World:
         self._steps += 1
         fiber = self._scheduler.step()
         if fiber is None:
-            raise BrokenPromiseError("nothing runs, and nothing ever will")
+            raise InvariantError("nothing runs, and nothing ever will")
         now_ms = self._scheduler.now_ms
         self.trace = hash((self.trace, now_ms, fiber.turn, len(self.truth.pending)))
         self._mischief.let_up(now_ms)
@@ -159,19 +159,19 @@ class World:
         if fiber.failure is not None:
             raise fiber.failure
         process = fiber.process
-        if isinstance(process, Life) and process.alive:
+        if isinstance(process, SimProcess) and process.alive:
             self._look_at_life(process)
 
-    def _look_at_life(self, process: Life) -> None:
+    def _look_at_life(self, process: SimProcess) -> None:
         if not self.truth.restored and any(map(self._is_groundless, process.errors)):
-            raise BrokenPromiseError(f"{process.name} stopped for no reason: {process.errors}")
+            raise InvariantError(f"{process.name} stopped for no reason: {process.errors}")
         if process.fiber.done:
             self._scheduler.kill(process)
             self.counts[f"ended_{type(process.end).__name__}"] += 1
         elif process.stopped_at_ms is not None:
             since_ms = max(process.stopped_at_ms, process.frozen_until_ms)
             if self._scheduler.now_ms - since_ms > _STOP_LIMIT_MS:
-                raise BrokenPromiseError(f"{process.name} does not stop")
+                raise InvariantError(f"{process.name} does not stop")
 
     def _is_groundless(self, error: BaseException | None) -> bool:
         """A shard without a cursor cannot test what a deposed leader says of other shards."""
@@ -190,7 +190,7 @@ class World:
                 limit = self._steps + _QUIET_STEPS
             if self._steps >= limit:
                 missing = sorted(truth.rows[number].key for number in truth.pending)
-                raise BrokenPromiseError(
+                raise InvariantError(
                     f"never published: {missing}, never applied: {sorted(truth.unapplied)}"
                 )
             self._operator.release(self._scheduler.now_ms)
@@ -207,10 +207,10 @@ class World:
         process = self._relays.start()
         while process.alive:
             if self._steps >= limit:
-                raise BrokenPromiseError("the relay goes on with a restored database")
+                raise InvariantError("the relay goes on with a restored database")
             self._step()
         if not isinstance(process.end, OperatorError):
-            raise BrokenPromiseError(f"a restored database: {process.end}")
+            raise InvariantError(f"a restored database: {process.end}")
 
 
 def run_plan(plan: Plan) -> Result:

@@ -3,11 +3,11 @@
 from collections import Counter
 from random import Random
 
-from bridge.journals.memory_database import MemoryTransaction
+from bridge.journals.memory.database import MemoryTransaction
 from tests.simulation.cluster import SimDatabase
-from tests.simulation.plan import BY_HEADS, Plan, Streams
+from tests.simulation.oracle import POISONED, Oracle, number_of
+from tests.simulation.plan import BY_HEADS, Plan, RandomStreams
 from tests.simulation.scheduler import Process, Scheduler
-from tests.simulation.truth import POISONED, Truth, number_of
 
 __all__ = ["STORE_BEGAN_MS", "Writers"]
 
@@ -39,10 +39,10 @@ class Writers:
     def __init__(
         self,
         plan: Plan,
-        streams: Streams,
+        streams: RandomStreams,
         scheduler: Scheduler,
         database: SimDatabase,
-        truth: Truth,
+        truth: Oracle,
         counts: Counter[str],
     ) -> None:
         self._plan = plan

@@ -13,8 +13,8 @@ from pathlib import Path
 from confluent_kafka import Producer
 
 from bridge.config import load_config
-from bridge.kafka.from_config import kafka_topics
-from bridge.kafka.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
+from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
+from bridge.kafka.factory import kafka_topics
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config
 
@@ -71,4 +71,4 @@ def test_cursor_trigger_waiting_rows_and_parked_entities_are_carried_on(tmp_path
     with Relay(bridge):
         bridge.call("dlq", "replay", "parked")
     assert published()[4:] == ["a/4", "a/5", "parked/1", "parked/2", "parked/3"]
-    bridge.verify()
+    bridge.ops.verify()

@@ -25,8 +25,9 @@ _LIBRARY_TESTS = (
     "tests/demo/test_demo.py",
     "tests/drivers",
     "tests/envelope",
-    "tests/kafka/test_clients.py",
-    "tests/readmodels",
+    "tests/logs",
+    "tests/kafka/client/test_lifecycle.py",
+    "tests/projections/stores",
     "tests/service",
     "--ignore=tests/service/test_backends.py",  # needs moto, and SQLAlchemy 2.1 for its writer
     "tests/writer/test_cassandra.py",

@@ -9,8 +9,8 @@ import pytest
 from sqlalchemy import create_engine, text
 
 from bridge.writer import Event, append
+from tests.ops.shop import Shop
 from tests.services.mysql import READABLE_LOG
-from tests.status.shop import Shop
 
 pytestmark = [pytest.mark.stores, pytest.mark.timeout(1_000)]  # servers may have to be installed
 

@@ -10,8 +10,8 @@ from sqlalchemy import Engine, Row, create_engine, make_url, text
 from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import NullPool
 
-from bridge.journals.mysql.installer import MysqlInstaller
-from bridge.journals.mysql.table import MysqlTable
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.writer.tables import bridge_events
 
 __all__ = ["POSTGRES_DDL", "WriterJournal", "mysql_journal", "postgres_journal", "sqlite_journal"]

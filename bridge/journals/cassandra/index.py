@@ -15,7 +15,7 @@ import structlog
 from cassandra import ReadFailure
 from cassandra.cluster import ResponseFuture, Session
 
-from bridge.core.store_questions import IndexKey, IndexRead
+from bridge.core.watermark.requests import IndexKey, IndexRead
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
 from bridge.writer.cassandra_driver import bound
@@ -48,7 +48,7 @@ class TimeIndex:
         self._warned: set[str] = set()
 
     def read(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See :class:`bridge.core.store_questions.ReadIndex`."""
+        """See :class:`bridge.core.watermark.requests.ReadIndex`."""
         place = after or (0, "", 0)
         with cassandra_errors("reading the index by time"):
             behind = (key for key in self._keys(place[0], until_ms) if key > place)

@@ -6,8 +6,8 @@ from cassandra.cluster import Session
 
 from bridge.errors import shortened
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
-from bridge.journals.compaction import LOOKED_AT, compacted
-from bridge.journals.findings import Finding, Inspection, error, warning
+from bridge.journals.ports.findings import Finding, Inspection, error, warning
+from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
 from bridge.writer.cassandra_driver import bound
 
 __all__ = ["has_table", "inspect", "wrong_columns"]

@@ -9,17 +9,18 @@ from bridge.errors import SetupError, UnavailableError
 from bridge.journals.cassandra.inspect import has_table, inspect, wrong_columns
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
-from bridge.journals.findings import Inspection
+from bridge.journals.ports.findings import Inspection
 
 __all__ = ["CassandraInstaller"]
 
 
 class CassandraInstaller:
-    """See :class:`bridge.journals.base.Installer`. A keyspace is made by its owner, never here.
+    """See :class:`bridge.journals.ports.journal.Installer`. A keyspace is made by its owner, never
+    here.
 
     Args:
         relay: (app, journal).
-        url: see :class:`bridge.journals.cassandra.session.Address`.
+        url: see :class:`bridge.journals.cassandra.session.CassandraUrl`.
     """
 
     def __init__(self, relay: tuple[str, str], url: str, table: CassandraTable) -> None:

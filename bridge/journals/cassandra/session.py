@@ -36,7 +36,7 @@ from bridge.errors import BridgeError, ConfigError, SetupError
 from bridge.journals.cassandra.tls import TLS_OPTIONS, Tls
 from bridge.writer.cassandra_driver import DRIVER_ERRORS
 
-__all__ = ["Address", "CassandraSession", "cassandra_errors"]
+__all__ = ["CassandraSession", "CassandraUrl", "cassandra_errors"]
 
 # The driver logs each failure that it raises as well, and each node that it tries in vain.
 logging.getLogger("cassandra").setLevel(logging.CRITICAL)
@@ -61,7 +61,7 @@ _LEVELS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Address:
+class CassandraUrl:
     """What a url says: ``cassandra://user:password@host,host:port/keyspace?datacenter=…``.
 
     Attributes:
@@ -78,7 +78,7 @@ class Address:
     tls: Tls | None = None
 
     @classmethod
-    def of(cls, url: str) -> "Address":
+    def of(cls, url: str) -> "CassandraUrl":
         """Read a url.
 
         Raises:
@@ -118,7 +118,7 @@ class CassandraSession:
 
     def __init__(self, url: str) -> None:
         self._url = url
-        self.address = Address.of(url)
+        self.address = CassandraUrl.of(url)
         self._level, self.serial = _LEVELS[self.address.consistency]
         self._known = set(self.address.hosts)
         self._cluster: Cluster | None = None

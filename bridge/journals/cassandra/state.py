@@ -4,11 +4,11 @@ from collections.abc import Mapping
 
 from cassandra.cluster import Session
 
-from bridge.core.cursor import JournalIdentity
+from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import SetupError
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
-from bridge.journals.witness import new_token, renewed, require_same
+from bridge.journals.shared.witness import new_token, renewed, require_same
 from bridge.writer.cassandra_driver import bound
 
 __all__ = ["StateKeeper"]
@@ -35,7 +35,7 @@ class StateKeeper:
         return named
 
     def renew(self, session: Session, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.base.Journal.renew_witness`."""
+        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
         present = self._witnesses(session)
         identity, values = renewed(committed, present, self._shard, new_token())
         with cassandra_errors("writing a witness"):

@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 
 from cassandra.cluster import Session
 
-from bridge.core.cursor import JournalIdentity
-from bridge.core.paging import PageLimits
-from bridge.core.store_questions import (
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.paging import PageLimits
+from bridge.core.watermark.requests import (
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -14,9 +14,9 @@ from bridge.core.store_questions import (
     IndexRead,
 )
 from bridge.drivers.failures import not_connected
+from bridge.journals.cassandra.event_reader import CassandraEventReader
 from bridge.journals.cassandra.index import TagIndex, TimeIndex
 from bridge.journals.cassandra.inspect import has_table
-from bridge.journals.cassandra.reading import EventReader
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.state import StateKeeper
 from bridge.journals.cassandra.sweep import list_entities
@@ -31,7 +31,7 @@ class CassandraStore:
 
     Args:
         relay: (app, journal).
-        url: see :class:`bridge.journals.cassandra.session.Address`.
+        url: see :class:`bridge.journals.cassandra.session.CassandraUrl`.
     """
 
     def __init__(
@@ -47,8 +47,8 @@ class CassandraStore:
     def connect(self) -> None:
         """See the protocol."""
         session = self._cluster.connect()
-        self._usual = EventReader(session, self._table)
-        self._thorough = EventReader(session, self._table, self._cluster.serial)
+        self._usual = CassandraEventReader(session, self._table)
+        self._thorough = CassandraEventReader(session, self._table, self._cluster.serial)
         kind = TimeIndex if self._table.layout == "bridge" else TagIndex
         self._index = kind(session, self._table)
         with cassandra_errors("looking for the index by time"):

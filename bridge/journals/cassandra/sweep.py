@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from cassandra.cluster import Session
 
-from bridge.core.store_questions import EntitiesListed
+from bridge.core.watermark.requests import EntitiesListed
 from bridge.errors import SetupError
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable

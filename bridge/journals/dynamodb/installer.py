@@ -5,12 +5,19 @@ from contextlib import contextmanager
 from typing import Any
 
 from bridge.errors import SetupError
-from bridge.journals.compaction import compacted
-from bridge.journals.dynamodb.changes import STREAM_TAG, Change, drop, make, stream_off, stream_on
-from bridge.journals.dynamodb.description import TableDescription, describe, find, wrong_keys
 from bridge.journals.dynamodb.session import Clients
 from bridge.journals.dynamodb.table import DynamodbTable
-from bridge.journals.findings import Finding, Inspection, error, warning
+from bridge.journals.dynamodb.table_changes import (
+    STREAM_TAG,
+    Change,
+    drop,
+    make,
+    stream_off,
+    stream_on,
+)
+from bridge.journals.dynamodb.table_description import TableDescription, describe, find, wrong_keys
+from bridge.journals.ports.findings import Finding, Inspection, error, warning
+from bridge.journals.shared.deletion_warnings import compacted
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb_items import HEADS_INDEX
 
@@ -20,10 +27,10 @@ _SAMPLED = 1_000
 
 
 class DynamodbInstaller:
-    """See :class:`bridge.journals.base.Installer`.
+    """See :class:`bridge.journals.ports.journal.Installer`.
 
     Args:
-        url: see :class:`bridge.journals.dynamodb.session.Address`.
+        url: see :class:`bridge.journals.dynamodb.session.DynamodbUrl`.
     """
 
     def __init__(self, url: str, table: DynamodbTable) -> None:

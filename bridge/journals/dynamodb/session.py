@@ -8,11 +8,11 @@ from urllib.parse import urlsplit
 from bridge.journals.aws.session import StoreClock, make_client, url_options
 from bridge.writer.aws_errors import dynamodb_errors
 
-__all__ = ["Address", "Clients"]
+__all__ = ["Clients", "DynamodbUrl"]
 
 
 @dataclass(frozen=True, slots=True)
-class Address:
+class DynamodbUrl:
     """What a url says: ``dynamodb://region/table?endpoint=https://…``.
 
     Attributes:
@@ -24,7 +24,7 @@ class Address:
     endpoint: str | None
 
     @classmethod
-    def of(cls, url: str) -> "Address":
+    def of(cls, url: str) -> "DynamodbUrl":
         """Read a url.
 
         Raises:
@@ -38,7 +38,7 @@ class Clients:
     """Makes clients for the address; credentials are found as boto3 finds them."""
 
     def __init__(self, url: str) -> None:
-        self.address = Address.of(url)
+        self.address = DynamodbUrl.of(url)
         self.clock = StoreClock()
 
     @cached_property

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from bridge.core.cursor import JournalIdentity
-from bridge.core.paging import PageLimits
-from bridge.core.store_questions import (
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.paging import PageLimits
+from bridge.core.watermark.requests import (
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -14,14 +14,14 @@ from bridge.core.store_questions import (
 )
 from bridge.drivers.failures import not_connected
 from bridge.journals.aws.session import AT_ONCE
-from bridge.journals.dynamodb.description import TableDescription, describe
-from bridge.journals.dynamodb.feed import StreamFeed
-from bridge.journals.dynamodb.reading import EventReader
+from bridge.journals.dynamodb.event_reader import DynamodbEventReader
 from bridge.journals.dynamodb.session import Clients
-from bridge.journals.dynamodb.shards import StreamShards
+from bridge.journals.dynamodb.stream_index import StreamFeed
+from bridge.journals.dynamodb.stream_shards import StreamShards
 from bridge.journals.dynamodb.sweep import EntityLister
 from bridge.journals.dynamodb.table import DynamodbTable
-from bridge.journals.witness import mismatch
+from bridge.journals.dynamodb.table_description import TableDescription, describe
+from bridge.journals.shared.witness import mismatch
 from bridge.writer.aws_errors import dynamodb_errors
 
 __all__ = ["DynamodbStore"]
@@ -32,7 +32,7 @@ class DynamodbStore:
 
     Args:
         relay: (app, journal).
-        url: see :class:`bridge.journals.dynamodb.session.Address`.
+        url: see :class:`bridge.journals.dynamodb.session.DynamodbUrl`.
     """
 
     def __init__(self, relay: tuple[str, str], url: str, table: DynamodbTable) -> None:
@@ -57,7 +57,7 @@ class DynamodbStore:
             self._feed.connected(self._threads)
         self._lister = EntityLister(self._clients.tables, self._table, self._threads)
         images = self._feed.images if self._feed else None
-        self._events = EventReader(self._clients.tables, self._table, self._threads, images)
+        self._events = DynamodbEventReader(self._clients.tables, self._table, self._threads, images)
         self._found = found
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 import structlog
 from botocore.exceptions import ClientError
 
-from bridge.core.store_questions import EntitiesListed
+from bridge.core.watermark.requests import EntitiesListed
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import THROTTLED, dynamodb_errors, error_code
 from bridge.writer.dynamodb_items import HEADS_INDEX, Item

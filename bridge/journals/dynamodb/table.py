@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
-from bridge.core.rows import JournalRow
-from bridge.journals.layouts import manifest
+from bridge.core.model.rows import JournalRow
+from bridge.journals.shared.row_mapper import manifest
 from bridge.journals.watermark.events import converted
 from bridge.writer.dynamodb_items import Item
 

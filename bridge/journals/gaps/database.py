@@ -3,16 +3,16 @@
 from collections.abc import Sequence
 from typing import Protocol
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.id_ranges import IdRange, IdRanges
-from bridge.core.rows import JournalRow, RowKey
-from bridge.journals.base import PageLimits
-from bridge.journals.numbering import Notes
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.id_ranges import IdRange, IdRanges
+from bridge.core.model.rows import JournalRow, RowKey
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.id_reuse import SentinelStore
 
-__all__ = ["Fence", "GapsDatabase"]
+__all__ = ["GapsDatabase", "TransactionHorizon"]
 
 
-class Fence(Protocol):
+class TransactionHorizon(Protocol):
     """All transactions that may hold an id of the journal at some moment."""
 
     def has_passed(self) -> bool:
@@ -22,7 +22,7 @@ class Fence(Protocol):
         """
 
 
-class GapsDatabase(Notes, Protocol):
+class GapsDatabase(SentinelStore, Protocol):
     """One journal table of one server, used by one thread at a time.
 
     Errors are those of :mod:`bridge.errors`: `UnavailableError` where `connect` anew may help.
@@ -46,7 +46,7 @@ class GapsDatabase(Notes, Protocol):
         """
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.base.Journal.renew_witness`."""
+        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
 
     def highest(self) -> int | None:
         """The highest id that was ever handed out, as far as the database knows; 0: none.
@@ -75,7 +75,7 @@ class GapsDatabase(Notes, Protocol):
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See :meth:`bridge.journals.base.Journal.read_entity`."""
+        """See :meth:`bridge.journals.ports.journal.JournalReader.read_entity`."""
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
         """Events with the highest ids up to one, without some, at most `limit`, oldest first."""
@@ -83,7 +83,7 @@ class GapsDatabase(Notes, Protocol):
     def make_durable(self) -> None:
         """Return once a crash of the server cannot take back what was read last."""
 
-    def take_fence(self) -> Fence | None:
+    def take_fence(self) -> TransactionHorizon | None:
         """Who may hold an id by now; None where the database does not tell: no id is given up."""
 
     def interrupt(self) -> None:

@@ -8,30 +8,30 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.effects import Attached
 from bridge.core.gaps import (
     MANY_MISSING,
     MAX_MISSING,
-    Retirement,
+    GapExpiry,
     late_rows,
-    never_handed_out,
-    takeable,
+    never_allocated,
+    rows_within_gap_limit,
 )
-from bridge.core.id_ranges import NO_IDS, IdRanges
-from bridge.core.positions import GapsPosition, Position
-from bridge.core.rows import JournalRow, Page, RowKey
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.id_ranges import NO_IDS, IdRanges
+from bridge.core.model.positions import GapsPosition, Position
+from bridge.core.model.rows import JournalRow, Page, RowKey
+from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
-from bridge.journals.base import RECENT_EVENTS, PageLimits
-from bridge.journals.gaps.database import Fence, GapsDatabase
-from bridge.journals.numbering import Numbering
-from bridge.journals.orderings import other_ordering
-from bridge.journals.witness import REANCHOR
+from bridge.journals.gaps.database import GapsDatabase, TransactionHorizon
+from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
+from bridge.journals.shared.id_reuse import IdReuseDetector
+from bridge.journals.shared.witness import REANCHOR
+from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["GapsJournal"]
 
-FENCE_PERIOD_MS = 100.0
+HORIZON_PERIOD_MS = 100.0
 """Pause between two questions about who may hold a missing id. No row waits for the answer."""
 
 RETIRED_PERIOD_MS = 10_000.0
@@ -39,7 +39,7 @@ RETIRED_PERIOD_MS = 10_000.0
 
 
 class GapsJournal:
-    """See :class:`bridge.journals.base.Journal`.
+    """See :class:`bridge.journals.ports.journal.JournalReader`.
 
     Args:
         database: where the rows are.
@@ -59,17 +59,17 @@ class GapsJournal:
         self._limits = limits
         self._start = start
         self._clock_ms = clock_ms
-        self._retirement = Retirement(FENCE_PERIOD_MS)
-        self._fence: Fence | None = None
+        self._retirement = GapExpiry(HORIZON_PERIOD_MS)
+        self._fence: TransactionHorizon | None = None
         self._look_back_at_ms = 0.0
-        self._numbering: Numbering | None = None
+        self._numbering: IdReuseDetector | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
         """See the protocol."""
         self.close()
         self._database.connect()
         identity = self._database.establish(cursor)
-        self._retirement, self._fence = Retirement(FENCE_PERIOD_MS), None
+        self._retirement, self._fence = GapExpiry(HORIZON_PERIOD_MS), None
         self._look_back_at_ms = self._clock_ms()
         position = self._first_position() if cursor is None else cursor.position
         recent: Sequence[RowKey] = ()
@@ -79,7 +79,7 @@ class GapsJournal:
             left_out = position.left_out(position.highest)
             recent = self._database.recent(position.highest, left_out, RECENT_EVENTS)
             begun = cursor is not None and position.highest > 0
-        numbering = Numbering(self._database.shown, self._database, begun=begun)
+        numbering = IdReuseDetector(self._database.shown, self._database, begun=begun)
         numbering.check()
         self._numbering = numbering
         return Attached(identity, position, recent)
@@ -91,7 +91,7 @@ class GapsJournal:
         """
         self._require_attached()
         if not isinstance(position, GapsPosition):
-            raise other_ordering(self._database.shown, position)
+            raise wrong_ordering(self._database.shown, position)
         wanted = position.missing | self._retired_to_look_at(position)
         rows, more = self._database.read(position.highest, wanted, self._limits)
         if rows:
@@ -123,12 +123,12 @@ class GapsJournal:
 
     def _page(self, position: GapsPosition, rows: list[JournalRow], more: bool) -> Page:
         ids = [int(row.place[0]) for row in rows]
-        count = takeable(position, ids)
+        count = rows_within_gap_limit(position, ids)
         end = position.having_taken(ids[:count])
         not_there = end.missing - IdRanges.of(ids[count:])
         end = end.without(self._retirement.read(not_there, ids[-1] if more else None))
         if len(end.missing.ranges) > MANY_MISSING:
-            end = end.without(never_handed_out(end.missing, self._database.increment()))
+            end = end.without(never_allocated(end.missing, self._database.increment()))
         self._ask_fence()
         return Page(
             rows[:count],
@@ -149,17 +149,17 @@ class GapsJournal:
     def _ask_fence(self) -> None:
         """Take or ask the fence, after the read: whoever slips in now took an id that is higher."""
         now_ms = self._clock_ms()
-        if self._retirement.wants_fence(now_ms):
+        if self._retirement.wants_horizon(now_ms):
             self._fence = self._database.take_fence()
             if self._fence is None:
-                self._retirement.fence_holds(now_ms)
+                self._retirement.horizon_pending(now_ms)
                 return
-            self._retirement.fence_taken(now_ms)
-        if self._fence is not None and self._retirement.wants_answer(now_ms):
+            self._retirement.horizon_taken(now_ms)
+        if self._fence is not None and self._retirement.wants_horizon_check(now_ms):
             if self._fence.has_passed():
-                self._retirement.fence_passed(now_ms)
+                self._retirement.horizon_passed(now_ms)
             else:
-                self._retirement.fence_holds(now_ms)
+                self._retirement.horizon_pending(now_ms)
 
     # --- looking back ----------------------------------------------------------------------
 
@@ -195,7 +195,7 @@ class GapsJournal:
                 code="ids-reused",
             )
 
-    def _require_attached(self) -> Numbering:
+    def _require_attached(self) -> IdReuseDetector:
         if self._numbering is None:
             raise not_connected(self._database.shown)
         return self._numbering

@@ -10,29 +10,31 @@ from collections.abc import Callable, Sequence
 from sqlalchemy import func, literal, literal_column, select, true, union_all
 from sqlalchemy.sql.elements import ColumnElement
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.id_ranges import IdRange, IdRanges
-from bridge.core.rows import JournalRow, RowKey
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.id_ranges import IdRange, IdRanges
+from bridge.core.model.rows import JournalRow, RowKey
 from bridge.drivers.failures import not_connected
 from bridge.errors import SetupError
-from bridge.journals.base import PageLimits
-from bridge.journals.gaps.database import Fence
+from bridge.journals.gaps.database import TransactionHorizon
 from bridge.journals.generic.inspect import inspect_journal
-from bridge.journals.generic.pages import PageReader
-from bridge.journals.generic.session import Session
+from bridge.journals.generic.pages import GenericPageReader
+from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.state import State
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import row_key, unparsed
-from bridge.journals.numbering import NOTE_KEY, NotedEvent
-from bridge.journals.witness import new_token
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
+from bridge.journals.shared.witness import new_token
 
-__all__ = ["GenericDatabase", "Nobody"]
+__all__ = ["EmptyHorizon", "GenericDatabase"]
 
 _FLUSHED = "flushed"
 
 
-class Nobody:
-    """The fence where ids are counted: see :class:`bridge.journals.gaps.database.Fence`."""
+class EmptyHorizon:
+    """The fence where ids are counted: see
+    :class:`bridge.journals.gaps.database.TransactionHorizon`.
+    """
 
     def has_passed(self) -> bool:
         """See the protocol."""
@@ -62,14 +64,14 @@ class GenericDatabase:
         self._tables = tables
         self._state = State(self._tables, relay, token, shard)
         self._token = token
-        self._session: Session | None = None
-        self._reader: PageReader | None = None
+        self._session: GenericSession | None = None
+        self._reader: GenericPageReader | None = None
         self.shown = self._tables.events.fullname
 
     def connect(self) -> None:
         """See the protocol."""
         self.close()
-        self._session = session = Session(self._url, f"journal {self.shown}")
+        self._session = session = GenericSession(self._url, f"journal {self.shown}")
         errors = inspect_journal(session, self._tables).errors
         if errors:
             self.close()
@@ -87,13 +89,13 @@ class GenericDatabase:
 
     def note(self) -> str | None:
         """See the protocol."""
-        return self._state.read(self._live(), NOTE_KEY)
+        return self._state.read(self._live(), SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
         """See the protocol."""
-        self._state.write(self._live(), NOTE_KEY, note)
+        self._state.write(self._live(), SENTINEL_KEY, note)
 
-    def newest_events(self, limit: int) -> Sequence[NotedEvent]:
+    def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
         """See the protocol."""
         return self._newest_keys(true(), limit)
 
@@ -104,7 +106,7 @@ class GenericDatabase:
         with self._live().transaction() as connection:
             return connection.execute(select(self._tables.counter.c.last)).scalar()
 
-    def events_with(self, ids: Sequence[int]) -> Sequence[NotedEvent]:
+    def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
         """See the protocol."""
         return self._newest_keys(self._tables.events.c.ordering.in_(ids), len(ids))
 
@@ -155,9 +157,9 @@ class GenericDatabase:
         """
         self._state.write(self._live(), _FLUSHED, self._token())
 
-    def take_fence(self) -> Fence | None:
+    def take_fence(self) -> TransactionHorizon | None:
         """See the protocol."""
-        return None if self._tables.counter is None else Nobody()
+        return None if self._tables.counter is None else EmptyHorizon()
 
     def interrupt(self) -> None:
         """See the protocol."""
@@ -178,12 +180,12 @@ class GenericDatabase:
             rows = connection.execute(found.order_by(events.ordering.desc()).limit(limit))
             return [(id_, *row_key(pid, nr)) for id_, pid, nr in rows]
 
-    def _pages(self) -> PageReader:
+    def _pages(self) -> GenericPageReader:
         if self._reader is None:
-            self._reader = PageReader(self._live(), self._tables)
+            self._reader = GenericPageReader(self._live(), self._tables)
         return self._reader
 
-    def _live(self) -> Session:
+    def _live(self) -> GenericSession:
         if self._session is None:
             raise not_connected(self.shown)
         return self._session

@@ -1,4 +1,4 @@
-"""A journal on any database as :class:`bridge.journals.health.JournalHealth` describes it."""
+"""A journal on any database as :class:`bridge.journals.ports.health.JournalHealth` describes it."""
 
 from collections.abc import Sequence
 from itertools import chain, islice
@@ -6,17 +6,17 @@ from itertools import chain, islice
 from sqlalchemy import func, select
 from sqlalchemy.sql.elements import ColumnElement
 
-from bridge.core.cursor import JournalIdentity
-from bridge.core.positions import GapsPosition, Position
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.positions import GapsPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.generic.pages import lookups
-from bridge.journals.generic.session import Session
+from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.state import State
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_text, size_of, unparsed
-from bridge.journals.health import Lag
-from bridge.journals.layouts import readable_tags
-from bridge.journals.orderings import other_ordering
+from bridge.journals.ports.health import Lag
+from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["GenericHealth"]
 
@@ -30,7 +30,7 @@ class GenericHealth:
         self._url = url
         self._tables = tables
         self._state = State(self._tables, (app, name))
-        self._session: Session | None = None
+        self._session: GenericSession | None = None
 
     def ping(self) -> None:
         with self._connected().transaction() as connection:
@@ -53,7 +53,7 @@ class GenericHealth:
         if position is None:
             position = GapsPosition(0)
         if not isinstance(position, GapsPosition):
-            raise other_ordering(self._tables.events.fullname, position)
+            raise wrong_ordering(self._tables.events.fullname, position)
         id_ = self._tables.events.c.ordering
         rows, times = 0, list[int]()
         for condition in (id_ > position.highest, *lookups(id_, position.missing)):
@@ -100,8 +100,8 @@ class GenericHealth:
             rows, oldest, newest = connection.execute(counted).one()
         return rows, oldest, newest
 
-    def _connected(self) -> Session:
+    def _connected(self) -> GenericSession:
         if self._session is None:
             shown = self._tables.events.fullname
-            self._session = Session(self._url, f"looking at journal {shown}")
+            self._session = GenericSession(self._url, f"looking at journal {shown}")
         return self._session

@@ -8,16 +8,16 @@ from sqlalchemy import Connection, Table, func, select, text
 from sqlalchemy.engine import Inspector
 
 from bridge.errors import shortened
-from bridge.journals.compaction import LOOKED_AT, compacted
-from bridge.journals.findings import Finding, Inspection, error, warning
-from bridge.journals.generic.session import Session
+from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_text, unparsed
+from bridge.journals.ports.findings import Finding, Inspection, error, warning
+from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
 
 __all__ = ["inspect_journal"]
 
 
-def inspect_journal(session: Session, tables: BridgeTables) -> Inspection:
+def inspect_journal(session: GenericSession, tables: BridgeTables) -> Inspection:
     """Look at everything that the relay depends on, as far as it can be seen; changes nothing."""
     with session.transaction() as connection:
         inspector: Inspector = sqlalchemy.inspect(connection)
@@ -29,7 +29,7 @@ def inspect_journal(session: Session, tables: BridgeTables) -> Inspection:
     return Inspection(tuple(found))
 
 
-def _check_server(session: Session, connection: Connection) -> Iterator[Finding]:
+def _check_server(session: GenericSession, connection: Connection) -> Iterator[Finding]:
     question = session.server.flushes
     if question is not None and not connection.execute(text(question)).scalar():
         yield error(

@@ -7,17 +7,17 @@ from sqlalchemy import Connection, delete, func, insert, select
 from sqlalchemy.schema import CreateTable, DropTable
 
 from bridge.errors import SetupError
-from bridge.journals.findings import Inspection
 from bridge.journals.generic.inspect import inspect_journal
-from bridge.journals.generic.session import Session
+from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.state import State
 from bridge.journals.generic.tables import BridgeTables
+from bridge.journals.ports.findings import Inspection
 
 __all__ = ["GenericInstaller"]
 
 
 class GenericInstaller:
-    """See :class:`bridge.journals.base.Installer`."""
+    """See :class:`bridge.journals.ports.journal.Installer`."""
 
     def __init__(self, app: str, name: str, url: str, tables: BridgeTables) -> None:
         self._relay = (app, name)
@@ -95,8 +95,8 @@ class GenericInstaller:
         connection.execute(insert(counter), {"id": 1, "last": last or 0})
 
     @contextmanager
-    def _session(self) -> Iterator[Session]:
-        session = Session(self._url, f"journal {self._tables.events.fullname}")
+    def _session(self) -> Iterator[GenericSession]:
+        session = GenericSession(self._url, f"journal {self._tables.events.fullname}")
         try:
             yield session
         finally:

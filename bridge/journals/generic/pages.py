@@ -1,4 +1,4 @@
-"""The statements of a page; `bridge.journals.generic.assembling` makes it of what they find."""
+"""The statements of a page; `bridge.journals.generic.page_assembly` makes it of what they find."""
 
 from collections.abc import Iterator, Sequence
 from functools import cache, partial
@@ -7,18 +7,18 @@ from typing import Any, Final
 from sqlalchemy import case, literal_column, select
 from sqlalchemy.sql.elements import ColumnElement
 
-from bridge.core.id_ranges import IdRanges
-from bridge.core.limits import EventLimits
-from bridge.core.rows import JournalRow
-from bridge.journals.base import PageLimits
-from bridge.journals.generic.assembling import IDS_AT_ONCE, Found, page_by_id, portions
-from bridge.journals.generic.session import Session
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.limits import EventLimits
+from bridge.core.model.rows import JournalRow
+from bridge.journals.generic.page_assembly import IDS_AT_ONCE, IdRow, page_by_id, portions
+from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_bytes, as_text, size_of, unparsed
-from bridge.journals.layouts import RawRow, row_maker
-from bridge.journals.paging import Content, take_page
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.row_mapper import RawRow, row_maker
 
-__all__ = ["PageReader", "lookups"]
+__all__ = ["GenericPageReader", "lookups"]
 
 _FETCHED_AT_ONCE: Final = 50
 """Rows in memory before they are judged: each may be large."""
@@ -26,10 +26,10 @@ _FETCHED_AT_ONCE: Final = 50
 _TEXTS: Final = ("tags", "event_type", "content_type", "metadata")
 
 
-class PageReader:
+class GenericPageReader:
     """Reads `bridge_events`."""
 
-    def __init__(self, session: Session, tables: BridgeTables) -> None:
+    def __init__(self, session: GenericSession, tables: BridgeTables) -> None:
         self._session = session
         self._events = tables.events.c
         self._make = row_maker(None)
@@ -51,11 +51,11 @@ class PageReader:
         found = self._read(wanted, number, limits)
         return found.rows, found.more
 
-    def above(self, id_: int, limits: PageLimits) -> Found:
-        """See :class:`bridge.journals.generic.assembling.Statements`."""
+    def above(self, id_: int, limits: PageLimits) -> IdRow:
+        """See :class:`bridge.journals.generic.page_assembly.PageQueries`."""
         return self._read(self._events.ordering > id_, self._events.ordering, limits)
 
-    def among(self, ids: IdRanges, limits: PageLimits) -> Found:
+    def among(self, ids: IdRanges, limits: PageLimits) -> IdRow:
         """See the protocol."""
         id_ = self._events.ordering
         return self._read(_is_one_of(id_, ids), id_, limits)
@@ -69,12 +69,12 @@ class PageReader:
 
     def _read(
         self, wanted: ColumnElement[bool], order: ColumnElement[Any], limits: PageLimits
-    ) -> Found:
+    ) -> IdRow:
         while True:
             found = self._raw_rows(wanted, order, limits)
             rows, used = take_page(found, self._make, partial(self._content, limits.event), limits)
             if len(rows) == used:  # else a row was deleted meanwhile
-                return Found(rows, more=used < len(found))
+                return IdRow(rows, more=used < len(found))
 
     def _raw_rows(
         self, wanted: ColumnElement[bool], order: ColumnElement[Any], limits: PageLimits

@@ -21,14 +21,14 @@ from bridge.drivers.engines import connection_error, limit_waits, require_extra
 from bridge.drivers.failures import mark_reached, network_error, was_reached
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError
-from bridge.journals.generic.servers import server_of
+from bridge.journals.generic.dialects import server_of
 from bridge.journals.generic.values import as_text
 from bridge.redact import redact
 
-__all__ = ["Session"]
+__all__ = ["GenericSession"]
 
 
-class Session:
+class GenericSession:
     """Used by one thread at a time; a `transaction` sees what is committed when it begins.
 
     Args:

@@ -10,10 +10,10 @@ from sqlalchemy import Connection, insert, select, update
 from sqlalchemy.exc import IntegrityError
 from sqlalchemy.sql.elements import ColumnElement
 
-from bridge.core.cursor import JournalIdentity
-from bridge.journals.generic.session import Session
+from bridge.core.model.cursor import JournalIdentity
+from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
-from bridge.journals.witness import new_token, renewed, require_same
+from bridge.journals.shared.witness import new_token, renewed, require_same
 
 __all__ = ["State"]
 
@@ -42,7 +42,7 @@ class State:
         self._token = token
         self._shard = shard
 
-    def establish(self, session: Session, named: JournalIdentity | None) -> JournalIdentity:
+    def establish(self, session: GenericSession, named: JournalIdentity | None) -> JournalIdentity:
         """The identity to go on with: the cursor's if it is this database's, else a first one.
 
         Raises:
@@ -56,7 +56,7 @@ class State:
         require_same(self._relay, named, found, set(witnesses.values()))
         return named
 
-    def renew(self, session: Session, committed: JournalIdentity) -> JournalIdentity:
+    def renew(self, session: GenericSession, committed: JournalIdentity) -> JournalIdentity:
         """Write a fresh witness; the one in `committed` stays valid beside it."""
         with session.transaction() as connection:
             # An update that changes nothing locks the row everywhere: one relay after the other.
@@ -67,7 +67,7 @@ class State:
             self._put(connection, self._relay, values)
         return identity
 
-    def system(self, session: Session) -> str:
+    def system(self, session: GenericSession) -> str:
         """The database's own id, which it gets when it has none."""
         with session.transaction() as connection:
             found = self._all(connection, self._about).get(_SYSTEM)
@@ -80,12 +80,12 @@ class State:
             pass
         return self.system(session)
 
-    def read(self, session: Session, key: str) -> str | None:
+    def read(self, session: GenericSession, key: str) -> str | None:
         """What is remembered for the relay under a key."""
         with session.transaction() as connection:
             return self._all(connection, self._relay).get(key)
 
-    def write(self, session: Session, key: str, value: str) -> None:
+    def write(self, session: GenericSession, key: str, value: str) -> None:
         """Remember something for the relay."""
         with session.transaction() as connection:
             self._put(connection, self._relay, {key: value})

@@ -8,8 +8,8 @@ from sqlalchemy.dialects.mysql import CHAR
 from sqlalchemy.sql.elements import ColumnElement
 from sqlalchemy.types import NullType
 
-from bridge.core.rows import RowKey
-from bridge.journals.layouts import usable_id
+from bridge.core.model.rows import RowKey
+from bridge.journals.shared.row_mapper import usable_id
 from bridge.writer.tables import MYSQL_DIALECTS
 
 __all__ = ["as_bytes", "as_text", "row_key", "size_of", "unparsed"]

@@ -7,13 +7,13 @@ from bson import Timestamp
 from pymongo import change_stream
 from pymongo.errors import NetworkTimeout, OperationFailure
 
-from bridge.core.paging import PageLimits
-from bridge.core.rows import JournalRow
-from bridge.core.store_questions import FeedLost, FeedRead
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import JournalRow
+from bridge.core.watermark.requests import FeedLost, FeedRead
 from bridge.errors import UnavailableError
 from bridge.journals.mongodb.client import Documents, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
-from bridge.journals.mongodb.reading import events_of
+from bridge.journals.mongodb.event_reader import events_of
 
 __all__ = ["ChangeStream"]
 

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from bridge.core.rows import JournalRow
-from bridge.core.store_questions import EventRange
-from bridge.journals.layouts import manifest
+from bridge.core.model.rows import JournalRow
+from bridge.core.watermark.requests import EventRange
+from bridge.journals.shared.row_mapper import manifest
 from bridge.journals.watermark.events import converted
 
 __all__ = ["Fields", "MongodbCollection"]

@@ -5,10 +5,10 @@ from typing import Any
 
 from pymongo.database import Database
 
-from bridge.journals.compaction import compacted
-from bridge.journals.findings import Finding, Inspection, error, warning
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.indexes import is_indexed
+from bridge.journals.ports.findings import Finding, Inspection, error, warning
+from bridge.journals.shared.deletion_warnings import compacted
 
 __all__ = ["foreign_problem", "inspect"]
 

@@ -8,12 +8,12 @@ from typing import Any
 from pymongo.database import Database
 
 from bridge.errors import SetupError
-from bridge.journals.findings import Inspection
 from bridge.journals.mongodb.client import MongodbClient, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.indexes import is_indexed
 from bridge.journals.mongodb.inspect import foreign_problem, inspect
 from bridge.journals.mongodb.state import STATE
+from bridge.journals.ports.findings import Inspection
 
 __all__ = ["MongodbInstaller"]
 
@@ -21,7 +21,8 @@ _TIME_INDEX = "bridge_by_time"
 
 
 class MongodbInstaller:
-    """See :class:`bridge.journals.base.Installer`. It makes indexes; collections come with them.
+    """See :class:`bridge.journals.ports.journal.Installer`. It makes indexes; collections come with
+    them.
 
     Args:
         relay: (app, journal).

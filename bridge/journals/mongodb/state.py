@@ -5,10 +5,10 @@ from typing import Any
 
 from pymongo.database import Database
 
-from bridge.core.cursor import JournalIdentity
+from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.mongodb.client import mongodb_errors
-from bridge.journals.witness import new_token, renewed, require_same
+from bridge.journals.shared.witness import new_token, renewed, require_same
 
 __all__ = ["STATE", "StateKeeper"]
 
@@ -53,7 +53,7 @@ class StateKeeper:
     def renew(
         self, database: Database[dict[str, Any]], committed: JournalIdentity
     ) -> JournalIdentity:
-        """See :meth:`bridge.journals.base.Journal.renew_witness`."""
+        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
         present = self._witnesses(database)
         identity, values = renewed(committed, present, self._shard, new_token())
         if values:

@@ -9,10 +9,10 @@ from typing import Any
 from bson import Decimal128
 from pymongo.database import Database
 
-from bridge.core.cursor import JournalIdentity
-from bridge.core.limits import MAX_ID_BYTES
-from bridge.core.paging import PageLimits
-from bridge.core.store_questions import (
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.limits import MAX_ID_BYTES
+from bridge.core.model.paging import PageLimits
+from bridge.core.watermark.requests import (
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -21,13 +21,13 @@ from bridge.core.store_questions import (
 )
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError, shortened
-from bridge.journals.layouts import usable_id
 from bridge.journals.mongodb.change_stream import ChangeStream
 from bridge.journals.mongodb.client import Document, Documents, MongodbClient, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
+from bridge.journals.mongodb.event_reader import MongodbEventReader
 from bridge.journals.mongodb.indexes import is_indexed
-from bridge.journals.mongodb.reading import EventReader
 from bridge.journals.mongodb.state import StateKeeper
+from bridge.journals.shared.row_mapper import usable_id
 
 __all__ = ["MongodbStore"]
 
@@ -75,7 +75,7 @@ class MongodbStore:
         replicated = "setName" in self._client.hello()
         documents = database[self._collection.name]
         self.indexed = is_indexed(documents, self._collection.time_index)
-        self._events = EventReader(documents, self._collection, replicated=replicated)
+        self._events = MongodbEventReader(documents, self._collection, replicated=replicated)
         self._database = database
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
@@ -87,7 +87,7 @@ class MongodbStore:
         return self._state.renew(self._connected(), committed)
 
     def change_feed(self) -> ChangeStream | None:
-        """See :class:`bridge.journals.watermark.store.FedStore`.
+        """See :class:`bridge.journals.watermark.store.StoreWithFeed`.
 
         Raises:
             SetupError: one was asked for by name, and the server has none.

@@ -6,7 +6,7 @@ from typing import Annotated
 import structlog
 from pydantic import BaseModel, Field, ValidationError
 
-from bridge.core.rows import JournalRow
+from bridge.core.model.rows import JournalRow
 from bridge.writer.events import BIGINT_MAX, BIGINT_MIN
 from bridge.writer.s3_keys import SIZE_UNIT, append_key, entity_name, persistence_id_of
 from bridge.writer.s3_objects import JournalObjects

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from itertools import islice, takewhile
 
-from bridge.core.store_questions import EntitiesListed, IndexKey, IndexRead
+from bridge.core.watermark.requests import EntitiesListed, IndexKey, IndexRead
 from bridge.journals.s3.appends import read_append
 from bridge.journals.s3.session import S3Session
 from bridge.writer.s3_keys import (
@@ -16,13 +16,13 @@ from bridge.writer.s3_keys import (
 )
 from bridge.writer.s3_objects import LISTED_MAX
 
-__all__ = ["Discovery"]
+__all__ = ["S3Discovery"]
 
 _LONG_IDS_KEPT = 20_000
 """Ids that keys have only the hash of: each takes two requests to learn, and 1 KB at most."""
 
 
-class Discovery:
+class S3Discovery:
     """Lists keys. Its places name entities as keys do. Errors are boto3's."""
 
     def __init__(self, session: S3Session) -> None:
@@ -31,7 +31,7 @@ class Discovery:
         self._long_ids: dict[str, str] = {}
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See :class:`bridge.core.store_questions.ReadIndex`; an append has one key, its last."""
+        """See :class:`ReadIndex`; an append has one key, its last."""
         limit = min(limit, LISTED_MAX)
         behind = "" if after is None else IndexEntry(*after).key
         listed = self._objects.listed(IndexEntry.of, INDEX, behind, limit)
@@ -41,7 +41,7 @@ class Discovery:
         return IndexRead(keys, entries[-1][:] if len(entries) == limit else None)
 
     def entities(self, after: str) -> EntitiesListed:
-        """See :class:`bridge.core.store_questions.ListEntities`.
+        """See :class:`bridge.core.watermark.requests.ListEntities`.
 
         An entity's first key tells its last number, so the next request leaps over its other ones.
         """

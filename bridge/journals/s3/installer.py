@@ -9,7 +9,7 @@ from itertools import islice
 import structlog
 
 from bridge.errors import SetupError
-from bridge.journals.findings import Inspection, error
+from bridge.journals.ports.findings import Inspection, error
 from bridge.journals.s3.lifecycle import Lifecycle
 from bridge.journals.s3.probe import PROBES, probe
 from bridge.journals.s3.session import S3Session
@@ -25,7 +25,8 @@ _log = structlog.get_logger("bridge.s3")
 
 
 class S3Installer:
-    """See :class:`bridge.journals.base.Installer`. The bucket itself is neither made nor removed.
+    """See :class:`bridge.journals.ports.journal.Installer`. The bucket itself is neither made nor
+    removed.
 
     Args:
         url: see :class:`bridge.journals.s3.session.S3Session`.

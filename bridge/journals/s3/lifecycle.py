@@ -7,7 +7,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from bridge.journals.findings import Finding, warning
+from bridge.journals.ports.findings import Finding, warning
 from bridge.writer.aws_errors import error_code
 from bridge.writer.s3_keys import EVENTS, INDEX, MANIFEST, STATE
 from bridge.writer.s3_objects import JournalObjects

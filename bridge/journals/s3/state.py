@@ -4,9 +4,9 @@ import json
 
 from pydantic import TypeAdapter, ValidationError
 
-from bridge.core.cursor import JournalIdentity
+from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import OperatorError, UnavailableError
-from bridge.journals.witness import new_token, renewed, require_same
+from bridge.journals.shared.witness import new_token, renewed, require_same
 from bridge.writer.s3_keys import STATE
 from bridge.writer.s3_objects import JournalObjects
 
@@ -40,7 +40,7 @@ class StateKeeper:
         return named
 
     def renew(self, objects: JournalObjects, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.base.Journal.renew_witness`.
+        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`.
 
         Only what was read is replaced: a relay that slept in between undoes nobody's renewal.
         """

@@ -3,12 +3,18 @@
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from bridge.core.cursor import JournalIdentity
-from bridge.core.paging import PageLimits
-from bridge.core.store_questions import EntitiesListed, EventRange, EventsRead, IndexKey, IndexRead
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.paging import PageLimits
+from bridge.core.watermark.requests import (
+    EntitiesListed,
+    EventRange,
+    EventsRead,
+    IndexKey,
+    IndexRead,
+)
 from bridge.drivers.failures import not_connected
-from bridge.journals.s3.discovery import Discovery
-from bridge.journals.s3.reading import EventReader
+from bridge.journals.s3.discovery import S3Discovery
+from bridge.journals.s3.event_reader import S3EventReader
 from bridge.journals.s3.session import S3Session
 from bridge.journals.s3.state import StateKeeper
 from bridge.writer.aws_errors import s3_errors
@@ -39,7 +45,7 @@ class S3Store:
         """See the protocol."""
         self.close()
         self._session = S3Session(self._url)
-        self._discovery = Discovery(self._session)
+        self._discovery = S3Discovery(self._session)
         with self._asking("connecting") as session:
             session.objects.journal_id()
 
@@ -77,7 +83,7 @@ class S3Store:
     ) -> Sequence[EventsRead]:
         """See the protocol."""
         with self._asking("reading events") as session:
-            return EventReader(session).read(ranges, limits)
+            return S3EventReader(session).read(ranges, limits)
 
     def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
         """See :class:`bridge.journals.watermark.health.SampledStore`; those of one listing."""

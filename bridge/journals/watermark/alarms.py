@@ -4,9 +4,9 @@ from collections.abc import Iterable
 
 import structlog
 
-from bridge.core.positions import WatermarkPosition
-from bridge.core.rows import Page
-from bridge.core.tally import FoundBy
+from bridge.core.model.discovery_stats import FoundBy
+from bridge.core.model.positions import WatermarkPosition
+from bridge.core.model.rows import Page
 
 __all__ = ["Alarms"]
 

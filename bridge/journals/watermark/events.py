@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from bridge.core.rows import JournalRow, UnreadableRow
+from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import shortened
 
 __all__ = ["converted", "unreadable"]

@@ -1,19 +1,19 @@
-"""A journal without an order as :class:`bridge.journals.health.JournalHealth` describes it."""
+"""A journal without an order as :class:`JournalHealth` describes it."""
 
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 from typing import Protocol
 
-from bridge.core.cursor import JournalIdentity
-from bridge.core.paging import PageLimits
-from bridge.core.positions import Position
-from bridge.core.published import NOTHING_PUBLISHED
-from bridge.core.rows import JournalRow
-from bridge.core.store_questions import EventRange
-from bridge.core.wanted import up_to_last
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.positions import Position
+from bridge.core.model.published_head import NOTHING_PUBLISHED
+from bridge.core.model.rows import JournalRow
+from bridge.core.watermark.requests import EventRange
+from bridge.core.watermark.unpublished import unpublished_up_to
 from bridge.errors import OperatorError
-from bridge.journals.health import Blocker, KeptLog, Lag, OutboxSize
-from bridge.journals.watermark.store import FedStore, HeadsView, UnorderedStore
+from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
+from bridge.journals.watermark.store import HeadsView, StoreWithFeed, UnorderedStore
 
 __all__ = ["SampledStore", "UnorderedHealth"]
 
@@ -77,7 +77,7 @@ class UnorderedHealth:
         """See the port; there is none."""
         return None
 
-    def kept_log(self) -> KeptLog | None:
+    def kept_log(self) -> RetainedLog | None:
         """See the port; there is none."""
         return None
 
@@ -95,7 +95,7 @@ class UnorderedHealth:
     def _connect(self) -> SampledStore:
         if not self._connected:
             self._store.connect()
-            if isinstance(self._store, FedStore):
+            if isinstance(self._store, StoreWithFeed):
                 self._store.change_feed()  # refuses what a relay would refuse
             self._connected = True
         return self._store
@@ -111,7 +111,7 @@ class UnorderedHealth:
             wanted = [
                 one
                 for pid, last in listed.entities
-                for one in up_to_last(pid, heads.get(pid, NOTHING_PUBLISHED), last)
+                for one in unpublished_up_to(pid, heads.get(pid, NOTHING_PUBLISHED), last)
             ]
             yield from _all_events(store, wanted)
 

@@ -1,34 +1,36 @@
-"""Any journal with the `watermark` ordering: asks the store what `bridge.core.watermark` asks."""
+"""Any journal with the `watermark` ordering: asks the store what `bridge.core.watermark.planner`
+asks.
+"""
 
 import time
 from collections.abc import Callable, Generator, Sequence
 from typing import Any
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.doubts import Doubts
-from bridge.core.effects import Attached
-from bridge.core.paging import PageLimits
-from bridge.core.positions import Position, WatermarkPosition
-from bridge.core.rows import JournalRow, Page
-from bridge.core.sharding import Shard
-from bridge.core.store_questions import (
-    AskFeedEnd,
-    AskStoreTime,
-    AskTime,
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.positions import Position, WatermarkPosition
+from bridge.core.model.rows import JournalRow, Page
+from bridge.core.model.sharding import Shard
+from bridge.core.relay.effects import Attached
+from bridge.core.watermark.pending_holes import PendingHoles
+from bridge.core.watermark.planner import WatermarkPlanner, WatermarkSettings
+from bridge.core.watermark.requests import (
     EventRange,
     FeedLost,
+    GetFeedEnd,
+    GetStoreTime,
+    GetTime,
     ListEntities,
-    Question,
     ReadEvents,
     ReadFeed,
     ReadHeads,
     ReadIndex,
+    StoreRequest,
 )
-from bridge.core.watermark import Watermark, WatermarkSettings
 from bridge.drivers.failures import not_connected
-from bridge.journals.orderings import other_ordering
+from bridge.journals.shared.wrong_ordering import wrong_ordering
 from bridge.journals.watermark.alarms import Alarms
-from bridge.journals.watermark.store import ChangeFeed, FedStore, HeadsView, UnorderedStore
+from bridge.journals.watermark.store import ChangeFeed, HeadsView, StoreWithFeed, UnorderedStore
 
 __all__ = ["WatermarkJournal"]
 
@@ -36,7 +38,7 @@ _TIME_PERIOD_MS = 1_000.0
 
 
 class WatermarkJournal:
-    """See :class:`bridge.journals.base.Journal`. It begins at the beginning, always.
+    """See :class:`bridge.journals.ports.journal.JournalReader`. It begins at the beginning, always.
 
     Args:
         store: where the events are.
@@ -60,9 +62,9 @@ class WatermarkJournal:
         self._settings = settings
         self._shard = shard
         self._clock_ms = clock_ms
-        self._doubts = Doubts(settings.hole_timeout_ms)
+        self._pending_holes = PendingHoles(settings.hole_timeout_ms)
         self._alarms = Alarms()
-        self._watermark: Watermark | None = None
+        self._watermark: WatermarkPlanner | None = None
         self._feed: ChangeFeed | None = None
         self._store_ms, self._asked_at_ms = 0, float("-inf")
 
@@ -72,13 +74,13 @@ class WatermarkJournal:
         self._store.connect()
         identity = self._store.establish(cursor.identity if cursor else None)
         self._heads.recall()
-        self._feed = self._store.change_feed() if isinstance(self._store, FedStore) else None
+        self._feed = self._store.change_feed() if isinstance(self._store, StoreWithFeed) else None
         self._alarms.attached(fed=self._feed is not None)
-        self._watermark = Watermark(
+        self._watermark = WatermarkPlanner(
             self._settings,
             self._limits,
             self._shard.owns,
-            self._doubts,
+            self._pending_holes,
             indexed=self._store.indexed,
             fed=self._feed is not None,
         )
@@ -88,7 +90,7 @@ class WatermarkJournal:
         """See the protocol; what was read by a quorum is durable."""
         watermark = self._require_attached()
         if not isinstance(position, WatermarkPosition):
-            raise other_ordering(self._store.shown, position)
+            raise wrong_ordering(self._store.shown, position)
         if position.feed and self._feed is None:
             self._alarms.feed_lost("the server has none any more, or `ordering` was changed")
         page = self._answered(watermark.page(position))
@@ -124,7 +126,7 @@ class WatermarkJournal:
         self._watermark = None
         self._store.close()
 
-    def _answered(self, finding: Generator[Question, Any, Page]) -> Page:
+    def _answered(self, finding: Generator[StoreRequest, Any, Page]) -> Page:
         answer: object = None
         while True:
             try:
@@ -134,13 +136,13 @@ class WatermarkJournal:
                 return page
             answer = self._answer(question)
 
-    def _answer(self, question: Question) -> object:
+    def _answer(self, question: StoreRequest) -> object:
         match question:
-            case AskFeedEnd() | ReadFeed():
+            case GetFeedEnd() | ReadFeed():
                 return self._ask_feed(question)
-            case AskTime():
+            case GetTime():
                 return self._clock_ms()
-            case AskStoreTime():
+            case GetStoreTime():
                 return self._store_time_ms()
             case ReadIndex(after, until_ms, limit):
                 return self._store.index(after, until_ms, limit)
@@ -153,10 +155,10 @@ class WatermarkJournal:
                     self._heads.follow()
                 return self._heads.of(persistence_ids)
 
-    def _ask_feed(self, question: AskFeedEnd | ReadFeed) -> object:
+    def _ask_feed(self, question: GetFeedEnd | ReadFeed) -> object:
         if self._feed is None:
             raise TypeError(f"journal {self._store.shown} has no change feed to answer {question}")
-        if isinstance(question, AskFeedEnd):
+        if isinstance(question, GetFeedEnd):
             return self._feed.end()
         answer = self._feed.read(question.after, self._limits)
         if isinstance(answer, FeedLost):
@@ -172,7 +174,7 @@ class WatermarkJournal:
             self._asked_at_ms = now_ms = self._clock_ms()
         return self._store_ms + int(now_ms - self._asked_at_ms)
 
-    def _require_attached(self) -> Watermark:
+    def _require_attached(self) -> WatermarkPlanner:
         if self._watermark is None:
             raise not_connected(self._store.shown)
         return self._watermark

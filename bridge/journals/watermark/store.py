@@ -3,10 +3,10 @@
 from collections.abc import Mapping, Sequence
 from typing import Protocol, runtime_checkable
 
-from bridge.core.cursor import JournalIdentity
-from bridge.core.paging import PageLimits
-from bridge.core.published import PublishedHead
-from bridge.core.store_questions import (
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.published_head import PublishedHead
+from bridge.core.watermark.requests import (
     EntitiesListed,
     EventRange,
     EventsRead,
@@ -16,7 +16,7 @@ from bridge.core.store_questions import (
     IndexRead,
 )
 
-__all__ = ["ChangeFeed", "FedStore", "HeadsView", "NoHeads", "UnorderedStore"]
+__all__ = ["ChangeFeed", "HeadsView", "NoHeads", "StoreWithFeed", "UnorderedStore"]
 
 
 class UnorderedStore(Protocol):
@@ -40,21 +40,22 @@ class UnorderedStore(Protocol):
         """Make sure that it is the store that a cursor names; without one write a witness."""
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.base.Journal.renew_witness`."""
+        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
 
     def now_ms(self) -> int:
         """The store's clock, milliseconds since 1970-01-01 UTC."""
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See :class:`bridge.core.store_questions.ReadIndex`."""
+        """See :class:`bridge.core.watermark.requests.ReadIndex`."""
 
     def entities(self, after: str) -> EntitiesListed:
-        """See :class:`bridge.core.store_questions.ListEntities`. Every entity is in each sweep."""
+        """See :class:`ListEntities`. Every entity is in each sweep."""
 
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
-        """See :class:`bridge.core.store_questions.ReadEvents`; `limits` say what is large enough.
+        """See :class:`bridge.core.watermark.requests.ReadEvents`; `limits` say what is large
+        enough.
 
         An event that was acknowledged to its writer is found.
 
@@ -73,14 +74,14 @@ class ChangeFeed(Protocol):
     """The events of a store in the order of their commits; errors as of the store."""
 
     def end(self) -> str:
-        """See :class:`bridge.core.store_questions.AskFeedEnd`."""
+        """See :class:`bridge.core.watermark.requests.GetFeedEnd`."""
 
     def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
-        """See :class:`bridge.core.store_questions.ReadFeed`; it does not wait for events."""
+        """See :class:`bridge.core.watermark.requests.ReadFeed`; it does not wait for events."""
 
 
 @runtime_checkable
-class FedStore(Protocol):
+class StoreWithFeed(Protocol):
     """A store of a kind that may have a change feed."""
 
     def change_feed(self) -> ChangeFeed | None:

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 from structlog.testing import capture_logs
 
-from bridge.core.store_questions import IndexKey
+from bridge.core.watermark.requests import IndexKey
 from bridge.writer.cassandra_index import HOUR_MS
 from tests.journals.cassandra.subject import SUBJECTS, CassandraSubject, PekkoSubject
 from tests.services.cassandra import CassandraServer

@@ -9,12 +9,12 @@ import pytest
 from cassandra import ConsistencyLevel, ReadFailure
 from cassandra.cluster import ControlConnection
 
-from bridge.core.paging import PageLimits
-from bridge.core.rows import JournalRow
-from bridge.core.sharding import Shard
-from bridge.core.store_questions import EventRange
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import JournalRow
+from bridge.core.model.sharding import Shard
+from bridge.core.watermark.requests import EventRange
 from bridge.errors import SetupError, UnavailableError
-from bridge.journals.cassandra.reading import EventReader
+from bridge.journals.cassandra.event_reader import CassandraEventReader
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.cassandra.table import Slice
 from bridge.journals.watermark.journal import WatermarkJournal
@@ -176,14 +176,14 @@ def test_an_entity_that_cannot_be_read_holds_up_nobody(
 ) -> None:
     """Its partition is damaged, say."""
     journal.commit(("broken", 1), ("sound", 1))
-    of_slice = EventReader._of_slice
+    of_slice = CassandraEventReader._of_slice
 
-    def failing(reader: EventReader, part: Slice, asked: Any) -> Any:
+    def failing(reader: CassandraEventReader, part: Slice, asked: Any) -> Any:
         if part.persistence_id == "broken":
             raise ReadFailure("corrupt", consistency=ConsistencyLevel.QUORUM)
         return of_slice(reader, part, asked)
 
-    monkeypatch.setattr(EventReader, "_of_slice", failing)
+    monkeypatch.setattr(CassandraEventReader, "_of_slice", failing)
 
     def read(*entities: str) -> Sequence[list[tuple[str, int]]]:
         ranges = [EventRange(pid, 1, 1) for pid in entities]

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any, ClassVar
 
 from bridge.journals.dynamodb.installer import DynamodbInstaller
-from bridge.journals.dynamodb.session import Address
+from bridge.journals.dynamodb.session import DynamodbUrl
 from bridge.journals.dynamodb.store import DynamodbStore
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.dynamodb_items import event_item
@@ -25,7 +25,7 @@ class DynamodbSubject(UnorderedSubject):
         super().__init__()
         self.url = server.url()
         self.client = server.client()
-        self.table = DynamodbTable(self.layout, Address.of(self.url).table)
+        self.table = DynamodbTable(self.layout, DynamodbUrl.of(self.url).table)
         self._copy: list[Any] = []
         self.create()
 

@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.errors import OperatorError
-from bridge.journals.dynamodb.feed import StreamFeed
+from bridge.journals.dynamodb.stream_index import StreamFeed
 from tests.contracts.journal_subject import JournalSubject, Reading
 from tests.contracts.journal_unordered import UnorderedJournalContract
 from tests.journals.dynamodb.subject import ActorTsSubject, BridgeSubject

@@ -9,10 +9,10 @@ import pytest
 from botocore.exceptions import ClientError
 from structlog.testing import capture_logs
 
-from bridge.core.store_questions import IndexKey
+from bridge.core.watermark.requests import IndexKey
 from bridge.errors import SetupError, UnavailableError
-from bridge.journals.dynamodb.feed import StreamFeed
-from bridge.journals.dynamodb.shards import StreamShards
+from bridge.journals.dynamodb.stream_index import StreamFeed
+from bridge.journals.dynamodb.stream_shards import StreamShards
 from bridge.journals.dynamodb.table import DynamodbTable
 
 NOW_MS = 1_700_000_000_000
@@ -96,7 +96,7 @@ def _record(place: int, pid: str, number: int, age_ms: int) -> Any:
 @pytest.fixture
 def follow(monkeypatch: pytest.MonkeyPatch) -> Iterator[Follow]:
     """Makes a feed whose clock goes on by a second with each look."""
-    monkeypatch.setattr("bridge.journals.dynamodb.feed.time.sleep", lambda _: None)
+    monkeypatch.setattr("bridge.journals.dynamodb.stream_index.time.sleep", lambda _: None)
     clock_ms = iter(range(NOW_MS, _BOUND, 1_000))
 
     def make(streams: Streams) -> StreamFeed:
@@ -233,7 +233,7 @@ def test_a_start_waits_only_so_long_for_the_stream(follow: Follow, throttled: bo
 def test_a_shard_that_is_behind_is_read_though_another_has_filled_the_memory(
     follow: Follow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.journals.dynamodb.feed._KEPT", 2)
+    monkeypatch.setattr("bridge.journals.dynamodb.stream_index._KEPT", 2)
     early = [("p", nr, 900_000 - 1_000 * nr) for nr in range(1, 12)]
     late = [("q", nr, 90_000 - 1_000 * nr) for nr in range(1, 12)]
     streams = Streams(early=Shard(None, *early), late=Shard(None, *late))

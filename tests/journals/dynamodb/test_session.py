@@ -6,14 +6,14 @@ import pytest
 
 from bridge.errors import ConfigError
 from bridge.journals.aws.session import StoreClock
-from bridge.journals.dynamodb.session import Address
+from bridge.journals.dynamodb.session import DynamodbUrl
 
 
 def test_an_address_has_no_credentials() -> None:
-    assert Address.of("dynamodb://eu-west-1/events") == Address("eu-west-1", "events", None)
+    assert DynamodbUrl.of("dynamodb://eu-west-1/events") == DynamodbUrl("eu-west-1", "events", None)
     for url in ("dynamodb://me:secret@eu-west-1/events", "dynamodb://eu-west-1/events?role=x"):
         with pytest.raises(ConfigError) as refused:
-            Address.of(url)
+            DynamodbUrl.of(url)
         assert "secret" not in str(refused.value)
 
 

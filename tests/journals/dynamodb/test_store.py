@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from bridge.core.paging import PageLimits
-from bridge.core.rows import UnreadableRow
-from bridge.core.store_questions import EventRange
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import UnreadableRow
+from bridge.core.watermark.requests import EventRange
 from bridge.errors import SetupError, UnavailableError
-from bridge.journals.dynamodb.feed import StreamFeed
 from bridge.journals.dynamodb.store import DynamodbStore
+from bridge.journals.dynamodb.stream_index import StreamFeed
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.dynamodb.subject import SUBJECTS, ActorTsSubject, DynamodbSubject
 from tests.journals.requests import recorded

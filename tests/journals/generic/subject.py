@@ -7,13 +7,13 @@ from typing import Any
 from sqlalchemy import Connection, Engine, create_engine, delete, insert, select, text, update
 from sqlalchemy.pool import NullPool
 
-from bridge.journals.base import Journal, PageLimits
 from bridge.journals.gaps.journal import GapsJournal
 from bridge.journals.generic.database import GenericDatabase
 from bridge.journals.generic.installer import GenericInstaller
 from bridge.journals.generic.tables import BridgeTables
+from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.writer.tables import bridge_counter, bridge_events, counted_events
-from tests.contracts.journal_history import ForeignSubject
+from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME
 
 __all__ = ["CountedSubject", "GenericSubject", "PostgresGenericSubject", "SqliteGenericSubject"]
@@ -88,7 +88,7 @@ class GenericSubject(ForeignSubject):
     def database(self) -> GenericDatabase:
         return GenericDatabase((APP, NAME), self.url, self._tables)
 
-    def make_journal(self, limits: PageLimits, start: str) -> Journal:
+    def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         return GapsJournal(self.database(), limits, start)
 
     def begin(self) -> GenericWriting:

@@ -6,8 +6,8 @@ from urllib.parse import quote
 import pytest
 
 from tests.contracts.journal import JournalContract
+from tests.contracts.journal_id_reuse import RenumberedContract
 from tests.contracts.journal_inspected import InspectedContract
-from tests.contracts.journal_renumbered import RenumberedContract
 from tests.contracts.journal_subject import JournalSubject
 from tests.journals.generic.subject import (
     CountedSubject,

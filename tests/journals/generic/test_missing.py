@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from bridge.core import gaps
-from bridge.core.id_ranges import IdRanges
-from bridge.core.positions import GapsPosition
-from bridge.core.rows import UnreadableRow
-from bridge.journals.base import PageLimits
-from bridge.journals.generic.assembling import IDS_AT_ONCE
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.positions import GapsPosition
+from bridge.core.model.rows import UnreadableRow
+from bridge.journals.generic.page_assembly import IDS_AT_ONCE
+from bridge.journals.ports.journal import PageLimits
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.journals.generic.subject import GenericSubject, SqliteGenericSubject
 

@@ -3,13 +3,13 @@
 from contextlib import closing
 from dataclasses import replace
 
-from bridge.core.limits import EventLimits
+from bridge.core.model.limits import EventLimits
 from bridge.journals.generic.tables import BridgeTables
-from bridge.verify.generic import GenericSource
+from bridge.journals.generic.verify import GenericSource
 from tests.contracts.journal_subject import WIDE, Reading
 from tests.journals.generic.subject import GenericSubject
 from tests.journals.outbox_trigger import reasons
-from tests.verify.contents import MAX_PAYLOAD, require_same_content
+from tests.ops.verify.content_check import MAX_PAYLOAD, require_same_content
 
 
 def _require_parked(subject: GenericSubject, payload: str, odd_metadata: str) -> None:

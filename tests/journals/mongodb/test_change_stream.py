@@ -8,9 +8,9 @@ import pytest
 from pymongo import MongoClient, WriteConcern
 from structlog.testing import capture_logs
 
-from bridge.core.positions import WatermarkPosition
-from bridge.core.store_questions import FeedLost
-from bridge.core.tally import FoundBy
+from bridge.core.model.discovery_stats import FoundBy
+from bridge.core.model.positions import WatermarkPosition
+from bridge.core.watermark.requests import FeedLost
 from bridge.errors import OperatorError, UnavailableError
 from bridge.writer import Event
 from bridge.writer.mongodb import append

@@ -9,9 +9,9 @@ from bson import DatetimeMS
 from bson.raw_bson import RawBSONDocument
 from pymongo.errors import BulkWriteError
 
-from bridge.core.paging import PageLimits
-from bridge.core.rows import UnreadableRow
-from bridge.core.store_questions import EventRange
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import UnreadableRow
+from bridge.core.watermark.requests import EventRange
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.journals.mongodb.client import MongodbClient
 from bridge.journals.mongodb.store import MongodbStore

@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
-from bridge.journals.base import Journal, PageLimits
 from bridge.journals.mysql.binlog.journal import BinlogJournal
-from bridge.journals.mysql.database import MysqlDatabase
-from bridge.journals.mysql.installer import MysqlInstaller
-from bridge.journals.mysql.journal import open_mysql
-from bridge.journals.mysql.table import MysqlTable
-from tests.contracts.journal_history import ForeignSubject
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.polling.gaps import MysqlDatabase
+from bridge.journals.mysql.polling.journal import open_mysql
+from bridge.journals.mysql.setup.installer import MysqlInstaller
+from bridge.journals.ports.journal import JournalReader, PageLimits
+from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME, WIDE
 from tests.journals.sql_writing import SqlWriting, actor_ts_values, bridge_values
 from tests.services.mysql import connect_mysql
@@ -93,7 +93,7 @@ class MysqlSubject(ForeignSubject):
     def database(self, limits: PageLimits = WIDE) -> MysqlDatabase:
         return MysqlDatabase((APP, NAME), self.url, self.table, limits)
 
-    def make_journal(self, limits: PageLimits, start: str) -> Journal:
+    def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         if self.table.reader is not None:
             return BinlogJournal(
                 reader=(self.app, NAME), url=self.url, table=self.table, limits=limits, start=start

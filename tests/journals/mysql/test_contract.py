@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from bridge.journals.mysql.table import MysqlTable
+from bridge.journals.mysql.db.table import MysqlTable
 from tests.contracts.journal import JournalContract
+from tests.contracts.journal_id_reuse import RenumberedContract
 from tests.contracts.journal_inspected import InspectedContract
-from tests.contracts.journal_renumbered import RenumberedContract
 from tests.contracts.journal_subject import JournalSubject, Reading, keys
 from tests.journals.mysql.subject import (
     ACTOR_TS,

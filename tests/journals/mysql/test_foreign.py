@@ -9,19 +9,19 @@ from dataclasses import replace
 import pytest
 
 from bridge.errors import SetupError
-from bridge.journals.mysql import unnumbered
-from bridge.journals.mysql.health import MysqlHealth
-from bridge.journals.mysql.outbox import MysqlOutbox
-from bridge.journals.mysql.table import MysqlTable
-from bridge.verify.mysql import MysqlSource
-from bridge.verify.source import RowState
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.polling.health import MysqlHealth
+from bridge.journals.mysql.polling.outbox import MysqlOutbox
+from bridge.journals.mysql.polling.verify import MysqlSource
+from bridge.journals.mysql.setup import unnumbered_events as unnumbered
+from bridge.journals.ports.verify import RowState
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.contracts.outbox import purge
 from tests.journals.dumps import schema_dump
 from tests.journals.foreign_layouts import TAGS, Event, ForeignLayout, events_of, require_same
 from tests.journals.mysql.foreign import DEBEZIUM, LAYOUTS, PEKKO
 from tests.journals.mysql.subject import Client, MysqlSubject
-from tests.verify.contents import MAX_PAYLOAD, require_same_content
+from tests.ops.verify.content_check import MAX_PAYLOAD, require_same_content
 from tests.waiting import wait_until
 
 _LONG_ID = "order-" + "🙂" * 249
@@ -179,7 +179,9 @@ def test_an_outbox_table_is_copied_once_open_transactions_have_ended(
     outbox_table: _Subject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whoever writes meanwhile is neither lost nor published twice."""
-    monkeypatch.setattr("bridge.journals.mysql.patience._LOOKS", 1)  # no unused moment will come
+    monkeypatch.setattr(
+        "bridge.journals.mysql.setup.lock_retry._LOOKS", 1
+    )  # no unused moment will come
     subject = outbox_table
     with closing(Client(subject.url)) as client, ThreadPoolExecutor(1) as pool:
         subject.write_over(client, Event("a", 0, "1", 0))

@@ -10,9 +10,9 @@ from types import SimpleNamespace
 import pytest
 
 from bridge.errors import ConfigError, SetupError
-from bridge.journals.mysql.installer import MysqlInstaller
-from bridge.journals.mysql.server import check_server
-from bridge.journals.mysql.table import MysqlTable
+from bridge.journals.mysql.db.server import check_server
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.setup.installer import MysqlInstaller
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.dumps import schema_dump
 from tests.journals.mysql.subject import ACTOR_TS, Client, MysqlSubject
@@ -236,7 +236,7 @@ def test_a_writer_that_reads_first_is_not_rolled_back_for_the_sake_of_the_trigge
 
     if removing:
         foreign.installer().install(None)
-    monkeypatch.setattr("bridge.journals.mysql.patience.time", SimpleNamespace(sleep=pause))
+    monkeypatch.setattr("bridge.journals.mysql.setup.lock_retry.time", SimpleNamespace(sleep=pause))
     installer = foreign.installer()
     change = partial(installer.uninstall, drop_events=False) if removing else installer.install
     with ThreadPoolExecutor(1) as pool, closing(Client(foreign.url)) as writer:

@@ -4,10 +4,10 @@ import json
 from dataclasses import replace
 
 from bridge.config.columns import Columns, shape_of
-from bridge.core.rows import JournalRow
-from bridge.journals.mysql.table import MysqlTable
-from bridge.verify.mysql import MysqlSource
-from bridge.verify.source import RowState
+from bridge.core.model.rows import JournalRow
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.polling.verify import MysqlSource
+from bridge.journals.ports.verify import RowState
 from tests.contracts.journal_subject import WIDE, Reading
 from tests.journals.mysql.subject import MysqlSubject
 

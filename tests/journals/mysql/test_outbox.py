@@ -7,8 +7,8 @@ from contextlib import closing, nullcontext
 import pymysql
 import pytest
 
-from bridge.journals.mysql import session
-from bridge.journals.mysql.outbox import MysqlOutbox
+from bridge.journals.mysql.db import session
+from bridge.journals.mysql.polling.outbox import MysqlOutbox
 from tests.contracts.journal_subject import NAME, Reading, keys
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
 from tests.journals.mysql.subject import ACTOR_TS, ON_MYSQL, Client, MysqlSubject

@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.errors import ConfigError, SetupError, UnavailableError
-from bridge.journals.mysql.session import BusyError, connect
+from bridge.journals.mysql.db.session import BusyError, connect
 from tests.services import MysqlServer
 from tests.services.mysql import database_of
 

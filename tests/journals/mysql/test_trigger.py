@@ -12,15 +12,15 @@ from typing import Any
 
 import pytest
 
-from bridge.core.limits import stand_in_id
-from bridge.core.rows import JournalRow
+from bridge.core.model.limits import stand_in_id
+from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.mysql.health import MysqlHealth
-from bridge.journals.mysql.outbox import MysqlOutbox
-from bridge.journals.mysql.session import connect
-from bridge.journals.mysql.table import MysqlTable
-from bridge.layouts import FOREIGN, TagColumn
-from bridge.verify import mysql as verify
+from bridge.journals.mysql.db.session import connect
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.polling import verify
+from bridge.journals.mysql.polling.health import MysqlHealth
+from bridge.journals.mysql.polling.outbox import MysqlOutbox
+from bridge.layouts import THIRD_PARTY_LAYOUTS, TagColumn
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
 from tests.journals.mysql.foreign import DEBEZIUM, PEKKO
@@ -32,9 +32,9 @@ from tests.journals.outbox_trigger import (
     frozen_statements,
     reasons,
 )
+from tests.ops.verify.content_check import MAX_PAYLOAD
 from tests.services import MysqlServer
 from tests.services.mysql import database_of
-from tests.verify.contents import MAX_PAYLOAD
 from tests.waiting import wait_until
 
 _UUID = "8f14e45f-ceea-167a-5a36-dedd4bea0000"
@@ -88,7 +88,9 @@ class LooseDatabase(OutboxDatabase, TriggerSubject):
         _install_format_1(self)
 
     def configure(self, **columns: Any) -> None:
-        self.table = replace(self.table, columns=replace(FOREIGN["actor-ts"], **columns))
+        self.table = replace(
+            self.table, columns=replace(THIRD_PARTY_LAYOUTS["actor-ts"], **columns)
+        )
 
     def health(self) -> MysqlHealth:
         return MysqlHealth(APP, NAME, self.url, self.table)
@@ -109,7 +111,7 @@ class LooseDatabase(OutboxDatabase, TriggerSubject):
 
 @pytest.fixture
 def subject(mysql_url: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[LooseDatabase]:
-    monkeypatch.setattr("bridge.journals.mysql.watch.IDLE_PERIOD_S", 0.0)
+    monkeypatch.setattr("bridge.journals.mysql.polling.catalog_watch.IDLE_PERIOD_S", 0.0)
     with closing(LooseDatabase(mysql_url)) as made:
         yield made
 

@@ -8,10 +8,10 @@ from typing import Any, cast
 import psycopg
 
 from bridge.config.columns import Columns, shape_of
-from bridge.core.rows import JournalRow, UnreadableRow
-from bridge.journals.postgres.health import PostgresHealth
-from bridge.journals.postgres.outbox import PostgresOutbox
-from bridge.journals.postgres.table import Install, JournalTable
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.journals.postgres.db.table import Install, JournalTable
+from bridge.journals.postgres.polling.health import PostgresHealth
+from bridge.journals.postgres.polling.outbox import PostgresOutbox
 from tests.contracts.journal_subject import APP, NAME, Reading
 from tests.contracts.outbox import parked, purge
 from tests.journals.postgres.subject import PostgresSubject

@@ -10,9 +10,9 @@ from urllib.parse import quote
 import psycopg
 from psycopg import sql
 
-from bridge.journals.patience import random_pause
-from bridge.journals.postgres.install import install, uninstall
-from bridge.journals.postgres.table import Install, JournalTable
+from bridge.journals.postgres.db.table import Install, JournalTable
+from bridge.journals.postgres.setup.plan import install, uninstall
+from bridge.journals.shared.lock_retry import random_pause
 
 __all__ = ["ForeignJournal", "Writers"]
 

@@ -4,15 +4,15 @@ from typing import Any
 
 import psycopg
 
-from bridge.journals.base import Installer, Journal, PageLimits
 from bridge.journals.gaps.journal import GapsJournal
-from bridge.journals.postgres.gaps import PostgresGaps
-from bridge.journals.postgres.installer import PostgresInstaller
-from bridge.journals.postgres.journal import PostgresJournal
-from bridge.journals.postgres.table import JournalTable
+from bridge.journals.ports.journal import Installer, JournalReader, PageLimits
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.polling.gaps import PostgresGaps
+from bridge.journals.postgres.polling.journal import PostgresJournal
+from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.wal.installer import WalInstaller
 from bridge.journals.postgres.wal.journal import WalJournal
-from tests.contracts.journal_history import ForeignSubject
+from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.sql_writing import ACTOR_TS_TABLE, SqlWriting, actor_ts_values, bridge_values
 
@@ -51,7 +51,7 @@ class PostgresSubject(ForeignSubject):
             return WalInstaller(self.url, self.table)
         return PostgresInstaller(APP, NAME, self.url, self.table)
 
-    def make_journal(self, limits: PageLimits, start: str) -> Journal:
+    def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         if self.table.reader is not None:
             return WalJournal(
                 app=self.app, name=NAME, url=self.url, table=self.table, limits=limits, start=start

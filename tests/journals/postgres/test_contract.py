@@ -2,10 +2,10 @@
 
 import pytest
 
-from bridge.journals.postgres.table import JournalTable
+from bridge.journals.postgres.db.table import JournalTable
 from tests.contracts.journal import JournalContract
+from tests.contracts.journal_id_reuse import RenumberedContract
 from tests.contracts.journal_inspected import InspectedContract
-from tests.contracts.journal_renumbered import RenumberedContract
 from tests.contracts.journal_subject import APP, NAME, JournalSubject, Reading, keys
 from tests.journals.postgres.subject import OUTBOX, PostgresSubject
 

@@ -8,14 +8,14 @@ from typing import cast
 import psycopg
 import pytest
 
-from bridge.core.cursor import Cursor
+from bridge.core.model.cursor import Cursor
 from bridge.errors import SetupError
-from bridge.journals.postgres import install
-from bridge.journals.postgres.health import PostgresHealth
-from bridge.journals.postgres.table import Install, JournalTable
-from bridge.verify.postgres import PostgresSource
-from bridge.verify.postgres_wal import PostgresWalSource
-from bridge.verify.source import RowState
+from bridge.journals.ports.verify import RowState
+from bridge.journals.postgres.db.table import Install, JournalTable
+from bridge.journals.postgres.polling.health import PostgresHealth
+from bridge.journals.postgres.polling.verify import PostgresSource
+from bridge.journals.postgres.setup import plan as install
+from bridge.journals.postgres.wal.verify import PostgresWalSource
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.journals.dumps import schema_dump
 from tests.journals.foreign_layouts import (
@@ -27,7 +27,7 @@ from tests.journals.foreign_layouts import (
     require_same,
 )
 from tests.journals.postgres.subject import PostgresSubject
-from tests.verify.contents import MAX_PAYLOAD, require_same_content
+from tests.ops.verify.content_check import MAX_PAYLOAD, require_same_content
 
 _CASES = [(layout, how) for layout in LAYOUTS for how in layout.ways]
 _NAMES = [f"{layout.name}-{how}" for layout, how in _CASES]

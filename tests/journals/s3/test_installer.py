@@ -8,7 +8,7 @@ import pytest
 
 from bridge.errors import SetupError
 from bridge.journals.s3.installer import S3Installer
-from bridge.verify.s3 import S3Source
+from bridge.journals.s3.verify import S3Source
 from tests.journals.requests import Send, intercepted, refused
 from tests.journals.s3.subject import S3Subject
 from tests.services.s3 import S3Server

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from bridge.core.paging import PageLimits
-from bridge.core.store_questions import EventRange
+from bridge.core.model.paging import PageLimits
+from bridge.core.watermark.requests import EventRange
 from bridge.errors import ConfigError, OperatorError, UnavailableError
 from bridge.journals.s3.session import S3Session
-from bridge.verify.s3 import S3Source
+from bridge.journals.s3.verify import S3Source
 from bridge.writer import Event
 from bridge.writer.s3_keys import append_key
 from tests.contracts.journal_subject import WIDE, Reading, keys

@@ -4,11 +4,11 @@ import shutil
 import sqlite3
 from pathlib import Path
 
-from bridge.journals.base import PageLimits
-from bridge.journals.sqlite.installer import SqliteInstaller
-from bridge.journals.sqlite.journal import SqliteJournal
-from bridge.journals.sqlite.table import SqliteTable
-from tests.contracts.journal_history import ForeignSubject
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.sqlite.db.table import SqliteTable
+from bridge.journals.sqlite.polling.journal import SqliteJournal
+from bridge.journals.sqlite.setup.installer import SqliteInstaller
+from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.sql_writing import ACTOR_TS_TABLE, SqlWriting, actor_ts_values, bridge_values
 

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.contracts.journal import JournalContract
+from tests.contracts.journal_id_reuse import RenumberedContract
 from tests.contracts.journal_inspected import InspectedContract
-from tests.contracts.journal_renumbered import RenumberedContract
 from tests.contracts.journal_subject import JournalSubject
 from tests.journals.sqlite.subject import ACTOR_TS, BRIDGE, SqliteSubject
 

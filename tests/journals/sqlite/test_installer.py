@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor, wait
 import pytest
 
 from bridge.errors import SetupError
-from bridge.journals.sqlite.installer import SqliteInstaller
-from bridge.journals.sqlite.table import SqliteTable
+from bridge.journals.sqlite.db.table import SqliteTable
+from bridge.journals.sqlite.setup.installer import SqliteInstaller
 from tests.contracts.journal_subject import Reading
 from tests.journals.dumps import schema_dump
 from tests.journals.sqlite.subject import SqliteSubject
@@ -131,7 +131,7 @@ def test_a_key_that_takes_different_ids_for_equal_is_warned_of(foreign: SqliteSu
 def test_installing_waits_for_a_writer_longer_than_a_relay_would(
     foreign: SqliteSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.journals.sqlite.session.BUSY_TIMEOUT_S", 0.0)
+    monkeypatch.setattr("bridge.journals.sqlite.db.session.BUSY_TIMEOUT_S", 0.0)
     writing = foreign.begin()
     writing.append("p", 1)
     with ThreadPoolExecutor(1) as pool:

@@ -13,15 +13,15 @@ from eventsourcing.persistence import StoredEvent
 from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 
 from bridge.config.columns import Columns, shape_of
-from bridge.core.cursor import Cursor
-from bridge.core.rows import JournalRow
-from bridge.journals.sqlite.installer import SqliteInstaller
-from bridge.journals.sqlite.journal import SqliteJournal
-from bridge.journals.sqlite.table import SqliteTable
-from bridge.verify.source import RowState
-from bridge.verify.sqlite import SqliteSource
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.rows import JournalRow
+from bridge.journals.ports.verify import RowState
+from bridge.journals.sqlite.db.table import SqliteTable
+from bridge.journals.sqlite.polling.journal import SqliteJournal
+from bridge.journals.sqlite.polling.verify import SqliteSource
+from bridge.journals.sqlite.setup.installer import SqliteInstaller
 from tests.contracts.journal_subject import APP, NAME, WIDE, JournalSubject, Reading
-from tests.verify.contents import MAX_PAYLOAD, require_same_content
+from tests.ops.verify.content_check import MAX_PAYLOAD, require_same_content
 
 _PAYLOADS = (b'{"a": "\xf0\x9f\x99\x82"}', b"\0\xff" * 524_288, b"")
 

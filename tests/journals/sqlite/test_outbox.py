@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from bridge.errors import UnavailableError
-from bridge.journals.sqlite.outbox import SqliteOutbox
+from bridge.journals.sqlite.polling.outbox import SqliteOutbox
 from tests.contracts.journal_subject import NAME, Reading
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
 from tests.journals.sqlite.subject import ACTOR_TS, SqliteSubject

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from bridge.core.positions import WindowPosition
-from bridge.core.snapshot import GENESIS
+from bridge.core.model.pg_snapshot import GENESIS
+from bridge.core.model.positions import WindowPosition
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
-from bridge.journals.sqlite.journal import SqliteJournal
-from bridge.journals.sqlite.table import SqliteTable
+from bridge.journals.sqlite.db.table import SqliteTable
+from bridge.journals.sqlite.polling.journal import SqliteJournal
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.journals.sqlite.subject import BRIDGE, SqliteSubject
 
@@ -109,7 +109,7 @@ def test_a_cursor_of_another_ordering_is_refused(ours: SqliteSubject) -> None:
 def test_a_writer_that_holds_the_lock_is_an_error_to_be_retried(
     ours: SqliteSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.journals.sqlite.session.BUSY_TIMEOUT_S", 0.05)
+    monkeypatch.setattr("bridge.journals.sqlite.db.session.BUSY_TIMEOUT_S", 0.05)
     reading = Reading(ours)
     ours.commit(("p", 1))
     writing = ours.begin()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.journals.sqlite.table import SqliteTable
+from bridge.journals.sqlite.db.table import SqliteTable
 from tests.hostile.relays import Bridge
 from tests.journals.sqlite.subject import ACTOR_TS, BRIDGE, SqliteSubject
 from tests.kafka.test_contract import read_committed

@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
-from bridge.core.rows import JournalRow
-from bridge.journals.base import PageLimits
-from bridge.journals.sqlite.health import SqliteHealth
-from bridge.layouts import FOREIGN
-from bridge.verify.sqlite import SqliteSource
+from bridge.core.model.rows import JournalRow
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.sqlite.polling.health import SqliteHealth
+from bridge.journals.sqlite.polling.verify import SqliteSource
+from bridge.layouts import THIRD_PARTY_LAYOUTS
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.generic.subject import SqliteGenericSubject
 from tests.journals.outbox_trigger import (
@@ -26,7 +26,7 @@ from tests.journals.outbox_trigger import (
 )
 from tests.journals.sqlite.subject import ACTOR_TS, BRIDGE, SqliteSubject
 from tests.journals.sqlite.test_outbox import OutboxFile
-from tests.verify.contents import MAX_PAYLOAD
+from tests.ops.verify.content_check import MAX_PAYLOAD
 
 _BAD_TEXT = "CAST(x'ff' AS TEXT)"
 _ANYTHING = ("1.5", "9e999", "x'ff00'", _BAD_TEXT, "''", "'[[1'", "-9223372036854775808")
@@ -60,7 +60,9 @@ class _Subject(OutboxFile, TriggerSubject):
             self.run(statement)
 
     def configure(self, **columns: Any) -> None:
-        self.table = replace(self.table, columns=replace(FOREIGN["actor-ts"], **columns))
+        self.table = replace(
+            self.table, columns=replace(THIRD_PARTY_LAYOUTS["actor-ts"], **columns)
+        )
 
     def health(self) -> SqliteHealth:
         return SqliteHealth(APP, NAME, self.url, self.table)

@@ -3,14 +3,14 @@
 from collections.abc import Iterator
 
 from bridge.errors import SetupError
-from bridge.journals.findings import Finding, error
-from bridge.journals.mysql.binlog.extent import end_now, log_status
+from bridge.journals.mysql.binlog.gtid_range import end_now, log_status
 from bridge.journals.mysql.binlog.rows import READ_COLUMNS
 from bridge.journals.mysql.binlog.values import CHARSETS
-from bridge.journals.mysql.catalog import BINARY_TYPES, INTEGER_TYPES, Column, columns
-from bridge.journals.mysql.session import Session
-from bridge.journals.mysql.statements import load
-from bridge.journals.mysql.table import MysqlTable
+from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn, columns
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.ports.findings import Finding, error
 
 __all__ = ["check_log", "log_rights"]
 
@@ -40,12 +40,12 @@ _GLOBAL = " ON *.* "
 _ALL_RIGHTS = "ALL PRIVILEGES"
 
 
-def log_rights(session: Session) -> tuple[str, str]:
+def log_rights(session: MysqlSession) -> tuple[str, str]:
     """What a reader of the log needs on the server, by the server's names."""
     return "REPLICATION SLAVE", "BINLOG MONITOR" if session.is_mariadb else "REPLICATION CLIENT"
 
 
-def check_log(session: Session, table: MysqlTable) -> Iterator[Finding]:
+def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
     """What is wrong with the log; changes nothing."""
     settings: dict[str, str] = dict(session.rows(load("binlog", "settings")))
     for name, (needed, why) in _NEEDED.items():
@@ -72,7 +72,7 @@ def check_log(session: Session, table: MysqlTable) -> Iterator[Finding]:
         yield error(e.what, e.hint or "")
 
 
-def _check_columns(session: Session, table: MysqlTable) -> Iterator[Finding]:
+def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
     for name, column in columns(session, table.table).items():
         is_read = name in READ_COLUMNS[table.layout]
         if problem := _column_problem(column, is_read=is_read, is_mariadb=session.is_mariadb):
@@ -82,7 +82,7 @@ def _check_columns(session: Session, table: MysqlTable) -> Iterator[Finding]:
             )
 
 
-def _column_problem(column: Column, *, is_read: bool, is_mariadb: bool) -> str | None:
+def _column_problem(column: MysqlColumn, *, is_read: bool, is_mariadb: bool) -> str | None:
     """Values of other columns are skipped, so only their length must be known."""
     is_old_fraction = "(" in column.declared and "mariadb-5.3" in column.declared
     has_unknown_length = is_old_fraction or (column.kind == "vector" and not is_mariadb)
@@ -93,7 +93,7 @@ def _column_problem(column: Column, *, is_read: bool, is_mariadb: bool) -> str |
     return None
 
 
-def _check_filters(session: Session) -> Iterator[Finding]:
+def _check_filters(session: MysqlSession) -> Iterator[Finding]:
     _, _, only, never = log_status(session)
     here = str(session.value("SELECT DATABASE()"))
     if (only and here not in only.split(",")) or here in never.split(","):

@@ -1,21 +1,21 @@
-"""A journal that is read from the binary log, as `bridge.journals.health` describes it."""
+"""A journal that is read from the binary log, as `bridge.journals.ports.health` describes it."""
 
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import islice
 
-from bridge.core.cursor import JournalIdentity
-from bridge.core.positions import BinlogPosition, HistoryPosition, Position
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
 from bridge.errors import OperatorError
-from bridge.journals.base import PageLimits
-from bridge.journals.health import Lag
-from bridge.journals.mysql.binlog.anchor import require_same_log
-from bridge.journals.mysql.binlog.beginning import began_at
-from bridge.journals.mysql.binlog.behind import rows_behind
-from bridge.journals.mysql.binlog.extent import end_now
-from bridge.journals.mysql.binlog.opening import open_log
-from bridge.journals.mysql.health import MysqlHealth
-from bridge.journals.orderings import other_ordering
+from bridge.journals.mysql.binlog.backlog import rows_behind
+from bridge.journals.mysql.binlog.factory import open_log
+from bridge.journals.mysql.binlog.gtid_range import end_now
+from bridge.journals.mysql.binlog.reset_detector import require_same_log
+from bridge.journals.mysql.binlog.start import began_at
+from bridge.journals.mysql.polling.health import MysqlHealth
+from bridge.journals.ports.health import Lag
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["BinlogHealth"]
 
@@ -24,7 +24,7 @@ MAX_COUNTED = 10_000
 
 
 class BinlogHealth(MysqlHealth):
-    """See :class:`bridge.journals.health.JournalHealth`."""
+    """See :class:`bridge.journals.ports.health.JournalHealth`."""
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
@@ -72,8 +72,8 @@ class BinlogHealth(MysqlHealth):
         match position:
             case BinlogPosition():
                 return position
-            case None | HistoryPosition():
+            case None | BackfillPosition():
                 began = began_at(self._connected(), self._relay)
                 return None if began is None else BinlogPosition(began)
             case _:
-                raise other_ordering(self._table.table, position)
+                raise wrong_ordering(self._table.table, position)

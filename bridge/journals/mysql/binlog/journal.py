@@ -9,35 +9,35 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.effects import Attached
-from bridge.core.gtids import GtidState
-from bridge.core.positions import BinlogPosition, HistoryPosition, Position
-from bridge.core.rows import JournalRow, Page, RowKey
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
+from bridge.core.model.rows import JournalRow, Page, RowKey
+from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, SetupError
-from bridge.journals.base import PageLimits
-from bridge.journals.mysql.barrier import make_durable
-from bridge.journals.mysql.binlog.anchor import end_of_log, note_event, require_same_log
-from bridge.journals.mysql.binlog.beginning import (
+from bridge.journals.mysql.binlog.checks import check_log
+from bridge.journals.mysql.binlog.factory import open_log
+from bridge.journals.mysql.binlog.gtid_range import end_behind
+from bridge.journals.mysql.binlog.reader import LogReader
+from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
+from bridge.journals.mysql.binlog.rows import UnreadableError
+from bridge.journals.mysql.binlog.start import (
     began_at,
     give_up_beginning,
     require_same_beginning,
 )
-from bridge.journals.mysql.binlog.checks import check_log
-from bridge.journals.mysql.binlog.extent import end_behind
-from bridge.journals.mysql.binlog.opening import open_log
-from bridge.journals.mysql.binlog.reader import LogReader
-from bridge.journals.mysql.binlog.rows import UnreadableError
-from bridge.journals.mysql.history import History
-from bridge.journals.mysql.identity import IdentityKeeper
-from bridge.journals.mysql.inspect import require_fit
-from bridge.journals.mysql.rows import RowReader, reading_statements
-from bridge.journals.mysql.session import Session, connect
-from bridge.journals.mysql.statements import Statements
-from bridge.journals.mysql.table import MysqlTable
-from bridge.journals.orderings import other_ordering
-from bridge.journals.witness import new_token
+from bridge.journals.mysql.db.backfill import MysqlBackfill
+from bridge.journals.mysql.db.durability import make_durable
+from bridge.journals.mysql.db.identity import IdentityKeeper
+from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
+from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.statements import MysqlStatements
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.setup.inspect import require_fit
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["BinlogJournal"]
 
@@ -49,16 +49,16 @@ CHECK_PERIOD_S = 2.0
 class _Open:
     """A connection and what belongs to it."""
 
-    session: Session
-    sql: Statements
-    rows: RowReader
-    history: History
+    session: MysqlSession
+    sql: MysqlStatements
+    rows: RowFetcher
+    history: MysqlBackfill
     log: LogReader
     began: GtidState
 
 
 class BinlogJournal:
-    """See :class:`bridge.journals.base.Journal`.
+    """See :class:`bridge.journals.ports.journal.JournalReader`.
 
     Args:
         reader: (app, journal) of the configuration.
@@ -69,7 +69,7 @@ class BinlogJournal:
         shard: whose witness is kept.
         token: makes witnesses; only tests give another one.
         claims: whether it may read the history as a relay does; see
-            `bridge.journals.opening.open_journal`.
+            `bridge.journals.registry.open_journal`.
     """
 
     def __init__(
@@ -121,7 +121,7 @@ class BinlogJournal:
         """
         live = self._live()
         match position:
-            case HistoryPosition():
+            case BackfillPosition():
                 return self._read_history(live, position)
             case BinlogPosition():
                 until = end_behind(live.session, self._table.table, position.taken)
@@ -133,7 +133,7 @@ class BinlogJournal:
                 self._watch_settings(live.session)
                 return Page(page.rows, position, page.end, drained=page.reached)
             case _:
-                raise other_ordering(self._table.table, position)
+                raise wrong_ordering(self._table.table, position)
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
@@ -171,7 +171,7 @@ class BinlogJournal:
 
     # --- attaching -------------------------------------------------------------------------
 
-    def _prepare(self, session: Session) -> _Open:
+    def _prepare(self, session: MysqlSession) -> _Open:
         began = began_at(session, self._reader)
         if began is None:
             raise SetupError(
@@ -180,9 +180,9 @@ class BinlogJournal:
                 code="journal-unfit",
             )
         sql = reading_statements(session, self._table, self._limits)
-        rows = RowReader(session, self._table.row_maker, sql)
+        rows = RowFetcher(session, self._table.row_maker, sql)
         log = open_log(session, self._url, self._table, self._limits)
-        return _Open(session, sql, rows, History(session, sql, rows), log, began)
+        return _Open(session, sql, rows, MysqlBackfill(session, sql, rows), log, began)
 
     def _first_position(self, live: _Open) -> Position:
         if self._start == "now":
@@ -193,7 +193,7 @@ class BinlogJournal:
         """Make sure that everything behind the position can still be read."""
         if isinstance(position, BinlogPosition):
             return live.log.begin(position, live.began)
-        if isinstance(position, HistoryPosition) and self._claims:
+        if isinstance(position, BackfillPosition) and self._claims:
             require_same_beginning(live.session, self._reader, self._shard, position, live.began)
             live.log.check(BinlogPosition(live.began))
             live.log.close()  # the server would not wait so long for a reader
@@ -201,14 +201,14 @@ class BinlogJournal:
 
     # --- reading ---------------------------------------------------------------------------
 
-    def _watch_settings(self, session: Session) -> None:
+    def _watch_settings(self, session: MysqlSession) -> None:
         """Repeat the checks of the log; what hides rows at once shows in the log itself."""
         if time.monotonic() >= self._next_check_s:
             for fault in check_log(session, self._table):
                 raise SetupError(fault.what, fault.hint, code="journal-unfit")
             self._next_check_s = time.monotonic() + CHECK_PERIOD_S
 
-    def _read_history(self, live: _Open, position: HistoryPosition) -> Page:
+    def _read_history(self, live: _Open, position: BackfillPosition) -> Page:
         rows, more = live.history.read(position, self._limits)
         if rows:
             make_durable(live.session, self._reader)

@@ -5,12 +5,12 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from bridge.core.gtids import GtidState
-from bridge.core.positions import BinlogPosition, progress
-from bridge.core.rows import JournalRow, RowKey
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BinlogPosition, progress_key
+from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import BridgeError, OperatorError
-from bridge.journals.base import RECENT_EVENTS, PageLimits
 from bridge.journals.mysql.binlog.transactions import Step, Transactions
+from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 
 __all__ = ["LogPage", "LogReader"]
 
@@ -130,7 +130,7 @@ class LogReader:
         end, deadline = earlier, time.monotonic() + RECALL_S
         try:
             steps = self._go(earlier)
-            while progress(end) < progress(position) and time.monotonic() < deadline:
+            while progress_key(end) < progress_key(position) and time.monotonic() < deadline:
                 row, _, end = next(steps)
                 if row is not None:
                     passed.append(RowKey(row.persistence_id, row.sequence_nr))

@@ -9,15 +9,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from io import SEEK_CUR
 from typing import NamedTuple
 
-from bridge.core.limits import EventLimits, stand_in_id
+from bridge.core.model.limits import EventLimits, stand_in_id
 from bridge.errors import OperatorError
-from bridge.journals.layouts import RawRow, usable_id
 from bridge.journals.mysql.binlog.table_map import LoggedColumn, logged_columns
 from bridge.journals.mysql.binlog.values import Value, ValueReader, Withheld, skipper, value_reader
-from bridge.journals.mysql.binlog.wire import Event, packed_integer
-from bridge.journals.paging import Content
+from bridge.journals.mysql.binlog.wire import BinlogEvent, packed_integer
+from bridge.journals.shared.page_builder import Content
+from bridge.journals.shared.row_mapper import RawRow, usable_id
 
-__all__ = ["READ_COLUMNS", "LoggedRow", "RowDecoder", "UnreadableError"]
+__all__ = ["READ_COLUMNS", "BinlogRow", "RowDecoder", "UnreadableError"]
 
 _KEY_AND_PAYLOAD = ("persistence_id", "sequence_nr", "payload", "tags")
 READ_COLUMNS = {
@@ -35,7 +35,7 @@ class UnreadableError(OperatorError):
     """The log does not tell what was committed at a place, and never will."""
 
 
-class LoggedRow(NamedTuple):
+class BinlogRow(NamedTuple):
     """A raw row without its place; `content` unless all its values are small."""
 
     raw: RawRow
@@ -69,7 +69,7 @@ class RowDecoder:
         self._described: tuple[bytes, bytes] | None = None
         self._readers: list[tuple[int, ValueReader]] = []
 
-    def rows(self, event: Event, description: bytes) -> list[LoggedRow]:
+    def rows(self, event: BinlogEvent, description: bytes) -> list[BinlogRow]:
         """Return the rows of a write rows event, whose body stands after the table's id.
 
         Args:
@@ -88,7 +88,7 @@ class RowDecoder:
                 code="log-unreadable",
             ) from None
 
-    def _values(self, event: Event, description: bytes) -> Iterator[list[Value]]:
+    def _values(self, event: BinlogEvent, description: bytes) -> Iterator[list[Value]]:
         body = event.body
         if event.kind == _WRITE_ROWS_V2:
             body.seek(event.post_header - 8, SEEK_CUR)
@@ -131,7 +131,7 @@ class RowDecoder:
         limit = limits.payload_bytes if at == _PAYLOAD else limits.metadata_bytes
         return at, value_reader(column, _MAX_HASHED_ID if at == _ID else limit, is_id=at == _ID)
 
-    def _row(self, values: list[Value]) -> LoggedRow:
+    def _row(self, values: list[Value]) -> BinlogRow:
         id_, number, payload, tags, time, event_type, content_type, metadata, _ = values
         if not isinstance(time, int) or time not in _INT64:
             time = 0 if time is None else None
@@ -146,9 +146,9 @@ class RowDecoder:
         data = _bytes(payload)
         size = len(pid) + payload_bytes + text_bytes
         if size <= self._small and data is not None:
-            return LoggedRow((pid, number, data, size, first, time, *rest), None)
+            return BinlogRow((pid, number, data, size, first, time, *rest), None)
         content = Content(payload_bytes, text_bytes, data, first, *rest)
-        return LoggedRow((pid, number, None, size, None, time, None, None, None), content)
+        return BinlogRow((pid, number, None, size, None, time, None, None, None), content)
 
 
 def _bytes(value: Value) -> bytes | None:

@@ -13,15 +13,15 @@ import pymysql
 from pymysqlreplication import BinLogStreamReader
 from sqlalchemy.engine import make_url
 
-from bridge.core.gtids import GtidState
+from bridge.core.model.gtids import GtidState
 from bridge.drivers import mysql
 from bridge.drivers.failures import outage, refused
 from bridge.errors import BridgeError, UnavailableError
-from bridge.journals.mysql.binlog.entries import Entry, Interpreter
-from bridge.journals.mysql.binlog.extent import GoneError
+from bridge.journals.mysql.binlog.changes import Entry, Interpreter
+from bridge.journals.mysql.binlog.gtid_range import GoneError
 from bridge.journals.mysql.binlog.rows import RowDecoder
-from bridge.journals.mysql.binlog.wire import EventReader
-from bridge.journals.mysql.session import connect, connect_options
+from bridge.journals.mysql.binlog.wire import BinlogEventReader
+from bridge.journals.mysql.db.session import connect, connect_options
 from bridge.redact import redact
 
 __all__ = ["BinlogStream"]
@@ -86,7 +86,7 @@ class BinlogStream:
         except BaseException:
             self.close()
             raise
-        self._events = EventReader(self._connections[0]._read_bytes)
+        self._events = BinlogEventReader(self._connections[0]._read_bytes)
 
     def next(self) -> Entry:
         """What comes next; waits for it."""

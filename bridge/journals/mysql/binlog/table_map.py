@@ -7,10 +7,10 @@ from io import BytesIO
 
 from bridge.journals.mysql.binlog.wire import packed_integer
 
-__all__ = ["Kind", "LoggedColumn", "logged_columns"]
+__all__ = ["ColumnKind", "LoggedColumn", "logged_columns"]
 
 
-class Kind(Enum):
+class ColumnKind(Enum):
     """How a value is decoded; OTHER can only be skipped."""
 
     INTEGER = auto()
@@ -32,7 +32,7 @@ class LoggedColumn:
     """
 
     type_name: str
-    kind: Kind
+    kind: ColumnKind
     size: int
     has_length: bool = False
     padded_to: int = 0
@@ -47,12 +47,12 @@ _FIXED = {7: ("TIMESTAMP", 4), 10: ("DATE", 3), 11: ("TIME", 3), 12: ("DATETIME"
 _FIXED |= {6: ("NULL", 0), 13: ("YEAR", 1), 14: ("DATE", 3)}
 _WITH_FRACTION = {17: ("TIMESTAMP", 4), 18: ("DATETIME", 5), 19: ("TIME", 3)}
 _FLOATS = {4: "FLOAT", 5: "DOUBLE"}
-_VARCHARS = {15: Kind.STRING, 253: Kind.STRING, 141: Kind.COMPRESSED}
+_VARCHARS = {15: ColumnKind.STRING, 253: ColumnKind.STRING, 141: ColumnKind.COMPRESSED}
 _BLOBS = {
-    252: ("BLOB", Kind.STRING),
-    140: ("BLOB", Kind.COMPRESSED),
-    245: ("JSON", Kind.OTHER),
-    255: ("GEOMETRY", Kind.OTHER),
+    252: ("BLOB", ColumnKind.STRING),
+    140: ("BLOB", ColumnKind.COMPRESSED),
+    245: ("JSON", ColumnKind.OTHER),
+    255: ("GEOMETRY", ColumnKind.OTHER),
 }
 _BIT, _DECIMAL, _ENUM, _SET, _CHAR = 16, 246, 247, 248, 254
 _HAVE_SIGN = frozenset({"INTEGER", "FLOAT", "DOUBLE", "DECIMAL", "YEAR"})
@@ -102,7 +102,7 @@ def logged_columns(
             column.charset = charsets.get(id_, f"of collation {id_}")
     labels = BytesIO(fields.get(_ENUM_LABELS, b""))
     for column in columns:
-        if column.kind is Kind.ENUM:
+        if column.kind is ColumnKind.ENUM:
             count = packed_integer(labels)
             column.labels = [b"", *(labels.read(packed_integer(labels)) for _ in range(count))]
     return columns
@@ -111,7 +111,7 @@ def logged_columns(
 def _column(code: int, details: BytesIO) -> LoggedColumn | None:
     """Return a column of this type, and consume the type's details; None for an unknown type."""
     if code in _INTEGERS:
-        return LoggedColumn("INTEGER", Kind.INTEGER, _INTEGERS[code])
+        return LoggedColumn("INTEGER", ColumnKind.INTEGER, _INTEGERS[code])
     if code in _VARCHARS:
         width = int.from_bytes(details.read(2), "little")
         return LoggedColumn("VARCHAR", _VARCHARS[code], 1 + (width > 255), has_length=True)
@@ -120,16 +120,18 @@ def _column(code: int, details: BytesIO) -> LoggedColumn | None:
     if code == _CHAR:
         return _char_column(*details.read(2))
     skipped = _skipped(code, details)
-    return skipped and LoggedColumn(skipped[0], Kind.OTHER, skipped[1])
+    return skipped and LoggedColumn(skipped[0], ColumnKind.OTHER, skipped[1])
 
 
 def _char_column(real_type: int, low: int) -> LoggedColumn:
     if real_type == _ENUM:
-        return LoggedColumn("ENUM", Kind.ENUM, low)
+        return LoggedColumn("ENUM", ColumnKind.ENUM, low)
     if real_type == _SET:
-        return LoggedColumn("SET", Kind.OTHER, low)
+        return LoggedColumn("SET", ColumnKind.OTHER, low)
     width = low | (~real_type & 0x30) << 4  # the high bits are folded into the type
-    return LoggedColumn("CHAR", Kind.STRING, 1 + (width > 255), has_length=True, padded_to=width)
+    return LoggedColumn(
+        "CHAR", ColumnKind.STRING, 1 + (width > 255), has_length=True, padded_to=width
+    )
 
 
 def _skipped(code: int, details: BytesIO) -> tuple[str, int] | None:

@@ -9,16 +9,16 @@ allows is read twice: to its end, and then row by row.
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
-from bridge.core.gtids import Gtid, GtidState, SourceGtid
-from bridge.core.id_ranges import NO_IDS, IdRanges
-from bridge.core.paging import PageLimits
-from bridge.core.positions import BinlogPosition, Place
-from bridge.core.rows import JournalRow
-from bridge.journals.layouts import RowMaker
-from bridge.journals.mysql.binlog.entries import Begins, Ends, Inserts, Saves, Undoes
-from bridge.journals.mysql.binlog.rows import LoggedRow
+from bridge.core.model.gtids import Gtid, GtidState, SourceGtid
+from bridge.core.model.id_ranges import NO_IDS, IdRanges
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.positions import BinlogPosition, SortKey
+from bridge.core.model.rows import JournalRow
+from bridge.journals.mysql.binlog.changes import Begins, Ends, Inserts, Saves, Undoes
+from bridge.journals.mysql.binlog.rows import BinlogRow
 from bridge.journals.mysql.binlog.stream import BinlogStream
-from bridge.journals.paging import take_page
+from bridge.journals.shared.page_builder import take_page
+from bridge.journals.shared.row_mapper import RowMaker
 
 __all__ = ["Step", "Transactions"]
 
@@ -42,7 +42,7 @@ class _Outcome:
     committed: bool = False
     inserts: int = 0
     undone: IdRanges = NO_IDS
-    held: list[list[LoggedRow]] | None = field(default_factory=list)
+    held: list[list[BinlogRow]] | None = field(default_factory=list)
 
 
 class Transactions:
@@ -96,7 +96,7 @@ class Transactions:
         while True:
             gtid = self._beginning(stream)
             outcome = self._outcome(stream)
-            inserts: Iterator[list[LoggedRow]] = iter(outcome.held or ())
+            inserts: Iterator[list[BinlogRow]] = iter(outcome.held or ())
             if outcome.committed and outcome.held is None:
                 stream = self._begin(taken)
                 self._beginning(stream)
@@ -139,7 +139,7 @@ class Transactions:
                     return outcome
 
     def _rows(
-        self, inserts: Iterator[list[LoggedRow]], undone: IdRanges, after: BinlogPosition
+        self, inserts: Iterator[list[BinlogRow]], undone: IdRanges, after: BinlogPosition
     ) -> Iterator[Step]:
         before = str(after.taken)
         kept = (row for at, rows in enumerate(inserts) if at not in undone for row in rows)
@@ -148,7 +148,7 @@ class Transactions:
                 row = self._row(logged, (before, number))
                 yield row, logged.raw[_SIZE], BinlogPosition(after.taken, number)
 
-    def _row(self, logged: LoggedRow, place: Place) -> JournalRow:
+    def _row(self, logged: BinlogRow, place: SortKey) -> JournalRow:
         raw, content = (*logged.raw, *place), logged.content
         if content is None:
             return self._make(raw, logged.raw[_PAYLOAD])
@@ -156,7 +156,7 @@ class Transactions:
         return row
 
 
-def _inserts(stream: BinlogStream) -> Iterator[list[LoggedRow]]:
+def _inserts(stream: BinlogStream) -> Iterator[list[BinlogRow]]:
     """The inserts of a transaction that is known to have an end."""
     while not isinstance(entry := stream.next(), Ends):
         if isinstance(entry, Inserts):

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from io import SEEK_CUR
 from typing import NamedTuple
 
-from bridge.journals.mysql.binlog.table_map import Kind, LoggedColumn
+from bridge.journals.mysql.binlog.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.wire import Body
 
 __all__ = ["CHARSETS", "Value", "ValueReader", "Withheld", "skipper", "value_reader"]
@@ -46,21 +46,21 @@ def value_reader(column: LoggedColumn, limit: int, *, is_id: bool) -> ValueReade
     Raises:
         ValueError: values of this column cannot be decoded.
     """
-    if column.kind is Kind.OTHER:
+    if column.kind is ColumnKind.OTHER:
         raise ValueError(f"column {column.name} is {column.type_name}, which is not read")
     if column.charset not in CHARSETS:
         raise ValueError(f"column {column.name} has the character set {column.charset}")
     size, signed = column.size, not column.unsigned
-    if column.kind is Kind.INTEGER:
+    if column.kind is ColumnKind.INTEGER:
         return lambda body: int.from_bytes(body.read(size), "little", signed=signed)
     convert = _converter(column, is_id=is_id)
 
     def read(body: Body) -> Value:
         number = int.from_bytes(body.read(size), "little")
         data: bytes | Withheld
-        if column.kind is Kind.ENUM:
+        if column.kind is ColumnKind.ENUM:
             data = column.labels[number]
-        elif column.kind is Kind.COMPRESSED:
+        elif column.kind is ColumnKind.COMPRESSED:
             data = _uncompressed(body, number, limit)
         else:
             data = _within(body, number, limit)

@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol
 
 from pymysql.err import OperationalError, raise_mysql_exception
 
-__all__ = ["Body", "Event", "EventReader", "packed_integer"]
+__all__ = ["BinlogEvent", "BinlogEventReader", "Body", "packed_integer"]
 
 WHOLE_BYTES = 1_048_576
 """An event up to this size is read at once."""
@@ -38,7 +38,7 @@ class Body(Protocol):
         """Return how many bytes were read or skipped."""
 
 
-class Event(NamedTuple):
+class BinlogEvent(NamedTuple):
     """An event, valid until the next one is read.
 
     Attributes:
@@ -62,7 +62,7 @@ def packed_integer(body: Body) -> int:
     return first if size is None else int.from_bytes(body.read(size), "little")
 
 
-class EventReader:
+class BinlogEventReader:
     """Reads a dump of the log, starting at a format description; raises PyMySQL's errors.
 
     Args:
@@ -75,7 +75,7 @@ class EventReader:
         self._checksum_bytes = 0
         self._post_headers = b""
 
-    def next(self) -> Event:
+    def next(self) -> BinlogEvent:
         """Wait for the next event."""
         if self._large is not None:
             self._large.finish()
@@ -97,7 +97,9 @@ class EventReader:
             self._post_headers = b"\0" + described[_POST_HEADER_LENGTHS:-5]
             self._checksum_bytes = _CHECKSUM_BYTES if described[-5] == 1 else 0
         post_header = self._post_headers[kind] if kind < len(self._post_headers) else 0
-        return Event(kind, server_id, flags, body, 1 + length - self._checksum_bytes, post_header)
+        return BinlogEvent(
+            kind, server_id, flags, body, 1 + length - self._checksum_bytes, post_header
+        )
 
 
 class _LargePacket:

@@ -4,12 +4,12 @@ from collections.abc import Iterator
 
 from psycopg import sql
 
-from bridge.journals.compaction import LOOKED_AT
-from bridge.journals.findings import Finding, error, warning
-from bridge.journals.postgres.catalog import Connection
-from bridge.journals.postgres.table import JournalTable
+from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.wal.publication_watch import tables_of
 from bridge.journals.postgres.wal.slot import WalNames, damage, look, recorded, slot_name
-from bridge.journals.postgres.wal.watch import tables_of
+from bridge.journals.shared.deletion_warnings import LOOKED_AT
 
 __all__ = ["check_log", "check_server"]
 

@@ -9,13 +9,13 @@ from typing import Any, NamedTuple
 
 from psycopg import Connection, sql
 
-from bridge.core.limits import EventLimits, stand_in_id
+from bridge.core.model.limits import EventLimits, stand_in_id
 from bridge.errors import OperatorError
-from bridge.journals.postgres.table import JournalTable
-from bridge.journals.postgres.wal.messages import NULL, Insert, Relation, element, elements
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.wal.pgoutput import NULL, Insert, RelationMessage, element, elements
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
 
-__all__ = ["Decoder", "LoggedRow", "Types"]
+__all__ = ["Decoder", "Types", "WalRow"]
 
 Types = tuple[str, ...] | str
 """The SQL type of each column that is read, or why the columns cannot be identified."""
@@ -27,7 +27,7 @@ _HEX_PREFIX = 2
 _LENGTH = len(NULL)
 
 
-class LoggedRow(NamedTuple):
+class WalRow(NamedTuple):
     """The columns of a logged row that are read.
 
     Attributes:
@@ -83,16 +83,16 @@ class Decoder:
         self._addable = (
             {shape.metadata, shape.event_type, shape.id, *shape.headers} if shape else set()
         )
-        self._relations: dict[int, Relation] = {}
+        self._relations: dict[int, RelationMessage] = {}
         self._plans: dict[int, _Plan] = {}
 
-    def describe(self, relation: Relation) -> None:
+    def describe(self, relation: RelationMessage) -> None:
         """Note what the rows of a relation hold from here on."""
         if self._relations.get(relation.oid) != relation:
             self._relations[relation.oid] = relation
             self._plans.pop(relation.oid, None)
 
-    def decode(self, place: tuple[int, int], row: Insert, *, keys_only: bool = False) -> LoggedRow:
+    def decode(self, place: tuple[int, int], row: Insert, *, keys_only: bool = False) -> WalRow:
         """Return the columns that are read; a value over the limits is not even copied."""
         plan = self._plans.get(row.relation) or self._plan(self._relations[row.relation])
         max_bytes = _KEY_BYTES if keys_only else self._max_bytes
@@ -111,9 +111,9 @@ class Decoder:
         size = sum(map(len, values)) - _LENGTH * len(values)
         for slot in plan.binary:
             size -= len(values[slot]) // 2
-        return LoggedRow(place, plan.types, values, left_out, size)
+        return WalRow(place, plan.types, values, left_out, size)
 
-    def _plan(self, relation: Relation) -> _Plan:
+    def _plan(self, relation: RelationMessage) -> _Plan:
         self._require_journal(relation)
         logged = [name for name, _ in relation.columns]
         oids = ",".join(str(oid) for _, oid in relation.columns)
@@ -153,7 +153,7 @@ class Decoder:
             return None
         return f"when rows were written its column {name} had the type {logged}"
 
-    def _require_journal(self, relation: Relation) -> None:
+    def _require_journal(self, relation: RelationMessage) -> None:
         statement = self._names.statement("is_published", oid=sql.Literal(relation.oid))
         if not self._conn.execute(statement.encode()).fetchall():
             raise OperatorError(

@@ -2,10 +2,10 @@
 
 import time
 
-from bridge.core.positions import Position, WalPosition
-from bridge.journals.health import KeptLog, Lag
-from bridge.journals.postgres.health import PostgresHealth
-from bridge.journals.postgres.wal.behind import rows_behind
+from bridge.core.model.positions import Position, WalPosition
+from bridge.journals.ports.health import Lag, RetainedLog
+from bridge.journals.postgres.polling.health import PostgresHealth
+from bridge.journals.postgres.wal.backlog import rows_behind
 from bridge.journals.postgres.wal.slot import damage, look, require_slot
 
 __all__ = ["PostgresWalHealth"]
@@ -15,7 +15,7 @@ COUNT_S = 5.0
 
 
 class PostgresWalHealth(PostgresHealth):
-    """See :class:`bridge.journals.health.JournalHealth`."""
+    """See :class:`bridge.journals.ports.health.JournalHealth`."""
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port; counted for a few seconds at most."""
@@ -37,9 +37,9 @@ class PostgresWalHealth(PostgresHealth):
         rows_found = min(limit, sum(one.rows for one in found))
         return Lag(rows_found, stopped, min(times, default=None), max(times, default=None))
 
-    def kept_log(self) -> KeptLog | None:
+    def kept_log(self) -> RetainedLog | None:
         """See the port."""
         with self._session() as conn:
             names, slot = require_slot(conn, self._table)
             now = look(conn, names)
-        return KeptLog(now.retained or 0, now.left, damage(slot, now))
+        return RetainedLog(now.retained or 0, now.left, damage(slot, now))

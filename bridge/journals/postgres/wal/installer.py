@@ -12,28 +12,30 @@ from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.errors import SetupError
-from bridge.journals.findings import Inspection
-from bridge.journals.patience import random_pause
-from bridge.journals.postgres import catalog, ddl, install
-from bridge.journals.postgres.inspect import inspect
-from bridge.journals.postgres.installer import LOCK_LIMIT_S
-from bridge.journals.postgres.session import connect, database_errors, is_pooled
-from bridge.journals.postgres.table import STATE_TABLE, JournalTable
+from bridge.journals.ports.findings import Inspection
+from bridge.journals.postgres.db import catalog
+from bridge.journals.postgres.db.session import connect, database_errors, is_pooled
+from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
+from bridge.journals.postgres.setup import ddl
+from bridge.journals.postgres.setup import plan as install
+from bridge.journals.postgres.setup.inspect import inspect
+from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
 from bridge.journals.postgres.wal.checks import check_server
-from bridge.journals.postgres.wal.creation import (
+from bridge.journals.postgres.wal.publication_watch import tables_of
+from bridge.journals.postgres.wal.slot import WalNames, damage, look, recorded, slot_name
+from bridge.journals.postgres.wal.slot_creation import (
     create_publication,
     create_slot,
     removal_statements,
     slot_statements,
 )
-from bridge.journals.postgres.wal.slot import WalNames, damage, look, recorded, slot_name
-from bridge.journals.postgres.wal.watch import tables_of
+from bridge.journals.shared.lock_retry import random_pause
 
 __all__ = ["WalInstaller"]
 
 
 class WalInstaller:
-    """See :class:`bridge.journals.base.Installer`.
+    """See :class:`bridge.journals.ports.journal.Installer`.
 
     Args:
         table: one that names its reader.

@@ -11,27 +11,26 @@ from dataclasses import dataclass, replace
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
-from bridge.core.cursor import Cursor, JournalIdentity
-from bridge.core.effects import Attached
-from bridge.core.positions import HistoryPosition, Position, WalPosition
-from bridge.core.rows import JournalRow, Page, RowKey
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.positions import BackfillPosition, Position, WalPosition
+from bridge.core.model.rows import JournalRow, Page, RowKey
+from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.base import PageLimits
-from bridge.journals.orderings import other_ordering
-from bridge.journals.postgres.barrier import Barrier
-from bridge.journals.postgres.identity import IdentityKeeper
-from bridge.journals.postgres.inspect import inspect
-from bridge.journals.postgres.pages import PageReader, read_history
-from bridge.journals.postgres.queries import ReadQueries
-from bridge.journals.postgres.rows import read_rows
-from bridge.journals.postgres.session import connect, database_errors, interrupt
-from bridge.journals.postgres.table import JournalTable
-from bridge.journals.postgres.wal.creation import create_slot
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.durability import DurabilityBarrier
+from bridge.journals.postgres.db.identity import IdentityKeeper
+from bridge.journals.postgres.db.pages import PostgresPageReader, read_history
+from bridge.journals.postgres.db.read_queries import ReadQueries
+from bridge.journals.postgres.db.row_fetcher import read_rows
+from bridge.journals.postgres.db.session import connect, database_errors, interrupt
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.decoding import Decoder
+from bridge.journals.postgres.wal.publication_watch import TableWatch
 from bridge.journals.postgres.wal.reader import WalReader
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
-from bridge.journals.postgres.wal.rows import RowReader
+from bridge.journals.postgres.wal.rows import WalRowConverter
 from bridge.journals.postgres.wal.slot import (
     Slot,
     WalNames,
@@ -41,9 +40,10 @@ from bridge.journals.postgres.wal.slot import (
     require_slot,
     require_undamaged,
 )
+from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
-from bridge.journals.postgres.wal.watch import TableWatch
-from bridge.journals.witness import new_token
+from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["WalJournal"]
 
@@ -52,7 +52,7 @@ _KEEP_ALIVE_SHARE = 0.25
 
 
 class WalJournal:
-    """See :class:`bridge.journals.base.Journal`.
+    """See :class:`bridge.journals.ports.journal.JournalReader`.
 
     Args:
         url: address of the writable primary; its user may replicate.
@@ -87,7 +87,7 @@ class WalJournal:
         self._renews = renews
         self._label = f"bridge relay {app}/{name}"
         self._identity = IdentityKeeper(app, name, table.schema, token, shard)
-        self._barrier = Barrier(standbys)
+        self._barrier = DurabilityBarrier(standbys)
         self._queries = ReadQueries(table, limits)
         self._connections: list[Connection[TupleRow]] = []
         self._session: _Session | None = None
@@ -128,13 +128,13 @@ class WalJournal:
         session = self._live()
         with database_errors(f"reading journal {self._table.shown}"):
             match position:
-                case HistoryPosition():
+                case BackfillPosition():
                     then = WalPosition(session.slot.began)
                     page = read_history(session.conn, session.pages, self._barrier, position, then)
                 case WalPosition():
                     page = self._read_log(session, position)
                 case _:
-                    raise other_ordering(self._table.shown, position)
+                    raise wrong_ordering(self._table.shown, position)
             self._require_complete(session, position, moves=page.end != position)
             return page
 
@@ -189,7 +189,7 @@ class WalJournal:
         queries = self._queries = self._queries.on(conn)
         now = look(conn, names)
         from_table = (
-            isinstance(cursor.position, HistoryPosition) if cursor else self._start != "now"
+            isinstance(cursor.position, BackfillPosition) if cursor else self._start != "now"
         )
         if from_table and (now.confirmed or 0) > slot.began:
             if not self._renews:
@@ -197,14 +197,14 @@ class WalJournal:
                 slot = replace(slot, began=now.flushed)
             elif cursor is None:
                 slot = create_slot(conn, self._url, names)
-        rows = RowReader(conn, self._table, names, self._queries, self._limits)
+        rows = WalRowConverter(conn, self._table, names, self._queries, self._limits)
         reader = WalReader(
             lambda begin: WalStream(self._url, f"{self._label} log", names.slot, begin),
             Decoder(conn, self._table, names, self._limits.event),
             self._limits,
             lambda: self._barrier.pass_now(conn),
         )
-        pages = PageReader(conn, catch_up, queries, self._limits)
+        pages = PostgresPageReader(conn, catch_up, queries, self._limits)
         return _Session(conn, names, slot, pages, rows, reader)
 
     def _first_position(self, session: "_Session") -> Position:
@@ -212,7 +212,7 @@ class WalJournal:
             return WalPosition(session.slot.began)
         query = self._queries.times_go_back()
         row = session.conn.execute(query.text, query.params).fetchone()
-        return HistoryPosition(by_entity=bool(row and row[0]))
+        return BackfillPosition(by_entity=bool(row and row[0]))
 
     def _begin(self, session: "_Session", position: Position) -> list[RowKey]:
         now = look(session.conn, session.names)
@@ -271,8 +271,8 @@ class _Session:
     conn: Connection[TupleRow]
     names: WalNames
     slot: Slot
-    pages: PageReader
-    rows: RowReader
+    pages: PostgresPageReader
+    rows: WalRowConverter
     reader: WalReader
     at: WalPosition | None = None
     watch: TableWatch | None = None

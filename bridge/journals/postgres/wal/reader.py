@@ -10,11 +10,18 @@ from collections.abc import Callable, Sequence
 from threading import Event
 from typing import NamedTuple
 
-from bridge.core.positions import WalPosition
+from bridge.core.model.positions import WalPosition
 from bridge.errors import UnavailableError
-from bridge.journals.base import RECENT_EVENTS, PageLimits
-from bridge.journals.postgres.wal.decoding import Decoder, LoggedRow
-from bridge.journals.postgres.wal.messages import Alive, Begin, Commit, Insert, Message, Relation
+from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
+from bridge.journals.postgres.wal.decoding import Decoder, WalRow
+from bridge.journals.postgres.wal.pgoutput import (
+    Begin,
+    Commit,
+    Insert,
+    Keepalive,
+    Message,
+    RelationMessage,
+)
 from bridge.journals.postgres.wal.stream import WalStream
 
 __all__ = ["WalPage", "WalReader"]
@@ -32,7 +39,7 @@ SILENCE_S = 0.02
 class WalPage(NamedTuple):
     """Rows, the place behind them, and whether it is the one that was to be reached."""
 
-    rows: list[LoggedRow]
+    rows: list[WalRow]
     end: WalPosition
     reached: bool
 
@@ -63,10 +70,10 @@ class WalReader:
         self._stream: WalStream | None = None
         self._end = WalPosition(0)
         self._commit = self._number = 0
-        self._held: deque[LoggedRow] = deque()
+        self._held: deque[WalRow] = deque()
         self._stopped = Event()
 
-    def begin(self, position: WalPosition, earlier: int) -> list[LoggedRow]:
+    def begin(self, position: WalPosition, earlier: int) -> list[WalRow]:
         """Go to a place; return the keys of the rows committed shortly before it, oldest first.
 
         Args:
@@ -75,7 +82,7 @@ class WalReader:
         self.close()
         self._stopped.clear()
         self._stream = self._open(min(earlier, position.lsn))
-        self._end, passed = position, deque[LoggedRow](maxlen=RECENT_EVENTS)
+        self._end, passed = position, deque[WalRow](maxlen=RECENT_EVENTS)
         behind = position.lsn + (position.rows > 0)
         reached = False
         while not reached:
@@ -88,7 +95,7 @@ class WalReader:
                     else:
                         self._hold(place, message)
                         reached = True
-                case Begin(lsn) | Commit(lsn) | Alive(lsn):
+                case Begin(lsn) | Commit(lsn) | Keepalive(lsn):
                     reached = lsn >= behind
         return list(passed)
 
@@ -105,7 +112,7 @@ class WalReader:
                 code="database-unavailable",
             )
         self._collect(self._stream, until)
-        found: list[LoggedRow] = []
+        found: list[WalRow] = []
         size = 0
         for row in self._held:
             size += row.size
@@ -118,7 +125,7 @@ class WalReader:
             return WalPage(found, WalPosition(*found[-1].place), reached=False)
         return WalPage(found, self._end, reached=self._end.lsn >= until)
 
-    def put_back(self, rows: Sequence[LoggedRow]) -> None:
+    def put_back(self, rows: Sequence[WalRow]) -> None:
         """Make the last rows of a page the first of the next."""
         self._held.extendleft(reversed(rows))
 
@@ -172,11 +179,11 @@ class WalReader:
         match message:
             case Begin(lsn):
                 self._commit, self._number = lsn, 0
-            case Relation():
+            case RelationMessage():
                 self._decoder.describe(message)
             case Commit(lsn):
                 self._reach(WalPosition(lsn))
-            case Alive(lsn):
+            case Keepalive(lsn):
                 self._reach(WalPosition(lsn))
                 stream.answer(message, self._end.lsn)
 

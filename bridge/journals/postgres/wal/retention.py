@@ -6,13 +6,13 @@ from contextlib import AbstractContextManager, suppress
 from psycopg import Connection, errors, sql
 from psycopg.rows import TupleRow
 
-from bridge.core.cursor import Cursor
-from bridge.core.parking import ParkedEntity
-from bridge.core.positions import WalPosition
-from bridge.journals.outbox import Claim
-from bridge.journals.postgres.identity import IdentityKeeper
-from bridge.journals.postgres.session import connect, database_errors
-from bridge.journals.postgres.table import JournalTable
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.parking import ParkedEntity
+from bridge.core.model.positions import WalPosition
+from bridge.journals.ports.outbox import PurgeCheckpoint
+from bridge.journals.postgres.db.identity import IdentityKeeper
+from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.slot import (
     SlotNow,
     WalNames,
@@ -30,7 +30,8 @@ KEPT_BYTES = 16_777_216
 
 
 class WalRetention:
-    """Moves the journal's slot behind the committed cursors; see `bridge.journals.outbox.Outbox`.
+    """Moves the journal's slot behind the committed cursors; see
+    `bridge.journals.ports.outbox.Outbox`.
 
     A parked event is read from the journal's table, so it holds back nothing.
 
@@ -51,15 +52,17 @@ class WalRetention:
         self._conn: Connection[TupleRow] | None = None
         self._published = 0
 
-    def claim(self) -> Claim | None:
+    def claim(self) -> PurgeCheckpoint | None:
         """See the port; the slot itself is the claim, and each move of it is checked anew."""
         names, now = self._look()
         if now.idle_limit_s:  # this thread runs on while the brokers are down, and nothing is read
             with self._errors():
                 keep_alive(self._live(), names)
-        return Claim("", "") if now.flushed - (now.confirmed or 0) > self._kept else None
+        return PurgeCheckpoint("", "") if now.flushed - (now.confirmed or 0) > self._kept else None
 
-    def release(self, claim: Claim, cursor: Cursor, parked: Sequence[ParkedEntity]) -> None:  # noqa: ARG002
+    def release(
+        self, _checkpoint: PurgeCheckpoint, cursor: Cursor, _parked: Sequence[ParkedEntity], /
+    ) -> None:
         """See the port."""
         if isinstance(cursor.position, WalPosition):
             with self._errors():

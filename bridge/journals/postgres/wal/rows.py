@@ -14,20 +14,20 @@ from psycopg import Connection, errors, pq, sql
 from psycopg.adapt import Dumper
 from psycopg.postgres import types as builtin_types
 
-from bridge.core.rows import JournalRow
+from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError, shortened
-from bridge.journals.base import PageLimits
-from bridge.journals.layouts import RawRow
-from bridge.journals.paging import Content, take_page
-from bridge.journals.postgres.queries import INFINITE_BYTES, ReadQueries
-from bridge.journals.postgres.source import logged_source
-from bridge.journals.postgres.statements import compose, parameter_safe
-from bridge.journals.postgres.table import JournalTable
-from bridge.journals.postgres.wal.decoding import LoggedRow, Types
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.read_queries import INFINITE_BYTES, ReadQueries
+from bridge.journals.postgres.db.statements import compose, parameter_safe
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.db.table_expressions import logged_source
+from bridge.journals.postgres.wal.decoding import Types, WalRow
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
+from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.row_mapper import RawRow
 from bridge.layouts import TagColumn
 
-__all__ = ["LoggedKey", "RowReader"]
+__all__ = ["LoggedKey", "WalRowConverter"]
 
 _PAYLOAD, _SIZE, _PLACE = 2, 3, 9
 _STRINGS = (4, 6, 7, 8)
@@ -64,7 +64,7 @@ class _ColumnDumper(Dumper):
         return b"".join((header, *obj.elements))
 
 
-class RowReader:
+class WalRowConverter:
     """Turns logged rows into events.
 
     Args:
@@ -92,7 +92,7 @@ class RowReader:
         self._tags = tags.column if isinstance(tags, TagColumn) else None
         conn.adapters.register_dumper(_Column, _ColumnDumper)
 
-    def rows(self, found: Sequence[LoggedRow]) -> tuple[list[JournalRow], int]:
+    def rows(self, found: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
         """Return a page of events from the start of `found`, and how many rows it used up.
 
         Events of the backfill are left out.
@@ -117,7 +117,7 @@ class RowReader:
             return rows, len(alike)
         return rows, [row.place for row in alike].index(raws[used][_PLACE:])
 
-    def keys(self, found: Sequence[LoggedRow], *, published: bool = False) -> list[LoggedKey]:
+    def keys(self, found: Sequence[WalRow], *, published: bool = False) -> list[LoggedKey]:
         """Return which events the rows are.
 
         Args:
@@ -147,7 +147,7 @@ class RowReader:
         )
         return Content(payload_bytes, metadata_bytes, raw[_PAYLOAD], *strings)
 
-    def _select(self, name: str, alike: Sequence[LoggedRow]) -> list[RawRow]:
+    def _select(self, name: str, alike: Sequence[WalRow]) -> list[RawRow]:
         types = alike[0].types
         if isinstance(types, str):
             raise self._unreadable(types)

@@ -12,11 +12,11 @@ from typing import Any
 from psycopg import Connection, errors, sql
 from psycopg.rows import class_row
 
-from bridge.core.positions import Position, WalPosition
+from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError, UnavailableError
-from bridge.journals.postgres.source import journal_source
-from bridge.journals.postgres.statements import compose, load
-from bridge.journals.postgres.table import BEFORE_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.statements import compose, load
+from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import journal_source
 from bridge.journals.postgres.wal.stream import lsn_text
 
 __all__ = [

@@ -14,8 +14,8 @@ from psycopg import sql
 
 from bridge.drivers import failures
 from bridge.errors import UnavailableError
-from bridge.journals.postgres.session import connect, database_errors
-from bridge.journals.postgres.wal.messages import Alive, Message, parse, standing
+from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.wal.pgoutput import Keepalive, Message, parse, standing
 
 __all__ = ["WalStream", "lsn_text"]
 
@@ -87,7 +87,7 @@ class WalStream:
             if (message := parse(data)) is not None:
                 return message
 
-    def answer(self, message: Alive, reached: int) -> None:
+    def answer(self, message: Keepalive, reached: int) -> None:
         """Tell the server that all before `reached` was read, if it asks or it is time to."""
         now = time.monotonic()
         if message.asks or now - self._confirmed_at > _CONFIRM_S:
@@ -95,7 +95,7 @@ class WalStream:
             self._confirmed_at = now
 
     def ask(self, reached: int) -> None:
-        """Ask how far the server is; an `Alive` says it."""
+        """Ask how far the server is; an `Keepalive` says it."""
         self._send(reached, asks=True)
         self._asked_at = self._asked_at or time.monotonic()
 

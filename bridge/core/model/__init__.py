@@ -1,0 +1,1 @@
+"""Values that all parts share: rows, positions, cursors, snapshots, GTIDs, shards."""

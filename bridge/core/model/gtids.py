@@ -1,0 +1,118 @@
+"""Global transaction ids (GTIDs): which transactions of a binary log have been taken."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from itertools import starmap
+from typing import NamedTuple
+
+from bridge.core.model.id_ranges import NO_IDS, IdRanges
+
+__all__ = ["NO_GTIDS", "Gtid", "GtidState", "SourceGtid"]
+
+
+class Gtid(NamedTuple):
+    """MariaDB's id of a transaction: within a domain, numbers rise in the order of the log."""
+
+    domain: int
+    server: int
+    number: int
+
+    @classmethod
+    def parse(cls, text: str) -> "Gtid":
+        """Read ``0-1-17``."""
+        domain, server, number = map(int, text.split("-"))
+        return cls(domain, server, number)
+
+    def __str__(self) -> str:
+        return f"{self.domain}-{self.server}-{self.number}"
+
+
+class SourceGtid(NamedTuple):
+    """MySQL's id of a transaction: the `server_uuid` where it was committed, and its number there.
+
+    Numbers may be left out, and need not rise in the log of a replica.
+    """
+
+    source: str
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
+class GtidState:
+    """A set of transactions. A server has ids of one kind, so one attribute stays empty.
+
+    Attributes:
+        last: MariaDB: all up to these; at most one of each domain, domains rising.
+        executed: MySQL's GTID set: the numbers of each source that has some, sources rising.
+    """
+
+    last: tuple[Gtid, ...] = ()
+    executed: tuple[tuple[str, IdRanges], ...] = ()
+
+    @classmethod
+    def parse(cls, text: str) -> "GtidState":
+        """Read ``0-1-17,1-1-4`` or ``uuid:1-17:19,uuid:1-4``, as the servers write it.
+
+        Raises:
+            ValueError: it is neither, or has tags (``uuid:tag:1``).
+        """
+        parts = text.replace(",", " ").split()
+        if ":" in text:
+            return cls(executed=_by_source(dict(map(_parse_source, parts))))
+        return cls(tuple(sorted(map(Gtid.parse, parts))))
+
+    def __str__(self) -> str:
+        return ",".join([*map(str, self.last), *starmap(_source_text, self.executed)])
+
+    @property
+    def size(self) -> int:
+        """How many transactions there are, if every domain began with number 1."""
+        return sum(gtid.number for gtid in self.last) + sum(ids.size for _, ids in self.executed)
+
+    def having(self, gtid: Gtid | SourceGtid) -> "GtidState":
+        """The state behind a further transaction."""
+        if isinstance(gtid, SourceGtid):
+            executed = dict(self.executed)
+            executed[gtid.source] = executed.get(gtid.source, NO_IDS) | IdRanges.of([gtid.number])
+            return GtidState(executed=_by_source(executed))
+        others = [one for one in self.last if one.domain != gtid.domain]
+        return GtidState(tuple(sorted([*others, gtid])))
+
+    def covers(self, other: "GtidState") -> bool:
+        """Whether every transaction of another state is in this one."""
+        numbers, executed = {gtid.domain: gtid.number for gtid in self.last}, dict(self.executed)
+        if any(ids - executed.get(source, NO_IDS) for source, ids in other.executed):
+            return False
+        return all(gtid.number <= numbers.get(gtid.domain, 0) for gtid in other.last)
+
+    def earlier(self, transactions: int, floor: "GtidState") -> "GtidState":
+        """The state so many numbers of each domain or source before, but not before `floor`."""
+        last = {one.domain: one for one in floor.last}
+        for gtid in self.last:
+            lowest = last[gtid.domain].number if gtid.domain in last else 0
+            if gtid.number - transactions > lowest:
+                last[gtid.domain] = gtid._replace(number=gtid.number - transactions)
+        executed = dict(floor.executed)
+        for source, ids in self.executed:
+            kept = ids.up_to(ids.ranges[-1][1] - transactions)
+            executed[source] = executed.get(source, NO_IDS) | kept
+        return GtidState(tuple(sorted(last.values())), _by_source(executed))
+
+
+def _by_source(executed: Mapping[str, IdRanges]) -> tuple[tuple[str, IdRanges], ...]:
+    return tuple((source, executed[source]) for source in sorted(executed) if executed[source])
+
+
+def _parse_source(text: str) -> tuple[str, IdRanges]:
+    source, *intervals = text.split(":")
+    bounds = [interval.partition("-") for interval in intervals]
+    return source, IdRanges(tuple((int(first), int(last or first)) for first, _, last in bounds))
+
+
+def _source_text(source: str, ids: IdRanges) -> str:
+    intervals = [f"{first}-{last}" if first < last else str(first) for first, last in ids.ranges]
+    return ":".join([source, *intervals])
+
+
+NO_GTIDS = GtidState()
+"""Before the first transaction."""

@@ -1,0 +1,1 @@
+"""Decisions of a projection: offsets, deduplication, batch size, retries."""

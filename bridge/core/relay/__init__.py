@@ -1,0 +1,1 @@
+"""The relay's state machine and its parts: batching, deduplication, parking, recovery."""

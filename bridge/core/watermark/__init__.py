@@ -1,0 +1,1 @@
+"""Scan planning for stores that have no commit order."""

@@ -1,0 +1,57 @@
+"""Records that take what is parked from one shard's partition to another's."""
+
+from collections.abc import Iterable, Iterator
+
+from bridge.core.model.sharding import Shard
+from bridge.envelope.parked_codec import (
+    ParkedLedger,
+    discarded_key,
+    encode_entity,
+    encode_lost,
+    encode_request,
+    entity_key,
+    lost_key,
+    request_key,
+)
+from bridge.envelope.records import OutboundRecord
+
+__all__ = ["copies_for_shard", "tombstones_for_moved"]
+
+_NOW = 0
+"""A timestamp that the client replaces by its clock."""
+
+
+def copies_for_shard(
+    topic: str, shard: int, shards: int, ledgers: Iterable[ParkedLedger]
+) -> Iterator[OutboundRecord]:
+    """Copies of all that belongs to a shard and is in other shards' partitions.
+
+    Args:
+        shards: how many there will be.
+        ledgers: what is parked in each of the other partitions.
+    """
+    for ledger in ledgers:
+        for key, pid, value in _entries(ledger):
+            if Shard.of(pid, shards) == shard:
+                yield OutboundRecord(topic, shard, key, value, _NOW, [])
+
+
+def tombstones_for_moved(
+    topic: str, partition: int, shards: int, ledger: ParkedLedger
+) -> Iterator[OutboundRecord]:
+    """Ends of all that is in a partition and belongs to another shard."""
+    for key, pid, _ in _entries(ledger):
+        if Shard.of(pid, shards) != partition:
+            yield OutboundRecord(topic, partition, key, None, _NOW, [])
+
+
+def _entries(ledger: ParkedLedger) -> Iterator[tuple[bytes, str, bytes]]:
+    """Key, persistence id and value of each record that the ledger stands for."""
+    for pid, entity in ledger.entities.items():
+        yield entity_key(pid), pid, encode_entity(entity)
+    for pid, request in ledger.requests.items():
+        yield request_key(pid), pid, encode_request(request)
+    for (pid, number), request in ledger.discarded.items():
+        yield discarded_key(pid, number), pid, encode_request(request)
+    for pid, numbers in ledger.lost.items():
+        yield lost_key(pid), pid, encode_lost(numbers)

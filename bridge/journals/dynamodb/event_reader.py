@@ -1,0 +1,89 @@
+"""Reading events of many entities at once, in bounded memory."""
+
+from collections.abc import Iterator, Sequence
+from concurrent.futures import Executor
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import JournalRow
+from bridge.core.watermark.requests import EventRange, EventsRead
+from bridge.journals.aws.parallel_reads import read_in_groups
+from bridge.journals.dynamodb.stream_images import StreamImages
+from bridge.journals.dynamodb.table import DynamodbTable
+from bridge.writer.aws_errors import dynamodb_errors
+from bridge.writer.dynamodb_items import Item
+
+__all__ = ["DynamodbEventReader"]
+
+
+class DynamodbEventReader:
+    """Reads events by their primary keys, always consistently: what was stored is there.
+
+    Args:
+        threads: for requests side by side.
+        images: of events that the table no longer has; None: there is no stream.
+    """
+
+    def __init__(
+        self,
+        client: Any,
+        table: DynamodbTable,
+        threads: Executor,
+        images: StreamImages | None = None,
+    ) -> None:
+        self._images = images
+        self._client = client
+        self._table = table
+        self._threads = threads
+
+    def read(
+        self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
+    ) -> list[EventsRead]:
+        """See :class:`bridge.journals.watermark.store.UnorderedStore`."""
+        compacts = self._table.layout == "actor-ts"
+        read = self._read_compacted if thorough and compacts else self._read_one
+        with dynamodb_errors("reading events"):
+            return read_in_groups(
+                ranges, limits, lambda some, each: self._threads.map(partial(read, each), some)
+            )
+
+    def _read_compacted(self, limits: PageLimits, wanted: EventRange) -> EventsRead:
+        """Item 0 is read first: what is missing below its mark after that is gone for good."""
+        metadata = next(self._items(EventRange(wanted.persistence_id, 0, 0), 1), {})
+        deleted_to = int(metadata.get("deletedTo", {}).get("N", 0))
+        return replace(self._read_one(limits, wanted), deleted_to=deleted_to)
+
+    def _read_one(self, limits: PageLimits, wanted: EventRange) -> EventsRead:
+        items = self._items(wanted, limits.max_rows + 1)
+        if self._images is not None:
+            items = self._images.with_deleted(wanted, items)
+        rows: list[JournalRow] = []
+        room = limits.max_bytes
+        for row in map(self._table.row, items):
+            room -= len(row.payload or b"")
+            if rows and (room < 0 or len(rows) == limits.max_rows):
+                return EventsRead(rows, True)
+            rows.append(row)
+        return EventsRead(rows, False)
+
+    def _items(self, wanted: EventRange, limit: int) -> Iterator[Item]:
+        """Items of one entity; DynamoDB gives at most 1 MB of them at a time."""
+        query = {
+            "TableName": self._table.name,
+            "ConsistentRead": True,
+            "Limit": limit,
+            "KeyConditionExpression": "#entity = :entity AND #number BETWEEN :first AND :last",
+            "ExpressionAttributeNames": {
+                "#entity": self._table.entity,
+                "#number": self._table.number,
+            },
+            "ExpressionAttributeValues": {
+                ":entity": {"S": wanted.persistence_id},
+                ":first": {"N": str(wanted.first)},
+                ":last": {"N": str(wanted.last)},
+            },
+        }
+        for page in self._client.get_paginator("query").paginate(**query):
+            yield from page["Items"]

@@ -1,0 +1,153 @@
+"""A database in memory as a store without an order: events are found by their times, if at all."""
+
+from collections.abc import Callable, Mapping, Sequence
+
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.paging import PageLimits, cut_page
+from bridge.core.model.rows import JournalRow
+from bridge.core.watermark.requests import (
+    EntitiesListed,
+    EventRange,
+    EventsRead,
+    FeedLost,
+    FeedRead,
+    IndexKey,
+    IndexRead,
+)
+from bridge.drivers.failures import not_connected
+from bridge.journals.memory.database import MemoryDatabase
+from bridge.journals.memory.identity import MemoryIdentity
+from bridge.journals.shared.witness import new_token
+
+__all__ = ["MemoryFeed", "MemoryUnorderedStore"]
+
+_LISTED = 3
+"""Entities of one answer of a sweep: few, so that tests see what is between two."""
+
+
+class MemoryFeed:
+    """See :class:`bridge.journals.watermark.store.ChangeFeed`; a place counts durable events."""
+
+    def __init__(self, database: MemoryDatabase) -> None:
+        self._database = database
+
+    def end(self) -> str:
+        """See the protocol."""
+        return f"{len(self._told()):012}"
+
+    def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
+        """See the protocol."""
+        rows, more = cut_page(self._told()[int(after) :], limits)
+        return FeedRead(rows, f"{int(after) + len(rows):012}", drained=not more)
+
+    def _told(self) -> list[JournalRow]:
+        with self._database.lock:
+            self._database.flush()
+            return [stored.row for stored in self._database.rows()]
+
+
+class MemoryUnorderedStore:
+    """See :class:`bridge.journals.watermark.store.UnorderedStore`.
+
+    Args:
+        now_ms: the store's clock.
+        indexes: whether the index shows an event by now. The event itself is always found.
+        claimed: persistence id → highest number that a writer took, whether it wrote it or not.
+    """
+
+    def __init__(
+        self,
+        app: str,
+        name: str,
+        database: MemoryDatabase,
+        now_ms: Callable[[], int],
+        *,
+        indexed: bool = True,
+        indexes: Callable[[JournalRow], bool] = lambda _: True,
+        claimed: Mapping[str, int] | None = None,
+        token: Callable[[], str] = new_token,
+        shard: int = 0,
+        feed: MemoryFeed | None = None,
+    ) -> None:
+        self.shown = name
+        self.indexed = indexed
+        self._database = database
+        self._feed = feed
+        self._now_ms = now_ms
+        self._indexes = indexes
+        self._claimed = claimed or {}
+        self._identity = MemoryIdentity((app, name), database, token, shard)
+        self._life: int | None = None
+
+    def connect(self) -> None:
+        """See the protocol."""
+        self._life = self._database.lives
+
+    def establish(self, named: JournalIdentity | None) -> JournalIdentity:
+        """See the protocol."""
+        return self._identity.establish(named)
+
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
+        """See the protocol."""
+        return self._identity.renew(committed)
+
+    def change_feed(self) -> MemoryFeed | None:
+        """See :class:`bridge.journals.watermark.store.StoreWithFeed`."""
+        return self._feed
+
+    def now_ms(self) -> int:
+        """See the protocol."""
+        return self._now_ms()
+
+    def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
+        """See the protocol."""
+        keys = sorted(
+            (row.timestamp_ms, row.persistence_id, row.sequence_nr)
+            for row in self._rows()
+            if row.timestamp_ms <= until_ms and self._indexes(row)
+        )
+        found = [key for key in keys if after is None or key > after]
+        return IndexRead(found[:limit], found[limit - 1] if len(found) > limit else None)
+
+    def entities(self, after: str) -> EntitiesListed:
+        """See the protocol."""
+        last = dict(self._claimed)
+        for row in self._rows():
+            last[row.persistence_id] = max(last.get(row.persistence_id, 0), row.sequence_nr)
+        behind = sorted(pid for pid in last if pid > after)
+        found = behind[:_LISTED]
+        return EntitiesListed(
+            [(pid, last[pid]) for pid in found], found[-1] if len(behind) > _LISTED else ""
+        )
+
+    def read(
+        self,
+        ranges: Sequence[EventRange],
+        limits: PageLimits,
+        *,
+        thorough: bool,  # noqa: ARG002 - there are no replicas
+    ) -> Sequence[EventsRead]:
+        """See the protocol."""
+        rows = self._rows()
+        self._database.flush()
+        answers, count = [], 0
+        for pid, first, last in ranges:
+            found = [r for r in rows if r.persistence_id == pid and first <= r.sequence_nr <= last]
+            answers.append(EventsRead(*cut_page(sorted(found, key=lambda r: r[1]), limits)))
+            count += len(found)
+            if count >= limits.max_rows:
+                break
+        return answers
+
+    def interrupt(self) -> None:
+        """See the protocol; nothing here takes time."""
+
+    def close(self) -> None:
+        """See the protocol."""
+        self._life = None
+
+    def _rows(self) -> list[JournalRow]:
+        if self._life != self._database.lives:
+            raise not_connected(self.shown)
+        with self._database.lock:
+            return [stored.row for stored in self._database.rows()]

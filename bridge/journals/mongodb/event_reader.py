@@ -1,0 +1,131 @@
+"""Reading events of many entities with few requests, in bounded memory."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+import structlog
+from pymongo.read_concern import ReadConcern
+
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import JournalRow
+from bridge.core.watermark.requests import EventRange, EventsRead
+from bridge.journals.mongodb.client import Documents, mongodb_errors
+from bridge.journals.mongodb.collection import MongodbCollection
+
+__all__ = ["MongodbEventReader", "events_of"]
+
+_log = structlog.get_logger("bridge.journals.mongodb")
+
+_HIGHEST = 2**63 - 1
+
+_MOST_AT_ONCE = 128
+"""Entities of one request."""
+
+
+class MongodbEventReader:
+    """Reads events by entity and number.
+
+    Args:
+        replicated: there may be a primary that does not know yet that it is none any more. A
+            thorough look makes it find out first.
+    """
+
+    def __init__(
+        self, documents: Documents, collection: MongodbCollection, *, replicated: bool
+    ) -> None:
+        self._usual = self._thorough = documents
+        if replicated:
+            self._thorough = documents.with_options(read_concern=ReadConcern("linearizable"))
+        self._collection = collection
+        self._at_once = _MOST_AT_ONCE
+
+    def read(
+        self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
+    ) -> Sequence[EventsRead]:
+        """See :class:`bridge.journals.watermark.store.UnorderedStore`.
+
+        An entity with a document whose numbers are unusable has no events from there on: it waits,
+        and nobody else does.
+        """
+        documents = self._thorough if thorough else self._usual
+        with mongodb_errors("reading events"):
+            while True:
+                some = self._some(ranges, limits.max_rows)
+                if len(some) == 1:
+                    self._at_once = min(2 * self._at_once, _MOST_AT_ONCE)
+                    return [self._read_one(documents, some[0], limits)]
+                answers = self._read_together(documents, some, limits)
+                if answers:
+                    self._at_once = min(self._at_once + 1, _MOST_AT_ONCE)
+                    return answers
+                self._at_once = max(1, len(some) // 4)  # the events are large
+
+    def _some(self, ranges: Sequence[EventRange], max_rows: int) -> Sequence[EventRange]:
+        """The first ranges that together cannot have more rows than a page, one at least."""
+        count = numbers = 0
+        for wanted in ranges[: self._at_once]:
+            numbers += wanted.last - wanted.first + 1
+            if numbers > max_rows:
+                break
+            count += 1
+        return ranges[: max(count, 1)]
+
+    def _read_one(self, documents: Documents, wanted: EventRange, limits: PageLimits) -> EventsRead:
+        # The range may end inside a document.
+        found = documents.find(self._collection.ending_in(wanted._replace(last=_HIGHEST)))
+        most = min(wanted.last - wanted.first, limits.max_rows) + 1
+        rows: list[JournalRow] = []
+        size = 0
+        with found.sort(self._collection.entity_index).limit(most):
+            for document in found:
+                events = _within(events_of(self._collection, document) or (), wanted)
+                if not events:
+                    break
+                if len(rows) >= limits.max_rows or size >= limits.max_bytes:
+                    return EventsRead(rows, True)
+                rows += events
+                size += sum([len(row.payload or b"") for row in events])
+        return EventsRead(rows, False)
+
+    def _read_together(
+        self, documents: Documents, ranges: Sequence[EventRange], limits: PageLimits
+    ) -> list[EventsRead]:
+        """Everything in the ranges, or nothing if it is too large for one answer."""
+        rows: dict[str, list[JournalRow]] = defaultdict(list)
+        broken: set[str] = set()
+        size = 0
+        fields = self._collection.fields
+        for document in documents.find({"$or": [*map(self._collection.ending_in, ranges)]}):
+            events = events_of(self._collection, document)
+            if events is None:
+                broken.add(document[fields.persistence_id])
+                continue
+            rows[document[fields.persistence_id]] += events
+            size += sum([len(row.payload or b"") for row in events])
+            if size > limits.max_bytes:
+                return []
+        answers = []
+        for wanted in ranges:
+            found = sorted(_within(rows[wanted.persistence_id], wanted), key=lambda row: row[1])
+            ends = fields.first == fields.last or (found and found[-1].sequence_nr == wanted.last)
+            if wanted.persistence_id in broken or not ends:
+                answers.append(self._read_one(documents, wanted, limits))
+            else:
+                answers.append(EventsRead(found, False))
+        return answers
+
+
+def events_of(collection: MongodbCollection, document: dict[str, Any]) -> list[JournalRow] | None:
+    """The events of a document; None, and an error in the log, if its key is unusable."""
+    try:
+        return list(collection.rows(document))
+    except (ArithmeticError, KeyError, TypeError, ValueError) as e:
+        pid = document.get(collection.fields.persistence_id)
+        reason = f"{type(e).__name__}: {e}"
+        _log.error("entity_cannot_be_read", entity=pid, document=document["_id"], error=reason)
+        return None
+
+
+def _within(rows: Iterable[JournalRow], wanted: EventRange) -> list[JournalRow]:
+    return [row for row in rows if wanted.first <= row.sequence_nr <= wanted.last]

@@ -1,0 +1,31 @@
+"""What was committed behind a place of the log, for whoever looks at a journal."""
+
+from collections.abc import Iterator
+from contextlib import closing
+
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BinlogPosition
+from bridge.core.model.rows import JournalRow
+from bridge.journals.mysql.binlog.factory import open_log
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.ports.journal import PageLimits
+
+__all__ = ["rows_behind"]
+
+_BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
+
+
+def rows_behind(
+    session: MysqlSession, url: str, table: MysqlTable, position: BinlogPosition, until: GtidState
+) -> Iterator[JournalRow]:
+    """The rows of all transactions up to a state.
+
+    Raises:
+        GoneError: not all of them can be read any more.
+    """
+    with closing(open_log(session, url, table, _BLOCK)) as log:
+        reached = position.taken.covers(until)
+        while not reached:
+            rows, position, reached = log.read(position, until)
+            yield from rows

@@ -1,0 +1,194 @@
+"""What the events of a binary log mean for one table, on MariaDB and on MySQL."""
+
+import struct
+import uuid
+from io import SEEK_CUR
+from typing import NamedTuple
+
+from bridge.core.model.gtids import Gtid, SourceGtid
+from bridge.errors import BridgeError
+from bridge.journals.mysql.binlog.rows import BinlogRow, RowDecoder, UnreadableError
+from bridge.journals.mysql.binlog.statements import (
+    changes_unseen,
+    savepoint,
+    undoes_to,
+    writes,
+)
+from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent
+
+__all__ = ["Begins", "Ends", "Entry", "Inserts", "Interpreter", "Saves", "Undoes"]
+
+_STANDALONE = 1
+_IGNORABLE = 0x80
+
+# Types of events.
+_QUERY, _ROTATE, _XID, _LOAD_DATA, _TABLE_MAP, _INCIDENT = 2, 4, 16, 18, 19, 26
+_GTID, _XA_PREPARE, _COMPRESSED_TRANSACTION, _MARIADB_GTID = 33, 38, 40, 162
+_WRITE_ROWS = (23, 30)
+_COMPRESSED = range(165, 172)
+_HARMLESS = frozenset(
+    {3, 5, 13, 14, 15, 17, 24, 25, 27, 29, 31, 32, 35, 39, 41, 160, 161, 163, 164}
+)
+"""Updates and deletes, heartbeats, variables of statements, and events about the log's files."""
+
+_QUERY_HEADER = struct.Struct("<8xB2xH")
+
+
+class Begins(NamedTuple):
+    """A transaction begins."""
+
+    gtid: Gtid | SourceGtid
+
+
+class Inserts(NamedTuple):
+    """Rows were inserted."""
+
+    rows: list[BinlogRow]
+
+
+class Saves(NamedTuple):
+    """A savepoint was set."""
+
+    name: str
+
+
+class Undoes(NamedTuple):
+    """What came since a savepoint was undone."""
+
+    name: str
+
+
+class Ends(NamedTuple):
+    """The transaction ended."""
+
+    committed: bool
+
+
+Entry = Begins | Inserts | Saves | Undoes | Ends
+
+
+class Interpreter:
+    """Takes the events in the order of the log.
+
+    Args:
+        table: database and name, as the server stores them.
+    """
+
+    def __init__(self, table: tuple[str, str], decoder: RowDecoder) -> None:
+        self._decoder = decoder
+        self._shown = ".".join(table)
+        self._table = table
+        self._standalone = False  # the transaction is one statement, without an end of its own
+        self._inserted = False
+        self._names = b"".join(bytes([len(n)]) + n + b"\0" for n in map(str.encode, table))
+        self._descriptions: dict[bytes, bytes] = {}  # by the table's ids in this file of the log
+
+    def entry(self, event: BinlogEvent) -> Entry | None:
+        """What an event does to the table, if anything.
+
+        Raises:
+            UnreadableError: from here on the log does not tell which rows were committed.
+        """
+        kind = event.kind
+        if kind in _WRITE_ROWS:
+            return self._inserts(event)
+        if kind in {_MARIADB_GTID, _GTID}:
+            return self._begins(event)
+        if kind == _QUERY:
+            return self._statement(*_query(event))
+        if kind in {_XID, _XA_PREPARE}:
+            committed = kind == _XID or event.body.read(1) != b"\0"  # in one phase
+            if self._inserted and not committed:
+                raise self._unreadable("they were inserted by a prepared transaction (XA)")
+            return Ends(committed)
+        if kind == _TABLE_MAP:
+            self._map(event)
+        elif kind == _ROTATE:  # a server that was restarted gives tables other ids
+            self._descriptions.clear()
+        elif kind not in _HARMLESS:
+            self._require_ignorable(event)
+        return None
+
+    def _map(self, event: BinlogEvent) -> None:
+        table_id = event.body.read(event.post_header)[:6]
+        rest = event.body.read(event.end - event.body.tell())
+        if rest.startswith(self._names):
+            self._descriptions[table_id] = rest[len(self._names) :]
+        else:
+            self._descriptions.pop(table_id, None)
+
+    def _inserts(self, event: BinlogEvent) -> Inserts | None:
+        description = self._descriptions.get(event.body.read(6))
+        if description is None:
+            return None
+        self._inserted = True
+        return Inserts(self._decoder.rows(event, description))
+
+    def _begins(self, event: BinlogEvent) -> Begins:
+        self._inserted = False
+        if event.kind == _MARIADB_GTID:
+            number, domain, flags = struct.unpack("<QIB", event.body.read(13))
+            self._standalone = bool(flags & _STANDALONE)
+            return Begins(Gtid.parse(f"{domain}-{event.server_id}-{number}"))
+        self._standalone = True  # MySQL says otherwise by the statement that follows
+        source, number = struct.unpack("<x16sQ", event.body.read(25))
+        return Begins(SourceGtid(str(uuid.UUID(bytes=source)), number))
+
+    def _statement(self, text: str, schema: str) -> Entry | None:
+        if text == "BEGIN" or text.startswith("XA START"):
+            self._standalone = False
+        if why := changes_unseen(text, schema, self._table):
+            raise UnreadableError(
+                f"journal {self._shown} {why}",
+                "see that `table` names the journal, run `bridge init`, then `bridge cursors "
+                "reanchor`: it publishes what the topics lack",
+                code="log-unreadable",
+            )
+        if self._standalone or text in {"COMMIT", "ROLLBACK"}:
+            return Ends(committed=text != "ROLLBACK")
+        if name := savepoint(text):
+            return Saves(name)
+        if name := undoes_to(text):
+            return Undoes(name)
+        if writes(text, schema, self._table[0]):
+            raise self._as_text(text.split(maxsplit=1)[0])
+        return None
+
+    def _require_ignorable(self, event: BinlogEvent) -> None:
+        kind = event.kind
+        if kind == _LOAD_DATA:
+            raise self._as_text("LOAD DATA")
+        if kind in _COMPRESSED:
+            if self._descriptions:
+                raise self._unreadable("they are compressed (log_bin_compress)")
+        elif kind == _COMPRESSED_TRANSACTION:
+            raise self._unreadable("a transaction is compressed (binlog_transaction_compression)")
+        elif kind == _INCIDENT:
+            raise self._unreadable("the server says that changes are missing in its log")
+        elif not event.flags & _IGNORABLE:
+            raise self._unreadable(f"the log has an event of the unknown type {kind}")
+
+    def _as_text(self, statement: str) -> BridgeError:
+        return self._unreadable(
+            f"a statement ({statement.upper()}) was logged as text, not as the rows that it wrote "
+            "(binlog_format)"
+        )
+
+    def _unreadable(self, why: str) -> BridgeError:
+        return UnreadableError(
+            f"journal {self._shown}: the binary log does not tell which rows were committed: {why}",
+            "see that it does not happen again, run `bridge init`, which makes a new beginning, "
+            "then `bridge cursors reanchor`: it publishes what the topics lack; or use `ordering: "
+            "gaps`",
+            code="log-unreadable",
+        )
+
+
+def _query(event: BinlogEvent) -> tuple[str, str]:
+    """Return the start of a statement, and the session's database."""
+    body = event.body
+    schema_length, status_length = _QUERY_HEADER.unpack_from(body.read(event.post_header))
+    body.seek(status_length, SEEK_CUR)
+    schema = body.read(schema_length + 1)[:-1]
+    text = body.read(min(event.end - body.tell(), WHOLE_BYTES))
+    return text.decode("utf-8", "replace"), schema.decode("utf-8", "replace")

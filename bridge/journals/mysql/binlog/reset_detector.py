@@ -1,0 +1,78 @@
+"""Noticing that the binary log was reset while no relay was looking.
+
+After a reset transactions are numbered anew. Once there are as many as before, the cursor's
+place is there again, and what was committed up to it would be left out. So the relay notes now and
+then what is at a place of the log, and looks when it comes back.
+"""
+
+import json
+import re
+
+from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.gtid_range import log_status
+from bridge.journals.mysql.db.identity import read_state, timeline, write_state
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.shared.witness import REANCHOR
+
+__all__ = ["NOTED_EVENT", "end_of_log", "note_event", "require_same_log"]
+
+NOTED_EVENT = "binlog_event"
+"""Key in `bridge_state` of what is at a place of the log."""
+
+Place = tuple[str, int]
+"""File and place in it."""
+
+
+def end_of_log(session: MysqlSession) -> Place:
+    """Where the next event will be written."""
+    file, place, *_ = log_status(session)
+    return file, int(place)
+
+
+def note_event(session: MysqlSession, reader: tuple[str, str], place: Place) -> None:
+    """Remember what was written at a place that was the log's end, if anything was."""
+    event = _event_at(session, place)
+    if event is not None:
+        noted = [timeline(session), *place, event]
+        write_state(session, reader, {NOTED_EVENT: json.dumps(noted)})
+
+
+def require_same_log(session: MysqlSession, reader: tuple[str, str], shown: str) -> None:
+    """Make sure that what was noted is still there, or was purged in the usual way.
+
+    Raises:
+        OperatorError: the log was reset.
+    """
+    noted = read_state(session, *reader).get(NOTED_EVENT)
+    if noted is None:
+        return
+    server, file, place, event = json.loads(noted)
+    if server != timeline(session):
+        return  # another server has another log, with the same transactions
+    files = [name for name, *_ in session.rows(load("binlog", "files"))]
+    if file in files:
+        if _event_at(session, (file, place)) == event:
+            return
+    elif all(_number(one) > _number(file) for one in files):
+        return
+    raise OperatorError(
+        f"journal {shown}: the binary log is another one: {event} is not in {file} at {place}",
+        f"it was reset; run `bridge init`, which makes a new beginning; {REANCHOR}",
+        code="log-lost",
+    )
+
+
+def _event_at(session: MysqlSession, place: Place) -> str | None:
+    file, at = place
+    statement = load("binlog", "event").format(place=int(at))
+    try:
+        found = session.rows(statement, {"file": file})
+    except OperatorError:  # no event begins there
+        return None
+    return str(found[0][5]) if found else None
+
+
+def _number(file: str) -> int:
+    digits = re.search(r"\d+$", file)
+    return int(digits[0]) if digits else 0

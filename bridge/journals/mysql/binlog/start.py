@@ -1,0 +1,164 @@
+"""Where the binary log begins to be read, and which events were there before.
+
+Nothing in a row tells when it was committed. So the keys of those that one snapshot shows are kept
+in `bridge_before`; all others are in the log behind the place that belongs to the snapshot.
+"""
+
+import json
+from collections.abc import Mapping, Sequence
+from itertools import islice
+
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BackfillPosition, BinlogPosition
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.mysql.binlog.backlog import rows_behind
+from bridge.journals.mysql.binlog.factory import open_log
+from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now
+from bridge.journals.mysql.binlog.reset_detector import NOTED_EVENT, require_same_log
+from bridge.journals.mysql.db.column_sql import stored_id
+from bridge.journals.mysql.db.identity import read_state, write_state
+from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.statements import MysqlStatements, load
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.witness import REANCHOR
+
+__all__ = [
+    "began_at",
+    "forget",
+    "give_up_beginning",
+    "renew_beginning",
+    "require_same_beginning",
+]
+
+BLOCK_ROWS = 10_000
+
+_BEGAN = "binlog_began"
+_GIVEN_UP = "binlog_given_up"
+"""Key under which it is said why the log cannot be read from the beginning on."""
+
+_ANY = PageLimits(max_rows=1_000, max_bytes=1_048_576)
+
+
+def began_at(session: MysqlSession, reader: tuple[str, str]) -> GtidState | None:
+    """The transactions before the beginning; None: there is none yet."""
+    found = read_state(session, *reader).get(_BEGAN)
+    return None if found is None else GtidState.parse(found)
+
+
+def give_up_beginning(session: MysqlSession, reader: tuple[str, str], why: str) -> None:
+    """Let the next `bridge init` make another one: this one leads to a place nobody can read."""
+    write_state(session, reader, {_GIVEN_UP: why})
+
+
+def renew_beginning(
+    session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
+) -> None:
+    """Begin at this moment, unless everything behind an earlier beginning can still be read."""
+    reader = table.reader or ("", "")
+    began = began_at(session, reader)
+    given_up = _GIVEN_UP in read_state(session, *reader)
+    was_reset = _was_reset(session, reader, table.table)
+    if was_reset:  # old cursors must not pass for places of this log, once it has grown
+        session.rows(load("state", "forget_witnesses"), _named(reader))
+    if began is None or given_up or was_reset or not _is_there(session, url, table, began):
+        forget(session, reader)
+        _take(session, url, table, sql)
+
+
+def _was_reset(session: MysqlSession, reader: tuple[str, str], shown: str) -> bool:
+    try:
+        require_same_log(session, reader, shown)
+    except OperatorError:
+        return True
+    return False
+
+
+def _is_there(session: MysqlSession, url: str, table: MysqlTable, began: GtidState) -> bool:
+    log = open_log(session, url, table, _ANY)
+    try:
+        log.check(BinlogPosition(began))
+    except OperatorError:
+        return False
+    finally:
+        log.close()
+    return True
+
+
+def _take(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements) -> None:
+    """What is there by now becomes the history. Broken off, it leaves no beginning."""
+    reader = table.reader or ("", "")
+    with connect(url, "looking for the history") as looking:
+        seen = end_now(looking)
+        _require_none_prepared(looking)
+        looking.rows("START TRANSACTION WITH CONSISTENT SNAPSHOT")
+        began = end_at_snapshot(looking)
+        _require_none_prepared(session)
+        if not session.is_mariadb:  # the snapshot lies somewhere between the two states
+            between = rows_behind(session, url, table, BinlogPosition(seen), began)
+            keys = ((stored_id(row.persistence_id), row.sequence_nr) for row in between)
+            while block := list(islice(keys, BLOCK_ROWS)):
+                _add_keys(session, reader, block)
+        _copy_keys(looking, session, sql, reader)
+    write_state(session, reader, {_BEGAN: str(began)})
+
+
+def require_same_beginning(
+    session: MysqlSession,
+    reader: tuple[str, str],
+    shard: int,
+    position: BackfillPosition,
+    began: GtidState,
+) -> None:
+    """Make sure that a shard goes on in the history that it has begun; note which one that is.
+
+    Raises:
+        OperatorError: another beginning was made since, and with it another history.
+    """
+    key = f"{_BEGAN}_{shard}"
+    if position.after is None:
+        write_state(session, reader, {key: str(began)})
+    elif read_state(session, *reader).get(key) != str(began):
+        raise OperatorError(
+            f"journal {reader[1]}: a new beginning was made while its history was being read",
+            REANCHOR,
+            code="log-lost",
+        )
+
+
+def forget(session: MysqlSession, reader: tuple[str, str]) -> None:
+    """Take a beginning back, and what was noted of the log."""
+    named = _named(reader)
+    for key in (_BEGAN, _GIVEN_UP, NOTED_EVENT):
+        session.rows(load("state", "forget"), {**named, "key": key})
+    while session.changed(load("binlog", "forget_before"), named) == BLOCK_ROWS:
+        pass
+
+
+def _require_none_prepared(session: MysqlSession) -> None:
+    """The rows of a prepared transaction are in the log before the place where it is committed."""
+    prepared = session.rows(load("fence", "prepared"))
+    if prepared:
+        raise SetupError(
+            f"MySQL: {len(prepared)} transactions are prepared (XA), and would be lost",
+            "end them (XA RECOVER lists them), and run the command again",
+            code="transaction-blocks",
+        )
+
+
+def _copy_keys(
+    looking: MysqlSession, session: MysqlSession, sql: MysqlStatements, reader: tuple[str, str]
+) -> None:
+    for block in looking.blocks(sql.get("binlog", "keys"), BLOCK_ROWS):
+        _add_keys(session, reader, block)
+
+
+def _add_keys(
+    session: MysqlSession, reader: tuple[str, str], keys: Sequence[Sequence[object]]
+) -> None:
+    session.rows(load("binlog", "add_before"), {**_named(reader), "keys": json.dumps(keys)})
+
+
+def _named(reader: tuple[str, str]) -> Mapping[str, object]:
+    app, journal = reader
+    return {"app": app, "journal": journal}

@@ -1,0 +1,105 @@
+"""A MySQL or MariaDB journal whose rows do not say when they were committed.
+
+The binary log says it of those behind the cursor. They are listed in a temporary table; what is not
+in there was committed before.
+"""
+
+import json
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Any, ClassVar
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.gtids import GtidState
+from bridge.core.model.positions import BackfillPosition, BinlogPosition, progress_key
+from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.backlog import rows_behind
+from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot
+from bridge.journals.mysql.binlog.start import began_at
+from bridge.journals.mysql.db.column_sql import stored_id
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource, state_in_history
+from bridge.journals.ports.verify import RowState, SourceEvent
+
+__all__ = ["BinlogSource"]
+
+_Raw = tuple[Any, ...]
+"""Persistence id, sequence number, tags, place in the log, time, 0, whether it is backfill, and
+the content."""
+
+
+class BinlogSource(MysqlSource):
+    """See :class:`bridge.journals.ports.verify.VerifySource`."""
+
+    _positions: ClassVar[tuple[type, ...]] = (BinlogPosition, BackfillPosition)
+
+    def __init__(
+        self,
+        url: str,
+        table: MysqlTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        super().__init__(url, table, cursor, max_payload_bytes)
+        self._url = url
+        self._listed_from: BinlogPosition | None = None
+        try:
+            self._list_behind(cursor)
+        except BaseException:
+            self.close()
+            raise
+
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
+        """See the port; every row, if the log from then on is gone."""
+        try:
+            self._list_behind(earlier)
+        except OperatorError:
+            return self.rows()
+        return super().rows_since(earlier)
+
+    def _begin(self) -> None:
+        """The list has to be there before the snapshot."""
+        self._session.rows(self._sql.get("binlog", "create_listed"))
+        super()._begin()
+        self._until = end_at_snapshot(self._session)
+
+    def _list_behind(self, cursor: Cursor | None) -> None:
+        """List what was committed behind a cursor, up to the snapshot."""
+        place = self._place(cursor)
+        before = self._listed_from
+        if before is not None and progress_key(place) >= progress_key(before):
+            return
+        rows = rows_behind(self._session, self._url, self._table, place, self._until)
+        while block := list(islice(rows, BLOCK_ROWS)):
+            keys = [
+                (stored_id(row[0]), row[1], GtidState.parse(str(row.place[0])).size, row.place[1])
+                for row in block
+            ]
+            self._session.rows(load("binlog", "list"), {"rows": json.dumps(keys)})
+        self._listed_from = place
+
+    def _place(self, cursor: Cursor | None) -> BinlogPosition:
+        position = cursor.position if cursor else None
+        if isinstance(position, BinlogPosition):
+            return position
+        began = began_at(self._session, self._table.reader or ("", ""))
+        return BinlogPosition(began or self._until)
+
+    def _raw(self, entities: Sequence[str] | None = None, **parts: str) -> Iterator[_Raw]:
+        if entities is None or entities:
+            yield from self._by_key("listed_events", entities, **parts)
+
+    def _state(self, cursor: Cursor | None, row: _Raw) -> int:
+        pid, seq, _, place, time, _, is_history = row[:7]
+        position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
+        if is_history:
+            if isinstance(origin, BinlogPosition):
+                return RowState.BEFORE_START
+            if isinstance(position, BinlogPosition):
+                return RowState.EXPECTED
+            return state_in_history(position, (pid, seq), time)
+        if not isinstance(position, BinlogPosition):
+            return RowState.PENDING
+        behind = place is not None and (1, *map(int, place.split())) > progress_key(position)
+        return RowState.PENDING if behind else RowState.EXPECTED

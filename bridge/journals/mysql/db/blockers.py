@@ -1,0 +1,37 @@
+"""Who may hold back rows that nobody can see yet."""
+
+from collections.abc import Sequence
+
+from bridge.journals.mysql.db.open_transactions import may_look
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.ports.health import Blocker
+
+__all__ = ["blockers"]
+
+
+def blockers(session: MysqlSession) -> Sequence[Blocker] | None:
+    """Open transactions that have changed rows, the oldest first; None if the user may not look.
+
+    The server does not tell which tables they have written to.
+    """
+    if not may_look(session):
+        return None
+    found = session.rows(load("catalog", "blockers"))
+    prepared = ", ".join(_shown(row[3]) for row in session.rows(load("fence", "prepared")))
+    return [
+        Blocker(
+            transaction=int(transaction),
+            pid=thread,
+            prepared=prepared if thread is None else None,
+            application=None,
+            user=user,
+            state=state,
+            age_s=float(age_s),
+        )
+        for transaction, thread, user, state, age_s in found
+    ]
+
+
+def _shown(transaction_id: bytes | str) -> str:
+    return transaction_id if isinstance(transaction_id, str) else transaction_id.decode("latin-1")

@@ -1,0 +1,132 @@
+"""What the tables of a MySQL journal look like, and what differs from what they must be."""
+
+from collections.abc import Iterator, Mapping
+
+from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn, unique_keys
+from bridge.journals.mysql.db.column_sql import MAX_ID_CHARACTERS
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.ports.findings import Finding, warning
+from bridge.layouts import Layout
+
+__all__ = ["has_unique_key", "lossy_columns", "merges_ids", "wrong_columns", "wrong_copies"]
+
+_TEXT = frozenset({"char", "varchar", "tinytext", "text", "mediumtext", "longtext"})
+_BYTES = frozenset({"blob", "mediumblob", "longblob", "varbinary"})
+_NUMBER = frozenset({"int", "bigint"})
+
+_EVENTS = {
+    "ordering": _NUMBER,
+    "persistence_id": _TEXT,
+    "sequence_nr": _NUMBER,
+    "event_type": _TEXT,
+    "content_type": _TEXT,
+    "payload": _BYTES,
+    "tags": _TEXT,
+    "metadata": _TEXT,
+    "timestamp_ms": _NUMBER,
+}
+_OUTBOX = {
+    "ordering": _NUMBER,
+    "persistence_id": _TEXT,
+    "sequence_nr": _NUMBER,
+    "payload": _BYTES,
+    "tags": _TEXT,
+    "timestamp": _NUMBER,
+    "event_type": _TEXT,
+    "metadata": _TEXT,
+}
+_IDS = _TEXT | INTEGER_TYPES | {"binary(16)", "enum", "uuid"}
+_TIMES = {
+    "ms": _NUMBER,
+    "s": _NUMBER | {"decimal", "double", "float"},
+    "time": frozenset({"datetime", "timestamp"}),
+}
+_ALL_OF_UNICODE = frozenset({"utf8mb4", "utf16", "utf16le", "utf32", "gb18030"})
+
+
+def wrong_columns(found: dict[str, MysqlColumn], table: MysqlTable) -> list[str]:
+    """What a journal lacks."""
+    if table.shape is not None:
+        return _wrong(found, _foreign(table.shape))
+    return [*_wrong(found, _EVENTS), *_wrong_ids(found)]
+
+
+def wrong_copies(found: dict[str, MysqlColumn]) -> list[str]:
+    """What the outbox lacks."""
+    return [*_wrong(found, _OUTBOX), *_wrong_ids(found)]
+
+
+def _foreign(shape: Layout) -> dict[str, frozenset[str]]:
+    """The columns that are read; where the set is empty any type will do."""
+    wanted = dict.fromkeys(shape.names, frozenset[str]())
+    wanted |= dict.fromkeys(shape.persistence_id, _IDS)
+    wanted[shape.payload] = _BYTES if shape.binary else _TEXT | {"json"}
+    if shape.sequence_nr:
+        wanted[shape.sequence_nr] = INTEGER_TYPES
+    if shape.timestamp:
+        wanted[shape.timestamp] = _TIMES[shape.time_format]
+    return wanted
+
+
+def _wrong(found: dict[str, MysqlColumn], wanted: Mapping[str, frozenset[str]]) -> list[str]:
+    wrong = []
+    for name, kinds in wanted.items():
+        column = found.get(name)
+        if column is None:
+            wrong.append(f"column {name}: no such column")
+        elif kinds and kinds.isdisjoint({column.kind, column.declared}):
+            wrong.append(f"column {name} is {column.kind}, not {' or '.join(sorted(kinds))}")
+    return wrong
+
+
+def _wrong_ids(found: dict[str, MysqlColumn]) -> list[str]:
+    ids = found.get("ordering")
+    if ids is None or ids.numbers_rows:
+        return []
+    return ["column ordering is not the AUTO_INCREMENT primary key"]
+
+
+def has_unique_key(session: MysqlSession, table: MysqlTable) -> bool:
+    """Return whether two rows cannot have one id and sequence number."""
+    shape = table.shape
+    if shape is None or shape.sequence_nr is None:
+        return True
+    key = {*shape.persistence_id, shape.sequence_nr}
+    return any(unique <= key for unique in unique_keys(session, table.table))
+
+
+def lossy_columns(found: Mapping[str, MysqlColumn], table: MysqlTable) -> Iterator[Finding]:
+    """Warn of column types that change a value, or allow one that would be parked."""
+    shape = table.shape
+    if shape is None:
+        return
+    for name, column in found.items():
+        if loss := _loss(name, column, shape, copied=table.install is not None):
+            yield warning(f"{table.table}: column {name} {loss[0]}", loss[1])
+
+
+def _loss(name: str, column: MysqlColumn, shape: Layout, *, copied: bool) -> tuple[str, str] | None:
+    if name == shape.timestamp and column.kind == "float":
+        return "is FLOAT, which rounds times by up to a minute", "use DATETIME(3) or DOUBLE"
+    if name == shape.payload and column.kind in {"json", "char"}:
+        lost = "trailing spaces" if column.kind == "char" else "key order, white space and digits"
+        return f"is {column.kind.upper()}, which does not keep {lost}", "use LONGTEXT"
+    if name == shape.payload and column.charset not in {None, *_ALL_OF_UNICODE}:
+        return (
+            f"has character set {column.charset}: the server refuses other characters, or "
+            "stores '?' for them",
+            "convert it to utf8mb4",
+        )
+    if name in shape.persistence_id and copied and column.length > MAX_ID_CHARACTERS:
+        return (
+            f"can hold ids of more than {MAX_ID_CHARACTERS} characters, whose events are parked",
+            "keep ids shorter",
+        )
+    return None
+
+
+def merges_ids(column: MysqlColumn) -> bool:
+    """Whether the column takes different ids for equal, such as `Order-1` and `order-1`."""
+    collation = None if column.kind == "enum" else column.collation
+    return collation is not None and not collation.endswith("_bin")

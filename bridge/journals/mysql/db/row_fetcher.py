@@ -1,0 +1,112 @@
+"""Pages of rows from statements that withhold large values."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from bridge.core.model.limits import EventLimits
+from bridge.core.model.rows import JournalRow
+from bridge.journals.mysql.db.catalog import columns, engine_of
+from bridge.journals.mysql.db.server import exact_collation
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements
+from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.row_mapper import RawRow, RowMaker
+
+__all__ = ["RowFetcher", "decoded", "reading_statements"]
+
+_PLACE = 9
+
+
+def reading_statements(
+    session: MysqlSession, table: MysqlTable, limits: PageLimits | None = None
+) -> MysqlStatements:
+    """Return the statements for the journal as it is now, and for pages within `limits`."""
+    inline = max(1024, 4 * limits.max_bytes // limits.max_rows) if limits else INLINE_BYTES
+    keyed = table.has_keys and engine_of(session, KEYS_TABLE) is not None
+    found = columns(session, table.table)
+    return MysqlStatements(table, exact_collation(session), inline, found, keyed=keyed)
+
+
+def decoded(data: bytes | None) -> str | None:
+    """Return a string that was selected as bytes, because drivers fail at invalid UTF-8."""
+    return None if data is None else data.decode("utf-8", "surrogateescape")
+
+
+class RowFetcher:
+    """Executes statements that select `{columns}` or `{history_columns}`, and makes pages.
+
+    The first place column is the row's `ordering`. For a row of the application's table it is NULL,
+    and a second place column may give the row's number in the sorted history.
+
+    Args:
+        make: the layout's own mapping.
+    """
+
+    def __init__(self, session: MysqlSession, make: RowMaker, statements: MysqlStatements) -> None:
+        self.make = make
+        self._session = session
+        self._sql = statements
+
+    def page(
+        self,
+        statement: str,
+        params: Mapping[str, object],
+        limits: PageLimits,
+        make: RowMaker | None = None,
+    ) -> tuple[list[JournalRow], bool]:
+        """Return the rows of a statement with a parameter ``limit``, and whether more follow."""
+        while True:
+            # One more than a page tells whether there are more.
+            found = self._session.rows(statement, {**params, "limit": limits.max_rows + 1})
+            rows, used = self._take(found, make or self.make, limits)
+            if len(rows) == used:  # else a row was deleted meanwhile
+                return rows, used < len(found)
+
+    def _take(
+        self, found: Sequence[RawRow], make: RowMaker, limits: PageLimits
+    ) -> tuple[list[JournalRow], int]:
+        inline = self._sql.inline_bytes
+        content: Content | None = None
+
+        def raw_rows() -> Iterator[RawRow]:
+            nonlocal content
+            for row in found:
+                pid, nr, payload, size, tags, time, kind, media, metadata = row[:_PLACE]
+                texts = 0
+                # Spelled out, because this runs for every event.
+                if tags is not None:
+                    texts, tags = len(tags), tags.decode("utf-8", "surrogateescape")
+                if kind is not None:
+                    texts, kind = texts + len(kind), kind.decode("utf-8", "surrogateescape")
+                if media is not None:
+                    texts, media = texts + len(media), media.decode("utf-8", "surrogateescape")
+                if metadata is not None:
+                    texts += len(metadata)
+                    metadata = None if metadata == b"{}" else decoded(metadata)
+                if size > inline or texts > inline:  # withheld, or cut short
+                    payload, content = None, self._content(row, limits.event)
+                    size, texts = content[:2] if content else (0, 0)
+                elif payload is None:
+                    content = Content(0, texts, None, tags, kind, media, metadata)
+                size += texts + len(pid)
+                yield (pid, nr, payload, size, tags, time, kind, media, metadata, *row[_PLACE:])
+
+        return take_page(raw_rows(), make, lambda _: content, limits)
+
+    def _content(self, raw: RawRow, limits: EventLimits) -> Content | None:
+        ordering, *number = raw[_PLACE:]
+        params: dict[str, Any]
+        if ordering is not None:
+            statement, params = self._sql.get("read", "content_by_id"), {"id": ordering}
+        elif number:
+            statement, params = self._sql.get("history", "content"), {"number": number[0]}
+        else:
+            statement, params = self._sql.for_entity("content_by_key", raw[0], raw[1], raw[1])
+        params |= {"payload_limit": limits.payload_bytes, "text_limit": limits.metadata_bytes}
+        found = self._session.rows(statement, params)
+        if not found:
+            return None
+        payload_bytes, text_bytes, payload, *texts = found[0]
+        return Content(int(payload_bytes), int(text_bytes), payload, *map(decoded, texts))

@@ -1,0 +1,220 @@
+"""Connections to MySQL and MariaDB, and the errors of their drivers as ours."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from functools import cached_property
+from importlib import import_module
+from typing import Any
+
+from sqlalchemy.engine import URL
+
+from bridge.drivers import mysql
+from bridge.drivers.engines import require_extra
+from bridge.drivers.extras import mysql_driver
+from bridge.drivers.failures import mark_reached, outage, was_reached
+from bridge.drivers.urls import sqlalchemy_url
+from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
+from bridge.redact import redact
+
+__all__ = ["LENIENT_MODE", "BusyError", "MysqlSession", "connect", "connect_options"]
+
+Rows = Sequence[tuple[Any, ...]]
+
+LENIENT_MODE = "SET SESSION sql_mode = 'NO_ENGINE_SUBSTITUTION'"
+"""A strict mode makes an odd value, such as a zero date, fail a statement that copies it. A trigger
+keeps the mode that it was created in."""
+
+_SETTINGS = (
+    # The only level at which a server whose binary log has statements lets everybody write.
+    "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+    LENIENT_MODE,
+    # The server's or the account's defaults must not cut a result short, or refuse a long scan.
+    "SET SESSION innodb_lock_wait_timeout = 5, sql_big_selects = 1, sql_safe_updates = 0,"
+    " sql_select_limit = 18446744073709551615, group_concat_max_len = 16777216,"
+    " max_sort_length = 8192",
+)
+
+_NOTHING_THERE = frozenset({1054, 1146})
+_READ_ONLY = frozenset({1290, 1792, 1836})
+_BUSY = frozenset({1205, 1213, 1317, 1969, 3024})
+_WRONG_PLACE = 1220  # in a file of the binary log
+
+
+class BusyError(UnavailableError):
+    """A statement has waited too long for a lock, or was interrupted; the session can go on."""
+
+
+class MysqlSession:
+    """One connection in autocommit, used by one thread at a time.
+
+    Args:
+        url: as SQLAlchemy reads it.
+        doing: what it is for, as errors say it.
+    """
+
+    def __init__(self, url: URL, doing: str) -> None:
+        self._url = url
+        self._doing = doing
+        self._key = url.render_as_string()
+        require_extra(url)
+        try:
+            self._driver: Any = url.get_dialect().import_dbapi()
+        except ImportError:
+            raise ConfigError(
+                f"the driver of {url.drivername} is not installed",
+                "install it, or write mysql+pymysql:// for the driver of the extra `mysql`",
+                code="extra-missing",
+            ) from None
+        options = {**connect_options(url), "charset": "utf8mb4", "autocommit": True}
+        with self._errors():
+            self._connection = mysql.connect(self._driver, options)
+        mark_reached(self._key)
+        self.id: int = self._connection.thread_id()
+
+    @cached_property
+    def version(self) -> str:
+        """What the server says; the greeting of a connection may be that of a proxy."""
+        return str(self.value("SELECT VERSION()"))
+
+    @property
+    def is_mariadb(self) -> bool:
+        """Else the server is MySQL."""
+        return "MariaDB" in self.version
+
+    def rows(self, statement: str, params: Mapping[str, object] | None = None) -> Rows:
+        """Execute a statement with ``%(name)s`` parameters; its rows, none of a command."""
+        with self._executed(statement, params) as cursor:
+            found: Rows = cursor.fetchall()
+            return found
+
+    def changed(self, statement: str, params: Mapping[str, object]) -> int:
+        """Execute a statement that changes rows; how many it has changed."""
+        with self._executed(statement, params) as cursor:
+            return int(cursor.rowcount)
+
+    def describe(self, statement: str) -> Rows:
+        """Return the names, types and widths of a query's columns."""
+        with self._executed(statement, None) as cursor:
+            return [(name, kind, width) for name, kind, _, width, *_ in cursor.description]
+
+    def blocks(
+        self, statement: str, size: int, params: Mapping[str, object] | None = None
+    ) -> Iterator[Rows]:
+        """Yield the rows of a query, `size` at a time; the session is busy until the last."""
+        streaming = import_module(f"{self._driver.__name__}.cursors").SSCursor
+        with self._executed(statement, params, streaming) as cursor:
+            while block := cursor.fetchmany(size):
+                yield block
+
+    def value(self, statement: str, params: Mapping[str, object] | None = None) -> Any:
+        """The first column of the only row."""
+        return self.rows(statement, params)[0][0]
+
+    @contextmanager
+    def transaction(self) -> Iterator[None]:
+        """One transaction; rolled back when its body fails."""
+        self.rows("START TRANSACTION")
+        try:
+            yield
+            self.rows("COMMIT")
+        except BaseException:
+            with self._errors():
+                self._connection.rollback()
+            raise
+
+    def interrupt(self) -> None:
+        """End the statement that another thread executes here."""
+        with MysqlSession(self._url, self._doing) as other:
+            other.rows(f"KILL QUERY {self.id}")
+
+    def close(self) -> None:
+        """Release the connection; a second call does nothing."""
+        if self._connection.open:
+            self._connection.close()
+
+    def __enter__(self) -> "MysqlSession":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @contextmanager
+    def _executed(
+        self, statement: str, params: Mapping[str, object] | None, kind: type | None = None
+    ) -> Iterator[Any]:
+        with self._errors(), closing(self._connection.cursor(kind)) as cursor:
+            cursor.execute(statement, params or {})
+            yield cursor
+
+    @contextmanager
+    def _errors(self) -> Iterator[None]:
+        """Turn errors of the driver into errors that say what the caller must do."""
+        try:
+            yield
+        except self._driver.Error as e:
+            raise _error(e, self._doing, self._driver, reached=was_reached(self._key)) from None
+
+
+def connect(url: str, doing: str) -> MysqlSession:
+    """Open a session for the reading side.
+
+    Args:
+        url: ``mysql://`` or ``mariadb://``: mysqlclient where it is installed, else PyMySQL.
+            ``mysql+pymysql://`` always takes that.
+        doing: what it is for, as errors say it.
+    """
+    session = MysqlSession(_with_driver(sqlalchemy_url(url, "the journal's URL")), doing)
+    try:
+        time_limit = "max_statement_time" if session.is_mariadb else "max_execution_time"
+        for setting in (f"SET SESSION {time_limit} = 0", *_SETTINGS):
+            session.rows(setting)
+    except BaseException:
+        session.close()
+        raise
+    return session
+
+
+def connect_options(url: URL) -> Mapping[str, Any]:
+    """Return the arguments for the driver that a URL names.
+
+    Raises:
+        ConfigError: an option has a value of the wrong type.
+    """
+    try:
+        return url.get_dialect()().create_connect_args(url)[1]
+    except (TypeError, ValueError) as e:
+        raise ConfigError(
+            f"MySQL: an option in the URL has a wrong value: {e}",
+            "correct what follows the question mark",
+        ) from None
+
+
+def _with_driver(url: URL) -> URL:
+    return url if "+" in url.drivername else url.set(drivername=f"mysql+{mysql_driver()}")
+
+
+def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError:
+    code = error.args[0] if error.args else None
+    what = f"MySQL: {doing}: {redact(str(error))}"
+    if found := mysql.connection_error(error, what, reached=reached):
+        return found
+    if code in _BUSY:
+        hint = "another transaction holds a lock: end it if this persists"
+        return BusyError(what, hint, code="database-unavailable")
+    if code in _NOTHING_THERE:
+        return SetupError(
+            what, "run `bridge init`, or correct database, table and layout", code="journal-unfit"
+        )
+    if code in _READ_ONLY:
+        return SetupError(
+            what,
+            "point the journal's url at the primary, which can be written to",
+            code="database-not-primary",
+        )
+    if code != _WRONG_PLACE and isinstance(
+        error, driver.OperationalError | driver.InterfaceError | driver.InternalError
+    ):
+        return outage(what)
+    return OperatorError(
+        what, "`bridge check --connect` inspects the journal", code="database-error"
+    )

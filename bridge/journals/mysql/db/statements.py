@@ -1,0 +1,167 @@
+"""The statements of this package, with the names of one journal filled in."""
+
+from collections.abc import Mapping
+
+from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX
+from bridge.journals.mysql.db.catalog import INTEGER_TYPES, MysqlColumn
+from bridge.journals.mysql.db.column_sql import (
+    MAX_ID_CHARACTERS,
+    RowExpressions,
+    fragment,
+    stand_in,
+)
+from bridge.journals.mysql.db.table import MysqlTable, quoted
+from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.typed_ids import integer_id, uuid_bytes
+from bridge.layouts import Layout, TagColumn
+
+__all__ = ["INLINE_BYTES", "MysqlStatements", "load"]
+
+INLINE_BYTES = 65_536
+"""A larger value is fetched alone, unless a page has room for many of them."""
+
+_OWN = Layout(
+    table="bridge_events",
+    persistence_id=("persistence_id",),
+    sequence_nr="sequence_nr",
+    payload="payload",
+    tags=TagColumn("tags", "json"),
+    binary=True,
+    timestamp="timestamp_ms",
+    time_format="ms",
+    event_type="event_type",
+    metadata="metadata",
+)
+
+
+def load(file: str, name: str) -> str:
+    """A statement that names no journal."""
+    return named_statements("bridge.journals.mysql", file)[name]
+
+
+class MysqlStatements:
+    """Fills in names.
+
+    `{journal}` is the table that applications write to, with our column names. Its `persistence_id`
+    compares byte by byte and has no index; `raw_id` and `raw_nr` are the table's own columns.
+
+    Args:
+        collation: one of utf8mb4 that compares byte by byte.
+        inline_bytes: the largest value that comes with its row.
+        columns: of the journal; needed by statements that read it.
+        keyed: events without sequence numbers are in `{journal}`, with those of `bridge_keys`.
+    """
+
+    def __init__(
+        self,
+        table: MysqlTable,
+        collation: str,
+        inline_bytes: int = INLINE_BYTES,
+        columns: Mapping[str, MysqlColumn] | None = None,
+        *,
+        keyed: bool = False,
+    ) -> None:
+        shape, columns = table.shape or _OWN, columns or {}
+        self.inline_bytes = inline_bytes
+        self._id_column = columns.get(shape.persistence_id[0])
+        row = RowExpressions(shape, columns, "raw", copied=table.reader is None)
+        is_unicode = fragment("is_unicode", text="CONVERT(persistence_id USING utf8mb4)")
+        exact = "journal.persistence_id"
+        fits = f"CHAR_LENGTH({exact}) <= {MAX_ID_CHARACTERS}"
+        is_enum = self._id_column is not None and self._id_column.kind == "enum"
+        self._values = {
+            "collation": collation,
+            "journal_table": quoted(table.table),
+            "read_table": quoted(table.read_table),
+            "exact_id": exact,
+            "stored_id": f"IF({fits}, {exact}, {stand_in(exact)})",
+            "read_id": f"IF({is_unicode}, persistence_id, {stand_in('persistence_id')})",
+            "paged_id": "persistence_id" if is_enum else "raw_id",  # an enum sorts by its index
+            "inline": str(inline_bytes),
+            "time": quoted(table.time_column),
+            "content_type": "content_type" if table.is_own else "NULL",
+            "copied_tags": load("source", "tags_copied") if table.tag_table else "tags",
+            "numbered": "NOT NULL" if shape.sequence_nr else "NULL",
+            **_sources(table, shape, row, collation, keyed=keyed),
+        }
+        self._values["app"], self._values["reader"] = table.reader or ("", "")
+        of_copy = {"id": self._values["read_id"], "tags": self._values["copied_tags"]}
+        of_row = {"id": exact, "tags": "tags"}
+        self._values |= {
+            "columns": self.get("read", "columns", **of_copy),
+            "history_columns": self.get("read", "columns", **of_row),
+            "content": self.get("read", "content", **of_copy),
+            "history_content": self.get("read", "content", **of_row),
+            "is_history": self.get("history", "is_before" if table.reader else "is_history"),
+            "was_purged": self.get("history", "was_purged"),
+            "history_rows": self.get("history", "rows"),
+        }
+
+    def get(self, file: str, name: str, **values: str) -> str:
+        """One statement; `values` are further texts that it needs."""
+        return self.fill(load(file, name), **values)
+
+    def fill(self, template: str, **values: str) -> str:
+        """A text with the same names in braces."""
+        return template.format(**self._values, **values)
+
+    def raw_id(self, persistence_id: str) -> object:
+        """Return the value of the journal's id column that is published as this id."""
+        column = self._id_column
+        if column is not None and column.kind in INTEGER_TYPES:
+            return integer_id(persistence_id)
+        return uuid_bytes(persistence_id) if column and column.is_binary_uuid else persistence_id
+
+    def for_entity(
+        self, name: str, persistence_id: str, first: int, last: int
+    ) -> tuple[str, dict[str, object]]:
+        """Return a statement of `read.sql` on a range of an entity's events, and its parameters."""
+        suffix = "stand_in" if persistence_id.startswith(STAND_IN_PREFIX) else "entity"
+        conditions = {
+            "of_entity": self.get("read", f"of_{suffix}"),
+            "rows_of_entity": self.get("read", f"rows_of_{suffix}"),
+        }
+        raw_id = self.raw_id(persistence_id)
+        params = {"pid": persistence_id, "raw_id": raw_id, "first": first, "last": last}
+        return self.get("read", name, **conditions), params
+
+
+def _sources(
+    table: MysqlTable, shape: Layout, row: RowExpressions, collation: str, *, keyed: bool
+) -> dict[str, str]:
+    """Return the journal as table expressions; each needs an alias after it."""
+    width = MAX_ID_BYTES if table.reader else MAX_ID_CHARACTERS  # a narrow type sorts faster
+    raw_id = row.column(shape.persistence_id[0])
+    number = row.column(shape.sequence_nr) if shape.sequence_nr else "0"
+    columns = {
+        "persistence_id": (
+            f"CONVERT(LEFT({row.persistence_id}, {width}) USING utf8mb4) COLLATE {collation}"
+        ),
+        "sequence_nr": f"COALESCE({row.number}, 0)",
+        "payload": row.payload,
+        "tags": row.tags,
+        table.time_column: row.time,
+        "event_type": row.text(shape.event_type),
+        "content_type": row.text("content_type" if table.is_own else None),
+        "metadata": row.metadata,
+        "moment": f"COALESCE({row.time}, 0)" if shape.timestamp else "0",
+        "is_event": row.is_event,
+        "raw_id": raw_id,
+        "raw_nr": number,
+        # Together these find the row by an index.
+        "row_key": row.column(shape.identity) if shape.identity else raw_id,
+        "row_nr": number,
+    }
+
+    def select(wanted: str, join: str = "", **more: str) -> str:
+        selected = ", ".join(f"{sql} AS {quoted(name)}" for name, sql in (columns | more).items())
+        return f"(SELECT {selected} FROM {quoted(table.table)} AS raw {join} WHERE {wanted})"
+
+    journal = select(row.is_event if shape.sequence_nr else "FALSE")
+    if keyed:
+        join = f"STRAIGHT_JOIN bridge_keys AS known ON known.event_key = {row.event_key}"
+        numbers = dict.fromkeys(("sequence_nr", "raw_nr", "moment"), "known.number")
+        journal = select(row.is_event, join, **numbers)
+    order = {"moment": row.column(shape.id)} if shape.id else {}
+    waiting = select(row.is_event, "", event_key=row.event_key, **order)
+    return {"journal": journal, "marked": select("TRUE"), "waiting": waiting}

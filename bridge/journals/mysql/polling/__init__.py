@@ -1,0 +1,1 @@
+"""Reading a MySQL and MariaDB journal by queries, and purging its outbox."""

@@ -1,0 +1,73 @@
+"""Notice changes that could hide rows, before a page moves the cursor past them."""
+
+import time
+from contextlib import suppress
+
+from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.mysql.db.identity import read_state
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import MysqlTable, quoted
+from bridge.journals.mysql.setup.inspect import require_fit
+from bridge.journals.mysql.setup.trigger_check import Triggers, has_uncopied
+from bridge.journals.shared.interruptions import RESTORE_TRIGGER, require_uninterrupted
+
+__all__ = ["OutboxWatch"]
+
+IDLE_PERIOD_S = 1.0
+"""Pause between two checks while no rows arrive."""
+
+
+class OutboxWatch:
+    """Inspects a journal with an outbox at first, and again when a table or trigger has changed.
+
+    Raises:
+        SetupError: the journal is not fit to be read.
+        OperatorError: its triggers were recreated.
+    """
+
+    def __init__(self, session: MysqlSession, table: MysqlTable) -> None:
+        self._session = session
+        self._table = table
+        self._next_s = 0.0
+        self._version = self._inspect()
+
+    def check(self, system: str, *, has_rows: bool) -> None:
+        """Raise unless the triggers have copied every row since the identifier was `system`."""
+        now_s = time.monotonic()
+        if not has_rows and now_s < self._next_s:
+            return
+        if self._current() != self._version:
+            version = self._inspect()
+            state = read_state(self._session, "", self._table.table)
+            require_uninterrupted(self._table.table, system, state)
+            self._version = version
+        self._next_s = now_s + IDLE_PERIOD_S
+
+    def _inspect(self) -> list[object]:
+        # The transaction's metadata locks keep out `init`, which drops a trigger to replace it.
+        with self._session.transaction():
+            version = self._current()
+            try:
+                require_fit(self._session, self._table)
+            except SetupError as unfit:
+                raise self._as_restore(unfit) from None
+            Triggers(self._session, self._table).record()
+        return version
+
+    def _as_restore(self, unfit: SetupError) -> BridgeError:
+        """Loading a dump recreates the triggers; that exits as every other restore does."""
+        with suppress(SetupError):
+            if cause := Triggers(self._session, self._table).recreation():
+                what = f"journal {self._table.table} may have been restored from a dump: {cause}"
+                return OperatorError(what, RESTORE_TRIGGER, code="database-changed")
+        return unfit
+
+    def _current(self) -> list[object]:
+        session, found = self._session, list[object]()
+        with suppress(SetupError):  # the inspection names what is missing
+            for name in self._table.triggers.values():
+                found.append(session.describe(f"SELECT * FROM {quoted(name)} LIMIT 0"))
+                found.append(set(session.rows(load("trigger", "version"), {"table": name})))
+            found.append(has_uncopied(session))
+        return found

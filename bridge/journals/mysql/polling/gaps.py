@@ -1,0 +1,256 @@
+"""A MySQL or MariaDB journal as the `gaps` ordering sees it."""
+
+import json
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.id_ranges import IdRange, IdRanges
+from bridge.core.model.positions import BackfillPosition
+from bridge.core.model.rows import JournalRow, RowKey
+from bridge.drivers.failures import not_connected
+from bridge.errors import BridgeError
+from bridge.journals.mysql.db.backfill import MysqlBackfill
+from bridge.journals.mysql.db.durability import make_durable
+from bridge.journals.mysql.db.id_holders import MysqlHorizon
+from bridge.journals.mysql.db.identity import IdentityKeeper, read_state, write_state
+from bridge.journals.mysql.db.open_transactions import TransactionList, may_look
+from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
+from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.statements import MysqlStatements
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.polling.catalog_watch import OutboxWatch
+from bridge.journals.mysql.polling.checkpoints import ClaimKeeper
+from bridge.journals.mysql.polling.purged_events import MysqlPurgedEvents
+from bridge.journals.mysql.setup.inspect import require_fit
+from bridge.journals.mysql.setup.unnumbered_events import warn_of_lost_rows
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.duplicate_filter import DuplicateFilter
+from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent, require_same_event
+from bridge.journals.shared.witness import new_token
+
+__all__ = ["WRITTEN_OUT", "MysqlDatabase"]
+
+WRITTEN_OUT = 100
+"""Ranges of missing ids that are conditions of the statement; more are a table in it."""
+
+_NEXT_ID = re.compile(r"\) ENGINE=.*? AUTO_INCREMENT=(\d+)")
+
+
+@dataclass(frozen=True)
+class _Open:
+    """A connection and what belongs to it."""
+
+    session: MysqlSession
+    sql: MysqlStatements
+    rows: RowFetcher
+    history: MysqlBackfill
+    transactions: TransactionList | None
+    watch: OutboxWatch | None
+
+
+class MysqlDatabase:
+    """See :class:`bridge.journals.gaps.database.GapsDatabase`.
+
+    Args:
+        relay: (app, journal) of the configuration.
+        url: address of the primary, with its database.
+        limits: bounds of a page; they decide which payloads are fetched alone.
+        token: makes witnesses; only tests give another one.
+        shard: whose witness is kept.
+        claims: see `bridge.journals.registry.open_journal`.
+    """
+
+    def __init__(
+        self,
+        relay: tuple[str, str],
+        url: str,
+        table: MysqlTable,
+        limits: PageLimits,
+        token: Callable[[], str] = new_token,
+        shard: int = 0,
+        claims: bool = True,
+    ) -> None:
+        self.shown = table.table
+        self._relay = relay
+        self._url = url
+        self._table = table
+        self._limits = limits
+        self._identity = IdentityKeeper(relay, table.table, token, shard)
+        claims = claims and table.install == "outbox"
+        self._claims = ClaimKeeper(relay, table.table, token) if claims else None
+        self._open: _Open | None = None
+        self._system = ""
+        self._last_row: SentinelEvent | None = None
+
+    def connect(self) -> None:
+        """See the protocol."""
+        session = connect(self._url, f"journal {self.shown}")
+        try:
+            self._open = self._prepare(session)
+        except BaseException:
+            session.close()
+            raise
+
+    def _prepare(self, session: MysqlSession) -> _Open:
+        watch = OutboxWatch(session, self._table) if self._table.install else None
+        if watch is None:
+            require_fit(session, self._table)
+        sql = reading_statements(session, self._table, self._limits)
+        rows = RowFetcher(session, self._table.row_maker, sql)
+        self._last_row = None
+        transactions = TransactionList(session) if may_look(session) else None
+        return _Open(session, sql, rows, MysqlBackfill(session, sql, rows), transactions, watch)
+
+    def history_beginning(self) -> BackfillPosition:
+        """Where the rows from before the installation begin."""
+        live = self._live()
+        warn_of_lost_rows(live.session, self._table)
+        return live.history.beginning()
+
+    def read_history(
+        self, position: BackfillPosition, limits: PageLimits
+    ) -> tuple[list[JournalRow], bool]:
+        """Rows from before the installation behind `position`, and whether there are more."""
+        page = self._live().history.read(position, limits)
+        self._watch(has_rows=True)
+        return page
+
+    def establish(self, cursor: Cursor | None) -> JournalIdentity:
+        """See the protocol."""
+        live = self._live()
+        identity = self._identity.establish(live.session, cursor.identity if cursor else None)
+        self._system = identity.system
+        if self._claims is not None:
+            self._claims.enter(live.session, identity.system, cursor)
+        return identity
+
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
+        """See the protocol."""
+        identity = self._identity.renew(self._live().session, committed)
+        self.make_durable()
+        return identity
+
+    def note(self) -> str | None:
+        """See the protocol."""
+        return read_state(self._live().session, *self._relay).get(SENTINEL_KEY)
+
+    def write_note(self, note: str) -> None:
+        """See the protocol."""
+        write_state(self._live().session, self._relay, {SENTINEL_KEY: note})
+
+    def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
+        """See the protocol."""
+        live = self._live()
+        return live.session.rows(live.sql.get("read", "newest"), {"limit": limit})
+
+    def handed_out(self) -> int | None:
+        """See the protocol; it may go down with a restart of the server."""
+        return None
+
+    def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
+        """See the protocol."""
+        live = self._live()
+        return live.session.rows(live.sql.get("read", "with_ids"), {"ids": json.dumps(ids)})
+
+    def highest(self) -> int:
+        """See the protocol."""
+        live = self._live()
+        definition = live.session.rows(live.sql.get("read", "definition"))[0][1]
+        found = _NEXT_ID.search(definition)
+        handed_out = int(found[1]) - 1 if found else 0
+        return max(handed_out, int(live.session.value(live.sql.get("read", "highest_row"))))
+
+    def increment(self) -> int:
+        """See the protocol."""
+        return int(self._live().session.value("SELECT @@GLOBAL.auto_increment_increment"))
+
+    def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
+        """See the protocol."""
+        live = self._live()
+        params = {"up_to": up_to, "limit": limit}
+        found = live.session.rows(live.sql.get("read", "newest_gaps"), params)
+        return [(int(first), int(last)) for first, last in found]
+
+    def read(
+        self, above: int, missing: IdRanges, limits: PageLimits
+    ) -> tuple[list[JournalRow], bool]:
+        """See the protocol."""
+        live = self._live()
+        params: dict[str, object] = {}
+        if len(missing.ranges) > WRITTEN_OUT:
+            params = {"above": above, "ranges": json.dumps(missing.ranges)}
+            statement = live.sql.get("read", "page_of_many")
+        else:
+            ranges = [f"ordering BETWEEN {first} AND {last}" for first, last in missing.ranges]
+            wanted = " OR ".join([f"ordering > {above}", *ranges])
+            statement = live.sql.get("read", "page", wanted=wanted)
+        rows, more = live.rows.page(statement, params, limits)
+        self._watch(has_rows=bool(rows))
+        if rows:
+            self._require_same_ids(rows[-1])
+        return rows, more
+
+    def read_entity(
+        self, persistence_id: str, first: int, last: int, limits: PageLimits
+    ) -> tuple[Sequence[JournalRow], bool]:
+        """See the protocol."""
+        live = self._live()
+        name = "entity" if self._table.install is None else "entity_outbox"
+        if self._table.is_unnumbered:  # its table need not have an index on the id
+            purged = live.sql.for_entity("entity_was_purged", persistence_id, first, last)
+            name = name if live.session.value(*purged) else "entity"
+        return live.rows.page(*live.sql.for_entity(name, persistence_id, first, last), limits)
+
+    def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
+        """See the protocol."""
+        live = self._live()
+        params = {"up_to": up_to, "limit": limit}
+        found = live.session.rows(live.sql.get("read", "recent"), params)
+        self._last_row = found[0] if found else None
+        return [RowKey(pid, nr) for id_, pid, nr in reversed(found) if id_ not in left_out]
+
+    def make_durable(self) -> None:
+        """See the protocol."""
+        make_durable(self._live().session, self._relay)
+
+    def repetitions(self) -> DuplicateFilter:
+        """Finds events that were purged before; it is made anew with each connection."""
+        live = self._live()
+        return DuplicateFilter(MysqlPurgedEvents(live.session, live.sql))
+
+    def take_fence(self) -> MysqlHorizon | None:
+        """See the protocol."""
+        live = self._live()
+        return MysqlHorizon(live.session, live.transactions) if live.transactions else None
+
+    def interrupt(self) -> None:
+        """See the protocol."""
+        live = self._open
+        if live is not None:
+            with suppress(BridgeError):
+                live.session.interrupt()
+
+    def close(self) -> None:
+        """See the protocol."""
+        if self._open is not None:
+            self._open.session.close()
+            self._open = None
+
+    def _watch(self, *, has_rows: bool) -> None:
+        if watch := self._live().watch:
+            watch.check(self._system, has_rows=has_rows)
+
+    def _require_same_ids(self, row: JournalRow) -> None:
+        """Stop if the table was recreated since the last page, and its ids began again."""
+        if self._last_row is not None:
+            for found in self.events_with([self._last_row[0]]):
+                require_same_event(self.shown, self._last_row, found)
+        self._last_row = (*row.place, *row[:2])
+
+    def _live(self) -> _Open:
+        if self._open is None:
+            raise not_connected(self.shown)
+        return self._open

@@ -1,0 +1,129 @@
+"""A MySQL or MariaDB journal as :class:`JournalHealth` describes it."""
+
+import json
+from collections.abc import Sequence
+from itertools import chain, islice
+from typing import Any
+
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
+from bridge.errors import OperatorError
+from bridge.journals.mysql.db.blockers import blockers
+from bridge.journals.mysql.db.identity import IdentityKeeper
+from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
+from bridge.journals.mysql.db.server import exact_collation
+from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.statements import MysqlStatements
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.polling.checkpoints import ClaimKeeper
+from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
+from bridge.journals.ports.outbox import CHECKPOINT_KEY
+from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.wrong_ordering import wrong_ordering
+
+__all__ = ["MysqlHealth"]
+
+_BEHIND_TIME = (
+    "(journal.moment, {exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s, %(after_2)s)"
+)
+_BEHIND_ENTITY = "({exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s)"
+
+
+class MysqlHealth:
+    """Looks at one journal table over a connection of its own.
+
+    Args:
+        url: address of the primary, with its database.
+    """
+
+    def __init__(self, app: str, name: str, url: str, table: MysqlTable) -> None:
+        self._url = url
+        self._table = table
+        self._relay = (app, name)
+        self._identity = IdentityKeeper(self._relay, table.table)
+        self._claims = ClaimKeeper(self._relay, table.table)
+        self._session: MysqlSession | None = None
+
+    def ping(self) -> None:
+        self._connected().value("SELECT 1")
+
+    def identity_problem(self, named: JournalIdentity) -> str | None:
+        """See the port."""
+        try:
+            self._identity.establish(self._connected(), named)
+        except OperatorError as e:
+            return e.what
+        return None
+
+    def purge_problem(self, position: Position) -> str | None:
+        """See the port."""
+        if self._table.install is None:
+            return None
+        return self._claims.problem(self._connected(), position)
+
+    def lag(self, position: Position | None, limit: int) -> Lag:
+        """See the port."""
+        session = self._connected()
+        statement, params = self._rows_behind(reading_statements(session, self._table), position)
+        rows, oldest_ms, newest_ms = session.rows(statement, {**params, "limit": limit})[0]
+        return Lag(rows, rows >= limit, oldest_ms, newest_ms)
+
+    def blockers(self) -> Sequence[Blocker] | None:
+        """See the port; transactions that have written elsewhere only are among them."""
+        return blockers(self._connected())
+
+    def outbox(self, limit: int) -> OutboxSize | None:
+        """See the port; the server's own idea of a table's size may be a day old."""
+        if self._table.install is None:
+            return None
+        session = self._connected()
+        sql = MysqlStatements(self._table, exact_collation(session))
+        rows = int(session.value(sql.get("health", "outbox_rows"), {"limit": limit}))
+        readers = session.rows(sql.get("health", "outbox_readers"), {"key": CHECKPOINT_KEY})
+        return OutboxSize(rows, rows >= limit, None, tuple(name for (name,) in readers))
+
+    def kept_log(self) -> RetainedLog | None:
+        """See the port."""
+        return None
+
+    def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
+        """See the port."""
+        session = self._connected()
+        has_ids = self._table.is_own or self._table.reader is None
+        name = "tag_lists" if has_ids else "some_tag_lists"
+        statement = reading_statements(session, self._table).get("health", name)
+        lists = session.rows(statement, {"rows": row_limit})
+        shape = self._table.shape
+        texts = filter(None, (decoded(data) for (data,) in lists))
+        found = chain.from_iterable(readable_tags(shape, text) for text in texts)
+        return sorted(islice(dict.fromkeys(found), tag_limit))
+
+    def close(self) -> None:
+        """See the port."""
+        if self._session is not None:
+            self._session.close()
+            self._session = None
+
+    def _connected(self) -> MysqlSession:
+        if self._session is None:
+            self._session = connect(self._url, f"looking at journal {self._table.table}")
+        return self._session
+
+    def _rows_behind(
+        self, sql: MysqlStatements, position: Position | None
+    ) -> tuple[str, dict[str, Any]]:
+        match position:
+            case None if self._table.install is None and self._table.reader is None:
+                return self._rows_behind(sql, GapsPosition(0))
+            case None:
+                return self._rows_behind(sql, BackfillPosition(by_entity=True))
+            case BackfillPosition(by_entity, after):
+                behind = "TRUE" if after is None else _BEHIND_ENTITY if by_entity else _BEHIND_TIME
+                params = {f"after_{i}": part for i, part in enumerate(after or ())}
+                file = "health" if self._table.reader is None else "binlog"
+                return sql.get(file, "behind_history", behind=sql.fill(behind)), params
+            case GapsPosition(highest, missing):
+                params = {"above": highest, "missing": json.dumps(missing.ranges)}
+                return sql.get("health", "behind_id"), params
+            case _:
+                raise wrong_ordering(self._table.table, position)

@@ -1,0 +1,281 @@
+"""A MySQL or MariaDB journal as one repeatable-read snapshot shows it."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, groupby
+from typing import Any, ClassVar
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
+from bridge.journals.mysql.db.catalog import INTEGER_TYPES, columns, engine_of
+from bridge.journals.mysql.db.identity import read_state
+from bridge.journals.mysql.db.row_fetcher import decoded
+from bridge.journals.mysql.db.server import exact_collation
+from bridge.journals.mysql.db.session import connect
+from bridge.journals.mysql.db.statements import MysqlStatements
+from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable, quoted
+from bridge.journals.mysql.setup.unnumbered_events import all_have_keys
+from bridge.journals.ports.verify import (
+    Numbers,
+    RowState,
+    SourceEvent,
+    source_event,
+    state_by_id,
+    text_of,
+)
+from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
+from bridge.journals.shared.verify_tags import tag_reader
+from bridge.journals.shared.wrong_ordering import wrong_ordering
+
+__all__ = ["BLOCK_ROWS", "MysqlSource", "state_in_history"]
+
+BLOCK_ROWS = 2_000
+"""Rows fetched at a time."""
+
+_MAX_WITH_ONE_KEY = 2_000
+_FILE = "verify"
+_AMONG = {"chosen": "persistence_id IN %(entities)s", "chosen_rows": "raw_id IN %(raw_ids)s"}
+
+_Raw = tuple[Any, ...]
+"""Persistence id, sequence number, tags, id, time, whether the row is gone, whether its copy was
+purged; the payload's digest in hex, type, and time in ms."""
+
+
+class MysqlSource:
+    """See :class:`bridge.journals.ports.verify.VerifySource`.
+
+    Args:
+        url: address of the primary; a replica may not have yet what is in the topics.
+        cursor: where the relay stands; None: it never committed anything.
+    """
+
+    _positions: ClassVar[tuple[type, ...]] = (GapsPosition, BackfillPosition)
+
+    def __init__(
+        self,
+        url: str,
+        table: MysqlTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        self._table = table
+        self.has_outbox = table.install is not None
+        self._read_tags = tag_reader(table.shape)
+        self._cursor = cursor
+        for position in (cursor.position, cursor.origin) if cursor else ():
+            if not isinstance(position, self._positions):
+                raise wrong_ordering(table.table, position)
+        self._session = connect(url, f"verifying journal {table.table}")
+        try:
+            found = columns(self._session, table.table)
+            self._sql = MysqlStatements(table, exact_collation(self._session), columns=found)
+            self._id_column = found.get(table.shape.persistence_id[0]) if table.shape else None
+            self._parts = self._fragments(max_payload_bytes)
+            self._begin()
+        except BaseException:
+            self._session.close()
+            raise
+
+    def _begin(self) -> None:
+        """Take the snapshot."""
+        self._session.rows("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
+
+    def rows(self) -> Iterator[SourceEvent]:
+        """See the port."""
+        return self._read(self._raw())
+
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
+        """See the port."""
+        position = earlier.position if earlier else None
+        if isinstance(position, GapsPosition) and not self._table.is_unnumbered:
+            left_out = position.left_out(position.highest + 1)
+            raw = self._by_id(after=left_out.ranges[0][0] - 1)
+        else:
+            raw = self._raw()
+        return self._read(row for row in raw if self._state(earlier, row) == RowState.PENDING)
+
+    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
+        """See the port."""
+        wanted = set(entities)
+        found = self._read(self._raw(_texts(entities)))
+        return (row for row in found if row.persistence_id in wanted)
+
+    def entities(self) -> Iterator[bytes]:
+        """See the port."""
+        return (
+            pid.encode()
+            for pid, _ in groupby(self._raw(digest="NULL"), key=lambda row: str(row[0]))
+        )
+
+    def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
+        """See the port."""
+        texts, wanted = _texts(entities), set(entities)
+        if not texts:
+            return
+        meta = f"{self._table.table}_meta"
+        with_meta = self._table.layout == "actor-ts" and engine_of(self._session, meta) is not None
+        with_marks = self._table.shape is not None and self._table.shape.skip is not None
+        name = "kept_with_meta" if with_meta else "kept_with_marks" if with_marks else "kept"
+        statement = self._sql.get(_FILE, name, meta=quoted(meta), **_AMONG)
+        for pid, first in self._session.rows(statement, self._among(texts)):
+            if pid.encode() in wanted:
+                yield pid.encode(), int(first)
+
+    def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
+        """See the port."""
+        texts, wanted = _texts(entities), set(entities)
+        if self._table.install is None or not texts:
+            return
+        name = "purged" if with_rows else "purged_and_deleted"
+        statement = self._sql.get(_FILE, name, **_AMONG)
+        for pid, first, last in self._session.rows(statement, self._among(texts)):
+            if pid.encode() in wanted:
+                yield pid.encode(), int(first), int(last)
+
+    def close(self) -> None:
+        """See the port."""
+        self._session.close()
+
+    def _fragments(self, max_payload_bytes: int | None) -> dict[str, str]:
+        """Return the parts that the statements for rows have in common."""
+
+        def text(value: str) -> str:
+            return self._sql.get(_FILE, "text", value=value, max_bytes=str(MAX_TEXT_BYTES))
+
+        keyed = self._table.has_keys and engine_of(self._session, KEYS_TABLE) is not None
+        digest = self._sql.get(_FILE, "digest", max_bytes=str(max_payload_bytes))
+        return {
+            "tag_bytes": text("tags"),
+            "copied_tag_bytes": text(self._sql.fill("{copied_tags}")),
+            "type_bytes": text("event_type"),
+            "digest": "NULL" if max_payload_bytes is None else digest,
+            "keys_table": KEYS_TABLE if keyed else self._sql.get(_FILE, "no_keys"),
+            "native_id": self._id_as_in_journal(),
+        }
+
+    def _read(self, rows: Iterable[_Raw]) -> Iterator[SourceEvent]:
+        for row in rows:
+            pid, seq, tags, _, _, gone, _, digest, kind, time, *_ = row
+            known = None if len(tags or b"") > MAX_TEXT_BYTES else self._read_tags(decoded(tags))
+            content = None
+            if digest is not None and not gone and len(kind or b"") <= MAX_TEXT_BYTES:
+                text = digest if isinstance(digest, str) else digest.decode()
+                content = row_content(self._table.shape, bytes.fromhex(text), decoded(kind), time)
+            state = self._state(self._cursor, row)
+            yield source_event((pid, seq or 0), known, state, content, gone=bool(gone))
+
+    def _raw(self, entities: Sequence[str] | None = None, **parts: str) -> Iterator[_Raw]:
+        """Return every row, or those of some entities and of others that compare as equal.
+
+        Args:
+            parts: replace those of `_fragments`.
+        """
+        if entities is not None and not entities:
+            return
+        if self._table.install is None:
+            yield from self._by_id(0, entities, **parts)
+        elif self._table.is_unnumbered:
+            yield from self._unnumbered(entities, **parts)
+        else:
+            yield from self._by_key("journal", entities, **parts)
+            yield from (row for row in self._by_id(0, entities, digest="NULL") if row[5])
+
+    def _by_key(self, name: str, entities: Sequence[str] | None, **parts: str) -> Iterator[_Raw]:
+        """Return the rows of the journal that have a usable key."""
+
+        def statement(keys: str) -> str:
+            condition = self._sql.get(_FILE, keys)
+            page = self._statement("page_by_key", entities, keys=condition, **parts)
+            return self._statement(name, entities, page=page)
+
+        after, at = statement("after_key"), statement("at_key")
+        params = {"pid": None, "seq": 0, "limit": BLOCK_ROWS, **self._among(entities or ())}
+        while True:
+            found = self._session.rows(after, params)
+            yield from found
+            if len(found) < BLOCK_ROWS:
+                return
+            params |= {"pid": self._sql.raw_id(found[-1][0]), "seq": found[-1][1]}
+            # The page may have ended between two rows with one key.
+            same_key = self._session.rows(at, {**params, "limit": _MAX_WITH_ONE_KEY})
+            yield from (Counter(same_key) - Counter(found)).elements()
+
+    def _by_id(
+        self, after: int, entities: Sequence[str] | None = None, **parts: str
+    ) -> Iterator[_Raw]:
+        """Return the rows with an id greater than `after`."""
+        name = "events" if self._table.install is None else "copies"
+        statement = self._statement(name, entities, **parts)
+        params = {"after": after, "limit": BLOCK_ROWS, **self._among(entities or ())}
+        while True:
+            found = self._session.rows(statement, params)
+            yield from found
+            if len(found) < BLOCK_ROWS:
+                return
+            params["after"] = found[-1][3]
+
+    def _unnumbered(self, entities: Sequence[str] | None, **parts: str) -> Iterator[_Raw]:
+        """Return rows and copies; a further column says that a row's identity is unknown."""
+
+        def stream(name: str) -> Iterator[_Raw]:
+            statement, params = (
+                self._statement(name, entities, **parts),
+                self._among(entities or ()),
+            )
+            return chain.from_iterable(self._session.blocks(statement, BLOCK_ROWS, params))
+
+        state = read_state(self._session, "", self._table.table)
+        listed = all_have_keys(self._session, self._table, state)
+        yield from ((*row[:-1], row[-1] or not listed) for row in stream("unnumbered"))
+        yield from stream("unnumbered_copies")
+
+    def _statement(self, name: str, entities: Sequence[str] | None, **parts: str) -> str:
+        chosen = dict.fromkeys(_AMONG, "TRUE") if entities is None else _AMONG
+        return self._sql.get(_FILE, name, **(self._parts | chosen | parts))
+
+    def _among(self, entities: Sequence[str]) -> dict[str, object]:
+        return {"entities": entities, "raw_ids": [self._sql.raw_id(one) for one in entities]}
+
+    def _state(self, cursor: Cursor | None, row: _Raw) -> int:
+        return _state_by_id(cursor, row)
+
+    def _id_as_in_journal(self) -> str:
+        """The id of a copy in the journal's own character set and collation."""
+        column, text = self._id_column, "copied.persistence_id"
+        if column is not None and column.is_binary_uuid:
+            return f"UNHEX(REPLACE({text}, '-', ''))"
+        if column is not None and column.kind in INTEGER_TYPES:
+            return f"CAST({text} AS {'UNSIGNED' if 'unsigned' in column.declared else 'SIGNED'})"
+        if column is None or column.collation is None:
+            return text
+        return f"CONVERT({text} USING {column.charset}) COLLATE {column.collation}"
+
+
+def _texts(entities: Sequence[bytes]) -> list[str]:
+    return [text for one in entities if (text := text_of(one)) is not None]
+
+
+def _state_by_id(cursor: Cursor | None, row: _Raw) -> int:
+    """State of a row as `cursor` tells it; one without an id is from before the installation."""
+    pid, seq, _, id_, time, _, purged = row[:7]
+    if seq is None:
+        return RowState.UNIDENTIFIED if row[-1] else RowState.NOT_COPIED
+    position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
+    if id_ is not None:
+        return state_by_id(id_, position, origin)
+    if isinstance(position, GapsPosition):
+        # Only a relay that was to begin at its start has never looked at the history.
+        never_meant = isinstance(origin, GapsPosition)
+        if never_meant:
+            return RowState.BEFORE_START
+        return RowState.PURGED if purged else RowState.EXPECTED
+    return state_in_history(position, (pid, seq), time)
+
+
+def state_in_history(position: Position | None, key: tuple[str, int], time: int) -> int:
+    """State of a row of the history, by a position that is not behind it."""
+    if not isinstance(position, BackfillPosition) or position.after is None:
+        return RowState.PENDING
+    place = key if position.by_entity else (time, *key)
+    # The database sorts by code points, as Python does.
+    return RowState.EXPECTED if place <= position.after else RowState.PENDING

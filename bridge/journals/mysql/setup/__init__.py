@@ -1,0 +1,1 @@
+"""`bridge init`, `bridge check` and `bridge uninstall` for MySQL and MariaDB."""

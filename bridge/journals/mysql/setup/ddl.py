@@ -1,0 +1,160 @@
+"""The statements of an installation and of its removal."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from bridge.journals.mysql.binlog.checks import log_rights
+from bridge.journals.mysql.db.catalog import columns
+from bridge.journals.mysql.db.column_sql import literal
+from bridge.journals.mysql.db.server import exact_collation
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import MysqlStatements, load
+from bridge.journals.mysql.db.table import (
+    BEFORE_TABLE,
+    KEYS_TABLE,
+    PURGED_TABLE,
+    STATE_TABLE,
+    TAGS_TABLE,
+    MysqlTable,
+    quoted,
+)
+from bridge.journals.ports.outbox import CHECKPOINT_KEY
+
+__all__ = ["Ddl", "MysqlStep"]
+
+_STATE_RIGHTS = "SELECT, INSERT, UPDATE"
+
+
+@dataclass(frozen=True)
+class MysqlStep:
+    """One statement.
+
+    Attributes:
+        text: as it is executed, with ``%%`` for a percent sign.
+        on_journal: it needs the journal to itself for a moment.
+        may_fail: its purpose may be reached already.
+    """
+
+    text: str
+    on_journal: bool = False
+    may_fail: bool = False
+
+    @property
+    def shown(self) -> str:
+        """The statement as it can be pasted into a client."""
+        return self.text.replace("%%", "%")
+
+
+class Ddl:
+    """Makes the statements for one journal in the session's database."""
+
+    def __init__(self, session: MysqlSession, table: MysqlTable) -> None:
+        self._table = table
+        self._to_see = "PROCESS" if session.is_mariadb else "PROCESS, XA_RECOVER_ADMIN"
+        self._to_read_log = ", ".join(log_rights(session))
+        found = columns(session, table.table)
+        self.statements = MysqlStatements(table, exact_collation(session), columns=found)
+
+    def tables(self) -> list[MysqlStep]:
+        """Return the statements that create our tables, unless they exist."""
+        table = self._table
+        needed = {
+            "state": True,
+            "before": table.reader is not None,
+            "events": table.is_own,
+            "outbox": table.install is not None,
+            "purged": table.install is not None,
+            "tags": table.tag_table is not None,
+            "keys": table.has_keys,
+        }
+        return [self._own(f"create_{name}") for name, wanted in needed.items() if wanted]
+
+    def lock(self) -> MysqlStep:
+        """Return the statement that keeps writers and relays waiting until UNLOCK TABLES."""
+        tags = self._table.tag_table
+        more = [f"{quoted(tags.table)} WRITE"] if tags else []
+        if self._table.has_keys:
+            more += [f"{KEYS_TABLE} WRITE", f"{KEYS_TABLE} AS known READ"]
+        text = self.statements.get("install", "lock", more="".join(f", {one}" for one in more))
+        return MysqlStep(text, on_journal=True)
+
+    def drop_trigger(self, name: str, *, locked: bool = False) -> MysqlStep:
+        """Return the statement that drops a trigger; `locked`: its table is locked already."""
+        text = self.statements.get("install", "drop_trigger", trigger=name)
+        return MysqlStep(text, on_journal=not locked)
+
+    def removal(self) -> list[MysqlStep]:
+        """What `bridge uninstall` executes, without what concerns `bridge_state`."""
+        table = MysqlStep(self.statements.get("install", "drop_read_table"))
+        if self._table.install is None:
+            return [table] if self._table.is_own else []
+        triggers = [self.drop_trigger(name) for name in reversed(self._table.triggers)]
+        keys = [MysqlStep(load("install", "drop_keys"))] if self._table.is_unnumbered else []
+        tags = [MysqlStep(load("install", "drop_tags"))] if self._table.tag_table else []
+        return [*triggers, *tags, *keys, MysqlStep(load("install", "drop_purged")), table]
+
+    def drop_state(self) -> MysqlStep:
+        """For when nothing is left in it."""
+        return MysqlStep(load("install", "drop_state"))
+
+    def forgetting(self, relay: tuple[str, str]) -> list[MysqlStep]:
+        """Takes a journal's rows out of `bridge_state`, and what was claimed of its outbox."""
+        steps = [
+            MysqlStep(
+                f"DELETE FROM {STATE_TABLE} WHERE app = '{app}' AND journal = {literal(journal)}"
+            )
+            for app, journal in (("", self._table.table), relay)
+        ]
+        if self._table.install:
+            steps.append(MysqlStep(f"DELETE FROM {STATE_TABLE} WHERE `key` = '{CHECKPOINT_KEY}'"))
+        return steps
+
+    def forgetting_history(self) -> list[str]:
+        """Takes back the keys that were kept for a reader of the binary log, as text."""
+        app, journal = self._table.reader or ("", "")
+        return [
+            f"DELETE FROM {BEFORE_TABLE} WHERE app = '{app}' AND journal = '{journal}'",
+            f"{load('binlog', 'drop_before')} -- only if it is empty",
+        ]
+
+    def grants(self, account: str | None) -> list[MysqlStep]:
+        """What a relay needs that connects as `account`."""
+        if account is None:
+            return []
+        to = f"TO {_account(account)}"
+        on_tables = [f"GRANT {rights} ON {name} {to}" for name, rights in self._rights()]
+        temporary = f"GRANT CREATE TEMPORARY TABLES ON * {to}"
+        rights = self._to_read_log if self._table.reader else self._to_see
+        return [MysqlStep(text) for text in (*on_tables, temporary, f"GRANT {rights} ON *.* {to}")]
+
+    def revocation(self, account: str | None) -> list[MysqlStep]:
+        """Takes back the rights on tables; those on the server may serve something else."""
+        if account is None:
+            return []
+        return [
+            MysqlStep(f"REVOKE {rights} ON {name} FROM {_account(account)}", may_fail=True)
+            for name, rights in self._rights()
+        ]
+
+    def _rights(self) -> Sequence[tuple[str, str]]:
+        table = self._table
+        state = (quoted(STATE_TABLE), _STATE_RIGHTS)
+        if table.install is None:
+            before = [(quoted(BEFORE_TABLE), "SELECT")] if table.reader else []
+            return [(quoted(table.table), "SELECT"), state, *before]
+        # Without TRIGGER the relay could not see whether the trigger is there.
+        journals = [(quoted(name), "SELECT, TRIGGER") for name in table.triggers.values()]
+        outbox = (quoted(table.read_table), "SELECT, DELETE")
+        tags = [(quoted(TAGS_TABLE), "SELECT, DELETE")] if table.tag_table else []
+        keys = [(quoted(KEYS_TABLE), "SELECT")] if table.has_keys else []
+        purged = (quoted(PURGED_TABLE), "SELECT, INSERT, UPDATE")
+        return [*journals, *tags, *keys, outbox, purged, state]
+
+    def _own(self, name: str) -> MysqlStep:
+        return MysqlStep(self.statements.get("bridge", name))
+
+
+def _account(account: str) -> str:
+    """``user``, ``role`` or ``user@host`` as SQL text."""
+    name, at, host = account.rpartition("@")
+    return f"{literal(name)}@{literal(host)}" if at else literal(account)

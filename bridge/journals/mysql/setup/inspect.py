@@ -1,0 +1,131 @@
+"""Is a database prepared for the relay, and does the user have what the relay needs?"""
+
+from collections.abc import Callable, Iterator
+
+from bridge.errors import SetupError, shortened
+from bridge.journals.mysql.binlog.checks import check_log
+from bridge.journals.mysql.db.catalog import MysqlColumn, columns, engine_of
+from bridge.journals.mysql.db.durability import log_positions
+from bridge.journals.mysql.db.id_holders import replication_runs
+from bridge.journals.mysql.db.open_transactions import may_look
+from bridge.journals.mysql.db.required_columns import (
+    has_unique_key,
+    lossy_columns,
+    merges_ids,
+    wrong_columns,
+    wrong_copies,
+)
+from bridge.journals.mysql.db.server import check_server, server_variables
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import (
+    BEFORE_TABLE,
+    PURGED_TABLE,
+    STATE_TABLE,
+    TAGS_TABLE,
+    MysqlTable,
+    quoted,
+)
+from bridge.journals.mysql.setup.trigger_check import Triggers
+from bridge.journals.mysql.setup.unnumbered_events import check_keys
+from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
+from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
+
+__all__ = ["inspect", "require_fit"]
+
+_INIT = "run `bridge init`"
+
+
+def inspect(session: MysqlSession, table: MysqlTable) -> Inspection:
+    """Look at everything that the relay depends on, as the current user; changes nothing."""
+    return Inspection(tuple(_findings(session, table)))
+
+
+def require_fit(session: MysqlSession, table: MysqlTable) -> None:
+    """Raise `SetupError` if the inspection finds an error."""
+    if errors := inspect(session, table).errors:
+        raise SetupError("; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit")
+
+
+def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
+    tells_flushed = log_positions(session) is not None
+    yield from check_server(server_variables(session), tells_flushed=tells_flushed)
+    if table.reader is None:
+        yield from _check_sight(session)
+    else:
+        yield from _check_not_replica(session)
+        yield from check_log(session, table)
+        if engine_of(session, BEFORE_TABLE) is None:
+            yield error(f"table {BEFORE_TABLE} does not exist", _INIT)
+    if engine_of(session, STATE_TABLE) is None:
+        yield error(f"table {STATE_TABLE} does not exist", _INIT)
+    ids = table.shape.persistence_id[0] if table.shape else "persistence_id"
+    yield from _check_table(session, table.table, ids, lambda found: wrong_columns(found, table))
+    yield from _check_columns(session, table)
+    if table.install is not None:
+        yield from _check_table(session, table.read_table, "persistence_id", wrong_copies)
+        for name in (PURGED_TABLE, *([TAGS_TABLE] if table.tag_table else [])):
+            if engine_of(session, name) is None:
+                yield error(f"table {name} does not exist", _INIT)
+        triggers = Triggers(session, table)
+        yield from check_keys(session, table, triggers)
+        yield from triggers.findings()
+    elif table.reader is None and not wrong_columns(columns(session, table.table), table):
+        yield from _check_compaction(session, table)
+
+
+def _check_sight(session: MysqlSession) -> Iterator[Finding]:
+    yield from _check_not_replica(session)
+    if not may_look(session):
+        yield warning(
+            "the relay's user may not see other sessions' transactions: ids of events that were "
+            "rolled back are looked for again and again, until there are too many of them",
+            "GRANT PROCESS ON *.* to it, on MySQL XA_RECOVER_ADMIN as well",
+        )
+
+
+def _check_not_replica(session: MysqlSession) -> Iterator[Finding]:
+    if replication_runs(session):
+        yield error(
+            "the server is a replica: transactions that are open on its primary cannot be seen",
+            "point the journal's url at the primary",
+        )
+
+
+def _check_table(
+    session: MysqlSession,
+    name: str,
+    id_column: str,
+    wrong: Callable[[dict[str, MysqlColumn]], list[str]],
+) -> Iterator[Finding]:
+    engine = engine_of(session, name)
+    if engine is None:
+        yield error(f"table {name} does not exist", _INIT)
+        return
+    if engine != "InnoDB":
+        yield error(f"table {name} is in {engine}, which has no transactions", "move it to InnoDB")
+    found = columns(session, name)
+    for problem in wrong(found):
+        yield error(f"{name}: {problem}", "correct layout and table, or fix the table")
+    ids = found.get(id_column)
+    if ids is not None and merges_ids(ids):
+        yield warning(
+            f"{name}: collation {ids.collation} takes ids for equal that differ in case or accents "
+            "only: to the application they are one entity, to bridge they are two",
+            "let the application use ids that differ otherwise",
+        )
+
+
+def _check_compaction(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
+    statement = load("catalog", "cut_entity").format(journal=quoted(table.table))
+    found = session.rows(statement, {"limit": LOOKED_AT})
+    if found:
+        entity = shortened(repr(found[0][0]))
+        yield compacted(table.table, f"entity {entity} begins with event {found[0][1]}")
+
+
+def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
+    shape, found = table.shape, columns(session, table.table)
+    yield from lossy_columns(found, table)
+    if found and shape and not has_unique_key(session, table):
+        yield no_unique_key(table.table, (*shape.persistence_id, str(shape.sequence_nr)))

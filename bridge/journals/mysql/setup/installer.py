@@ -1,0 +1,173 @@
+"""The installer port for MySQL and MariaDB: a connection of its own for each call."""
+
+import json
+import random
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from bridge.errors import SetupError
+from bridge.journals.mysql.binlog.checks import check_log
+from bridge.journals.mysql.binlog.start import forget, renew_beginning
+from bridge.journals.mysql.db.catalog import columns, engine_of
+from bridge.journals.mysql.db.identity import read_state, write_state
+from bridge.journals.mysql.db.required_columns import has_unique_key, wrong_columns
+from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import BEFORE_TABLE, STATE_TABLE, MysqlTable
+from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
+from bridge.journals.mysql.setup.inspect import inspect
+from bridge.journals.mysql.setup.lock_retry import execute
+from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
+from bridge.journals.mysql.setup.trigger_check import Triggers
+from bridge.journals.mysql.setup.unnumbered_events import record_keys
+from bridge.journals.ports.findings import Inspection, duplicate_key
+from bridge.journals.shared.lock_retry import LockRetry, random_pause
+from bridge.journals.shared.witness import new_token
+
+__all__ = ["MysqlInstaller"]
+
+LOCK_LIMIT_S = 60.0
+"""How long the lock on the journal is tried for."""
+
+_INSTALLED_TIME = "installed_time"
+_UNLOCK = MysqlStep(load("install", "unlock"))
+
+
+class MysqlInstaller:
+    """See :class:`bridge.journals.ports.journal.Installer`."""
+
+    def __init__(self, app: str, name: str, url: str, table: MysqlTable) -> None:
+        self._relay = (app, name)
+        self._url = url
+        self._table = table
+        self._patience = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
+
+    def plan(self, relay_role: str | None) -> Sequence[str]:
+        """See the port."""
+        with self._connection() as (session, ddl):
+            self._precheck(session, ddl)
+            change = TriggerChange(session, self._table, ddl)
+            locked = [ddl.lock(), *change.steps(), _UNLOCK] if change.needs_lock else change.steps()
+            steps = [*change.preparation(), *ddl.tables(), *locked, *ddl.grants(relay_role)]
+            return [step.shown for step in steps]
+
+    def install(self, relay_role: str | None) -> None:
+        """See the port."""
+        with self._connection() as (session, ddl):
+            self._precheck(session, ddl)
+            change = TriggerChange(session, self._table, ddl)
+            steps = change.steps()  # refuses what cannot work before anything is touched
+            self._execute(session, [*change.preparation(), *ddl.tables()])
+            if change.needs_lock:
+                self._execute(session, [ddl.lock()])
+                # Others may have written since the first look.
+                steps = [*TriggerChange(session, self._table, ddl, change.cause).steps(), _UNLOCK]
+            self._execute(session, [*steps, *ddl.grants(relay_role)])
+            self._record(session, ddl)
+            if self._table.reader is not None:
+                renew_beginning(session, self._url, self._table, ddl.statements)
+
+    def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
+        """See the port; `bridge_state` goes only when nothing else is in it."""
+        with self._connection() as (_, ddl):
+            kept = "" if drop_events or not self._table.is_own else " -- only if it is empty"
+            before = [step.shown for step in ddl.revocation(relay_role)]
+            tables = [step.shown for step in ddl.removal()]
+            after = [step.shown for step in (*ddl.forgetting(self._relay), ddl.drop_state())]
+            if self._table.reader is not None:
+                before += ddl.forgetting_history()
+            return [*before, *tables[:-1], *(text + kept for text in tables[-1:]), *after]
+
+    def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
+        """See the port."""
+        with self._connection() as (session, ddl):
+            require_own_triggers(Triggers(session, self._table), self._table)
+            if not drop_events:
+                self._require_no_events(session, ddl)
+            self._execute(session, [*ddl.revocation(relay_role), *ddl.removal()])
+            if engine_of(session, STATE_TABLE) is None:
+                return
+            if self._table.reader is not None and engine_of(session, BEFORE_TABLE) is not None:
+                forget(session, self._relay)
+                if session.value(load("binlog", "before_is_empty")):
+                    session.rows(load("binlog", "drop_before"))
+            self._execute(session, ddl.forgetting(self._relay))
+            if session.value(load("state", "is_empty")):
+                self._execute(session, [ddl.drop_state()])
+
+    def inspect(self) -> Inspection:
+        """See the port."""
+        with self._connection() as (session, _):
+            return inspect(session, self._table)
+
+    def bypassed(self, limit: int) -> int:
+        """See the port.
+
+        New rows are told by their own time: those that are later than all that were there at the
+        installation.
+        """
+        with self._connection() as (session, ddl):
+            state = read_state(session, "", self._table.table)
+            if self._table.install is None or _INSTALLED_TIME not in state:
+                return 0
+            params = {"installed": int(state[_INSTALLED_TIME]), "limit": limit}
+            return int(session.value(ddl.statements.get("install", "bypassed"), params))
+
+    # --- installing ------------------------------------------------------------------------
+
+    def _precheck(self, session: MysqlSession, ddl: Ddl) -> None:
+        """Refuse a table or server that cannot work."""
+        table = self._table
+        found = columns(session, table.table)
+        if not table.is_own and not found:
+            raise SetupError(
+                f"table {table.table} does not exist",
+                "let the application create it first",
+                code="journal-unfit",
+            )
+        problems = wrong_columns(found, table) if found else []
+        if problems:
+            raise SetupError(
+                f"{table.table} is not a journal of layout {table.layout}: {problems[0]}",
+                "correct layout and table in the configuration",
+                code="journal-unfit",
+            )
+        if not has_unique_key(session, table) and "install" not in Triggers(session, table).state:
+            for key in session.rows(ddl.statements.get("install", "duplicate_key")):
+                raise duplicate_key(table.table, *key)
+        faults = list(check_log(session, table)) if table.reader else []
+        if faults:
+            raise SetupError(faults[0].what, faults[0].hint, code="journal-unfit")
+
+    def _execute(self, session: MysqlSession, steps: Sequence[MysqlStep]) -> None:
+        for step in steps:
+            execute(session, step, self._table.table, self._patience)
+
+    def _record(self, session: MysqlSession, ddl: Ddl) -> None:
+        table = self._table
+        what = {"layout": table.layout, "install": table.install, "table": table.table}
+        values = {"install": json.dumps(what), "system": new_token()}
+        known = read_state(session, "", table.table)
+        if table.install is not None and _INSTALLED_TIME not in known:  # it reads the whole table
+            newest = session.value(ddl.statements.get("install", "newest_time"))
+            values[_INSTALLED_TIME] = str(newest)
+        write_state(session, ("", table.table), values, once=True)
+        Triggers(session, table).record()
+        record_keys(session, table, ddl.statements)
+
+    def _require_no_events(self, session: MysqlSession, ddl: Ddl) -> None:
+        table = self._table
+        if not table.is_own or engine_of(session, table.table) is None:
+            return
+        if session.value(ddl.statements.get("install", "has_rows")):
+            raise SetupError(
+                f"{table.table} holds rows; it was not dropped",
+                "say that the events may be dropped, if they may",
+                code="events-present",
+            )
+
+    @contextmanager
+    def _connection(self) -> Iterator[tuple[MysqlSession, Ddl]]:
+        with connect(self._url, f"journal {self._table.table}") as session:
+            yield session, Ddl(session, self._table)

@@ -1,0 +1,105 @@
+"""What `bridge init` does to get from the installed triggers to those that a journal needs."""
+
+from bridge.errors import SetupError
+from bridge.journals.mysql.db.column_sql import literal
+from bridge.journals.mysql.db.session import LENIENT_MODE, MysqlSession
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
+from bridge.journals.mysql.setup.trigger_check import Triggers
+from bridge.journals.mysql.setup.trigger_definitions import UNCOPIED
+from bridge.journals.mysql.setup.unnumbered_events import KEYED, all_have_keys, copying
+from bridge.journals.shared.interruptions import interrupted_state
+from bridge.journals.shared.witness import new_token
+
+__all__ = ["TriggerChange", "require_own_triggers"]
+
+
+def require_own_triggers(triggers: Triggers, table: MysqlTable) -> None:
+    """Raise `SetupError` if a trigger of our names is another journal's.
+
+    On a journal that was installed, it is ours: it has followed its table through a rename.
+    """
+    for name, found in triggers.installed.items():
+        if found.table != table.triggers[name] and "install" not in triggers.state:
+            raise SetupError(
+                f"the database has install outbox for table {found.table}",
+                "uninstall that first; a database has room for one such journal",
+                code="install-conflict",
+            )
+
+
+class TriggerChange:
+    """Looks at the triggers once. Each step can be broken off, and repeated by the next `init`.
+
+    Args:
+        cause: of an interruption that an earlier look has found.
+
+    Attributes:
+        cause: why rows may have been written without a copy; None if nothing shows that.
+        needs_lock: `steps` must run between `Ddl.lock` and UNLOCK TABLES.
+    """
+
+    def __init__(
+        self, session: MysqlSession, table: MysqlTable, ddl: Ddl, cause: str | None = None
+    ) -> None:
+        self._session = session
+        self._table = table
+        self._ddl = ddl
+        self._triggers = triggers = Triggers(session, table)
+        require_own_triggers(triggers, table)
+        was_installed = "install" in triggers.state
+        self.cause = cause or (triggers.interruption() if was_installed else None)
+        self._is_done = triggers.are_current and self.cause is None
+        is_first = not was_installed and not triggers.installed
+        self.needs_lock = not self._is_done and (table.is_unnumbered or not is_first)
+
+    def preparation(self) -> list[MysqlStep]:
+        """Return the steps that precede the creation of tables, which would hide a missing one."""
+        misplaced = [
+            self._ddl.drop_trigger(name)
+            for name, found in self._triggers.installed.items()
+            if found.table != self._table.triggers[name]
+        ]
+        return [*self._invalidate_cursors(), *misplaced]
+
+    def steps(self) -> list[MysqlStep]:
+        """Return the steps that replace the triggers.
+
+        Raises:
+            SetupError: events without sequence numbers cannot be copied.
+        """
+        if self._is_done:
+            return []
+        table, triggers, locked = self._table, self._triggers, self.needs_lock
+        steps = [MysqlStep(LENIENT_MODE), *self._invalidate_cursors()]
+        if table.is_unnumbered:
+            sql, missed = self._ddl.statements, self.cause is not None
+            steps += map(MysqlStep, copying(self._session, table, sql, triggers, missed=missed))
+        if locked:
+            steps += [
+                MysqlStep(load("trigger", "forget_created").format(journal=literal(table.table))),
+                MysqlStep(load("trigger", "mark_uncopied").format(uncopied=literal(UNCOPIED))),
+                *(self._ddl.drop_trigger(name, locked=True) for name in triggers.installed),
+            ]
+        created = (
+            MysqlStep(one.statement, on_journal=not locked) for one in triggers.needed.values()
+        )
+        return [*steps, *created]
+
+    def _invalidate_cursors(self) -> list[MysqlStep]:
+        table, state = self._table, self._triggers.state
+        if self.cause is None or "system" not in state:
+            return []
+        cause, values = f"`bridge init` found that {self.cause}", {}
+        if table.is_unnumbered and not all_have_keys(self._session, table, state):
+            cause += "; events of that time have no sequence numbers, and must be inserted again"
+            values[KEYED] = ""
+        values |= interrupted_state(state["system"], cause, new_token())
+        statement = load("install", "write_state")
+        return [
+            MysqlStep(
+                statement.format(table=literal(table.table), key=literal(key), value=literal(text))
+            )
+            for key, text in values.items()
+        ]

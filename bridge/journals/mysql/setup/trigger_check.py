@@ -1,0 +1,131 @@
+"""Compare the installed triggers with those that a journal needs."""
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from bridge.journals.mysql.db.catalog import columns, engine_of
+from bridge.journals.mysql.db.identity import read_state, timeline, write_state
+from bridge.journals.mysql.db.server import exact_collation
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, STATE_TABLE, MysqlTable
+from bridge.journals.mysql.setup.trigger_definitions import FORMAT_LABEL, UNCOPIED, definitions
+from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.shared.interruptions import RESTORE_TRIGGER
+
+__all__ = ["Installed", "Triggers", "has_uncopied"]
+
+_NEW_COLUMN = re.compile(r"NEW\.`((?:[^`]|``)+)`")
+
+
+class Installed(NamedTuple):
+    """A trigger as the catalog has it; `created` is in seconds since 1970."""
+
+    table: str
+    created: str
+    body: str
+
+
+class Triggers:
+    """The triggers of one journal at one moment.
+
+    Attributes:
+        installed: those of our names that the user can see, on whichever table.
+        needed: what `init` would create.
+        state: the rows of `bridge_state` about the table.
+    """
+
+    def __init__(self, session: MysqlSession, table: MysqlTable) -> None:
+        self._session = session
+        self._table = table
+        self._key = f"triggers {timeline(session)}"  # a replica has times of its own
+        self.needed = definitions(table, columns(session, table.table), exact_collation(session))
+        params = {"triggers": list(table.triggers)}
+        found = session.rows(load("trigger", "installed"), params) if table.triggers else ()
+        self.installed = {
+            name: Installed(on_table, str(created), str(body))
+            for name, on_table, created, body in found
+        }
+        has_state = engine_of(session, STATE_TABLE) is not None
+        self.state: Mapping[str, str] = read_state(session, "", table.table) if has_state else {}
+
+    @property
+    def are_current(self) -> bool:
+        """Whether `init` would create the same triggers."""
+        return all(
+            name in self.installed and self.installed[name].body.startswith(needed.label)
+            for name, needed in self.needed.items()
+        )
+
+    @property
+    def have_format_2(self) -> bool:
+        """Whether any of them has the current format."""
+        return any(one.body.startswith(FORMAT_LABEL) for one in self.installed.values())
+
+    def interruption(self) -> str | None:
+        """Return why rows may have been written without a copy; None if nothing shows that."""
+        for name, table in self._table.triggers.items():
+            found = self.installed.get(name)
+            if found is None:
+                return f"trigger {name} does not exist"
+            if found.table != table:
+                return f"trigger {name} is on table {found.table}, not on {table}"
+        if cause := self.recreation():
+            return cause
+        for name in (OUTBOX, KEYS_TABLE):
+            is_used = any(name in one.body for one in self.installed.values())
+            if is_used and engine_of(self._session, name) is None:
+                return f"table {name} does not exist"
+        if self._table.triggers and has_uncopied(self._session):
+            return f"a trigger could not copy rows after a column of {self._table.table} changed"
+        return None
+
+    def recreation(self) -> str | None:
+        """Name a trigger that `init` has not created, as after a restored dump; None if none is."""
+        recorded = json.loads(self.state.get(self._key, "{}"))
+        for name, found in self.installed.items():
+            if recorded.get(name, found.created) != found.created:
+                return f"trigger {name} was dropped and created again, not by `bridge init`"
+        return None
+
+    def findings(self) -> Iterator[Finding]:
+        """Report triggers that are missing, outdated or made for other columns."""
+        if cause := self.interruption():
+            if len(self.installed) < len(self.needed):
+                cause += ", or the user lacks the TRIGGER privilege on its table"
+            yield error(cause, RESTORE_TRIGGER)
+            return
+        for name, needed in self.needed.items():
+            body = self.installed[name].body
+            if body.startswith(needed.label):
+                continue
+            if body.startswith(FORMAT_LABEL) or not _read(body) <= _read(needed.statement):
+                yield error(
+                    f"trigger {name} does not match the configuration or the columns of "
+                    f"{self.installed[name].table}",
+                    "run `bridge init`, which replaces it",
+                )
+            else:
+                yield warning(
+                    f"trigger {name} has format 1, in which some values fail the application's "
+                    "INSERT",
+                    "run `bridge init`; writers and relays can keep running",
+                )
+
+    def record(self) -> None:
+        """Remember when the triggers were created, unless that is known."""
+        if self.installed and self._key not in self.state:
+            created = json.dumps({name: one.created for name, one in self.installed.items()})
+            write_state(self._session, ("", self._table.table), {self._key: created}, once=True)
+
+
+def has_uncopied(session: MysqlSession) -> bool:
+    """Return whether a trigger has failed to read a row since the last `bridge init`."""
+    return bool(session.value(load("trigger", "has_uncopied"), {"uncopied": UNCOPIED}))
+
+
+def _read(body: str) -> set[str]:
+    """Return the columns that a trigger reads."""
+    return set(_NEW_COLUMN.findall(body.replace("%%", "%")))

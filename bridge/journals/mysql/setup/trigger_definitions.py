@@ -1,0 +1,96 @@
+"""The triggers that a journal's configuration and column types call for."""
+
+import hashlib
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.journals.mysql.db.catalog import MysqlColumn
+from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal, tagged_event
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import INSERT_TRIGGER, TAG_TRIGGER, MysqlTable, quoted
+from bridge.layouts import Layout
+
+__all__ = ["FORMAT_LABEL", "UNCOPIED", "Definition", "definitions"]
+
+FORMAT_LABEL = "bridge2_"
+"""Starts the body of a trigger of format 2."""
+
+UNCOPIED = f"{STAND_IN_PREFIX}uncopied"
+"""`persistence_id` of the outbox rows that stand for rows which a trigger could not read."""
+
+_ERRORS = "1048, 1054, 1210, 1267, 1270, 1271, 1690, 3143, 4078, 4079"
+"""NULL, unknown column, and arguments of the wrong type, collation or range. Errors of locks and of
+the server are the application's to handle."""
+
+_COLUMNS = "persistence_id, sequence_nr, `timestamp`, payload, tags, event_type, metadata"
+
+
+class Definition(NamedTuple):
+    """A trigger: the label that starts its body, and the statement that creates it."""
+
+    label: str
+    statement: str
+
+
+def definitions(
+    table: MysqlTable, columns: Mapping[str, MysqlColumn], collation: str
+) -> dict[str, Definition]:
+    """Return the triggers by name, in the order in which they are created."""
+    shape, tags = table.shape, table.tag_table
+    if shape is None or table.install is None:
+        return {}
+    row = RowExpressions(shape, columns, "NEW")
+    bodies = {INSERT_TRIGGER: _body(_copy(shape, row, table, collation), row.id_text, row.payload)}
+    if tags is not None:
+        tag = fragment("text", column=f"NEW.{quoted(tags.column)}")
+        event = tagged_event("NEW", tags.keys)
+        bodies[TAG_TRIGGER] = _body(_sql("copy_tag", tag=tag, event=event), event, tag)
+    found = {}
+    for name, on_table in table.triggers.items():
+        label = FORMAT_LABEL + hashlib.sha256(bodies[name].encode()).hexdigest()[:8]
+        names = {"trigger": name, "table": quoted(on_table), "label": label}
+        found[name] = Definition(label, _sql("create", body=bodies[name], **names))
+    return found
+
+
+def _copy(shape: Layout, row: RowExpressions, table: MysqlTable, collation: str) -> str:
+    # A tag table has no rows of the event yet: by this key they are found when the copy is read.
+    tags = tagged_event("NEW", table.tag_table.keys.values()) if table.tag_table else row.tags
+    kind = "numbered" if shape.sequence_nr else "identified" if shape.identity else "unnumbered"
+    return _sql(
+        f"copy_{kind}",
+        collation=collation,
+        columns=_COLUMNS,
+        content=", ".join([row.payload, tags, row.text(shape.event_type), row.metadata]),
+        content_id=row.content_id,
+        event_key=row.event_key,
+        has_usable_key=row.has_usable_key,
+        id_text=row.id_text,
+        is_event=row.is_event,
+        keep_both=_keep(row.id_text, row.payload),
+        number=row.number,
+        payload=row.payload,
+        persistence_id=row.persistence_id,
+        stand_in_id=row.stand_in_id,
+        time=row.time,
+    )
+
+
+def _body(copy: str, id_text: str, payload: str) -> str:
+    return _sql(
+        "body",
+        copy=copy,
+        errors=_ERRORS,
+        keep_both=_keep(id_text, payload),
+        keep_payload=_keep("NULL", payload),
+        keep_nothing=_keep("NULL", "NULL"),
+    )
+
+
+def _keep(id_text: str, payload: str) -> str:
+    return _sql("keep", uncopied=literal(UNCOPIED), id=id_text, payload=payload)
+
+
+def _sql(name: str, **values: str) -> str:
+    return load("trigger", name).format(**values)

@@ -1,0 +1,149 @@
+"""Events without sequence numbers: copying those that the trigger has not seen."""
+
+import hashlib
+import json
+from collections.abc import Iterator, Mapping
+
+import structlog
+
+from bridge.errors import SetupError, shortened
+from bridge.journals.mysql.db.catalog import columns, engine_of
+from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
+from bridge.journals.mysql.db.identity import read_state, write_state
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import MysqlStatements, load
+from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, MysqlTable
+from bridge.journals.mysql.setup.trigger_check import Triggers
+from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.outbox import MAX_UNNUMBERED
+
+__all__ = ["KEYED", "all_have_keys", "check_keys", "copying", "record_keys", "warn_of_lost_rows"]
+
+_log = structlog.get_logger("bridge.journals")
+
+KEYED = "keyed"
+"""Key in `bridge_state` of the identity by which `bridge_keys` lists every row of the journal."""
+
+
+def check_keys(session: MysqlSession, table: MysqlTable, triggers: Triggers) -> Iterator[Finding]:
+    """Report rows that could not be recognised again."""
+    if not table.is_unnumbered:
+        return
+    loss = "a new `app` does not publish them once their copies are purged"
+    if not table.has_keys:
+        yield warning(
+            f"the events of {table.table} have no identity: {loss}, and a row that is inserted "
+            "again is a new event",
+            "name their id column as `columns.event_id`, and run `bridge init`",
+        )
+    elif triggers.have_format_2 and engine_of(session, KEYS_TABLE) is None:
+        yield error(
+            f"table {KEYS_TABLE} does not exist, or the user may not read it",
+            "run `bridge init` with --relay-role",
+        )
+    elif triggers.have_format_2 and not all_have_keys(session, table, triggers.state):
+        yield warning(
+            f"{table.table} has rows that {KEYS_TABLE} does not list, since they are older than "
+            f"it: {loss}",
+            "delete those that are published, and run `bridge init`",
+        )
+
+
+def warn_of_lost_rows(session: MysqlSession, table: MysqlTable) -> None:
+    """Log that a reader which begins now may not get every row of the table."""
+    if not table.is_unnumbered or not session.value(load("outbox", "was_purged")):
+        return
+    if not all_have_keys(session, table, read_state(session, "", table.table)):
+        _log.warning("purged_rows_left_out", table=table.table)
+
+
+def all_have_keys(session: MysqlSession, table: MysqlTable, state: Mapping[str, str]) -> bool:
+    """Return whether a row that `bridge_keys` does not list has never been copied."""
+    is_recorded = table.has_keys and state.get(KEYED) == _identity(session, table)
+    return is_recorded and engine_of(session, KEYS_TABLE) is not None
+
+
+def record_keys(session: MysqlSession, table: MysqlTable, sql: MysqlStatements) -> None:
+    """Remember that `bridge_keys` lists every row, once it does; until then this scans them."""
+    if not table.has_keys or all_have_keys(session, table, read_state(session, "", table.table)):
+        return
+    if not session.value(sql.get("install", "has_unknown", wanted=load("install", "is_unknown"))):
+        write_state(session, ("", table.table), {KEYED: _identity(session, table)})
+
+
+def copying(
+    session: MysqlSession,
+    table: MysqlTable,
+    sql: MysqlStatements,
+    triggers: Triggers,
+    *,
+    missed: bool,
+) -> list[str]:
+    """Return the statements that precede a new trigger, while the journal is locked.
+
+    Args:
+        missed: rows may have been written without the trigger.
+
+    Raises:
+        SetupError: the rows cannot be copied quickly, or in their order.
+    """
+    is_new = "install" not in triggers.state and not triggers.installed
+    own_tables = [OUTBOX, *([KEYS_TABLE] if table.has_keys else [])]
+    found = [sql.get("install", "empty_table", table=name) for name in own_tables if is_new]
+    known = load("install", "last_known") if table.has_keys else "0"
+    found.append(sql.get("install", "last_number", known=known))
+    if table.has_keys:
+        if not is_new and not triggers.have_format_2:
+            found += _keys_of_copies(table, sql)
+        found.append(load("install", "keep_last_number"))
+    if is_new or (missed and all_have_keys(session, table, triggers.state)):
+        wanted = "TRUE" if is_new else load("install", "is_unknown")
+        _require_copyable(session, table, sql, wanted)
+        names = ["copy_waiting", *(["add_keys_of_waiting"] if table.has_keys else [])]
+        copies = [sql.get("install", name, wanted=wanted) for name in names]
+        found += ["SET autocommit = 0", *copies, "SET autocommit = 1"]  # BEGIN would unlock
+    return found
+
+
+def _keys_of_copies(table: MysqlTable, sql: MysqlStatements) -> list[str]:
+    shape = table.shape
+    if shape is None or shape.identity not in shape.headers:
+        return []
+    path = literal(f"$.{json.dumps(shape.identity, ensure_ascii=False)}")
+    event_id = f"NULLIF(JSON_UNQUOTE(JSON_EXTRACT(metadata, {path})), 'null')"
+    key = fragment("event_key", event_id=event_id, id="persistence_id", payload="payload")
+    return [sql.get("install", "add_keys_of_copies", event_key=key, limit=str(MAX_UNNUMBERED))]
+
+
+def _identity(session: MysqlSession, table: MysqlTable) -> str:
+    """Return a digest of how keys are computed; keys computed in another way match no row."""
+    found = columns(session, table.table)
+    key = RowExpressions(table.shape, found, "raw").event_key if table.shape else ""
+    return hashlib.sha256(key.encode()).hexdigest()[:16]
+
+
+def _require_copyable(
+    session: MysqlSession, table: MysqlTable, sql: MysqlStatements, wanted: str
+) -> None:
+    """Refuse what would keep writers waiting for long, or be published in no certain order.
+
+    Raises:
+        SetupError: there are too many events, or two of one entity of which none is the first.
+    """
+    limit = {"limit": MAX_UNNUMBERED + 1}
+    if session.value(sql.get("install", "count_waiting", wanted=wanted), limit) > MAX_UNNUMBERED:
+        raise SetupError(
+            f"{table.table} holds more than {MAX_UNNUMBERED} events without numbers, which would "
+            "have to be copied while its writers wait",
+            "delete those that another relay has published already",
+            code="install-conflict",
+        )
+    found = session.rows(sql.get("install", "without_order", wanted=wanted))
+    if found:
+        raise SetupError(
+            f"{table.table} holds several events of {shortened(repr(found[0][0]))}, and nothing "
+            "tells their order",
+            "delete those that another relay has published already, or name a column that rises "
+            "from event to event: `columns: {id: …}`",
+            code="install-conflict",
+        )

@@ -1,0 +1,1 @@
+"""Connections, catalog queries and row reading for PostgreSQL."""

@@ -1,0 +1,249 @@
+"""The reading statements of one journal table, with the parameters of a position."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from psycopg import Connection, sql
+
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.pg_snapshot import PgSnapshot
+from bridge.core.model.positions import BackfillPosition, SortKey, WindowPosition
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.column_sizes import ContentColumns
+from bridge.journals.postgres.db.encoding import client_codec, decoding
+from bridge.journals.postgres.db.statements import compose, load, parameter_safe
+from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import (
+    journal_source,
+    read_source,
+    with_parameters,
+)
+from bridge.journals.shared.row_mapper import RawRow, row_maker
+
+__all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "history_condition"]
+
+_FILE = "read"
+INFINITE_BYTES = 2**31 - 1
+"""An `inline_bytes` with which no payload is withheld."""
+
+
+@dataclass(frozen=True, slots=True)
+class Query:
+    """A statement without LIMIT and its parameters."""
+
+    text: str
+    params: dict[str, Any]
+
+
+class ReadQueries:
+    """Statements for one table.
+
+    Args:
+        limits: bounds of a page. Payloads of several times the size that fits are withheld from
+            pages and fetched one by one, so that a page of unexpectedly large events cannot fill
+            the memory.
+        all_is_history: whether the installation is left out of account.
+        codec: see `client_codec`.
+
+    Attributes:
+        inline_bytes: rows up to this size come whole with a page.
+        row_maker: converts the raw rows of these statements.
+    """
+
+    def __init__(
+        self,
+        table: JournalTable,
+        limits: PageLimits,
+        *,
+        all_is_history: bool = False,
+        codec: str | None = None,
+    ) -> None:
+        self._table = table
+        self._limits = limits
+        self._all_is_history = all_is_history
+        self._codec = codec
+        fitting = max(1024, 4 * limits.max_bytes // limits.max_rows)
+        self.inline_bytes = min(fitting, limits.event.payload_bytes, limits.event.metadata_bytes)
+        self._inline = {"inline_bytes": self.inline_bytes}
+        self.row_maker = row_maker(table.shape)
+        if codec is not None:
+            text_payload = table.shape is not None and not table.shape.binary
+            self.row_maker = decoding(self.row_maker, codec, text_payload=text_payload)
+        self._content = ContentColumns(table.shape, as_bytes=codec is not None)
+        self._selected = {"columns": self._content.raw_row, "content": self._content.join}
+        self._journal = with_parameters(journal_source(table))
+        self._names = {
+            "table": with_parameters(read_source(table)),
+            "txid": sql.Identifier(table.txid_column),
+            "ordering": sql.Identifier(table.ordering_column),
+        }
+
+    def on(self, conn: Connection[Any]) -> "ReadQueries":
+        """Return the same statements for the encoding of this connection's database."""
+        codec = client_codec(conn)
+        if codec == self._codec:
+            return self
+        history = self._all_is_history
+        return ReadQueries(self._table, self._limits, all_is_history=history, codec=codec)
+
+    @property
+    def has_history(self) -> bool:
+        """Whether the layout can hold rows from before the installation."""
+        return self._table.install is not None or self._table.reader is not None
+
+    @property
+    def columns(self) -> sql.Composable:
+        """The columns of a raw row but its place, in a statement with parameters."""
+        return self._content.raw_row_without_join
+
+    @property
+    def is_history(self) -> sql.Composable:
+        """Whether a row of the journal, named `journal`, is from before the installation."""
+        return sql.SQL("true") if self._all_is_history else history_condition(self._table)
+
+    def page(self, position: WindowPosition | BackfillPosition) -> Query:
+        """Rows of the window or history in progress, behind the position's place."""
+        if isinstance(position, WindowPosition):
+            return self._window(position)
+        order = "by_entity" if position.by_entity else "by_time"
+        text = compose(
+            _FILE,
+            f"history_{order}",
+            **self._selected,
+            table=self._journal,
+            is_history=self.is_history,
+            keyset=self._keyset(f"history_{order}_keyset", position.after),
+        )
+        return Query(text, {**self._inline, **_place(position.after)})
+
+    def entity(self, persistence_id: str, first: int, last: int) -> Query:
+        """Events of one entity with numbers from `first` to `last`."""
+        params = {**self._inline, "pid": persistence_id, "first": first, "last": last}
+        names = {**self._selected, "table": self._names["table"], "entity": _entity(persistence_id)}
+        if self._table.install != "outbox":
+            return Query(compose(_FILE, "entity", **names), params)
+        names |= {
+            "journal": self._journal,
+            "is_history": self.is_history,
+            "once": _once(self._table),
+        }
+        return Query(compose(_FILE, "entity_outbox", **names), params)
+
+    def content(self, raw: RawRow) -> Iterator[Query]:
+        """Yield queries for the `Content` of a large row, to be tried in this order.
+
+        An update or a rewrite of the table moves the row, and then only its key finds it.
+        """
+        pid, number, location = raw[0], raw[1], raw[7]
+        params = {
+            "pid": pid,
+            "first": number,
+            "last": number,
+            "location": location if self._codec is None else location.decode(),
+            "max_payload": self._limits.event.payload_bytes,
+            "max_metadata": self._limits.event.metadata_bytes,
+        }
+        originals = [self._journal] if self._table.install == "outbox" else []
+        for found in (sql.SQL(load(_FILE)["at_location"]), _entity(pid)):
+            for table in (self._names["table"], *originals):
+                yield Query(self._content.large_row(table, found), params)
+
+    def by_id(self, above: int, missing: IdRanges, limit: int) -> Query:
+        """Rows with an id above one or in some ranges, in the order of their ids.
+
+        Args:
+            limit: at most as many of either kind are of use.
+        """
+        names = {**self._selected, **self._names, "limit": sql.Literal(limit)}
+        text = compose(_FILE, "above_id", **names)
+        if missing:
+            text = f"({text})\nUNION ALL\n({compose(_FILE, 'among_ids', **names)})"
+        firsts, lasts = zip(*missing.ranges, strict=True) if missing else ((), ())
+        params = {**self._inline, "above": above, "firsts": list(firsts), "lasts": list(lasts)}
+        return Query(f"{text}\nORDER BY id", params)
+
+    def times_go_back(self) -> Query:
+        """Whether event times go backwards within an entity of the history."""
+        text = compose(
+            _FILE,
+            "times_go_back",
+            table=self._journal,
+            is_history=self.is_history,
+        )
+        return Query(text, {})
+
+    def recent(self, position: WindowPosition, limit: int) -> list[Query]:
+        """Keys published last before `position`, newest first."""
+        params = {**_snapshots(position), "limit": limit}
+        behind = [Query(compose(_FILE, "recent", **self._names), params)]
+        if position.after is not None:
+            text = compose(_FILE, "window_behind", **self._names)
+            behind.insert(0, Query(text, {**params, **_place(position.after)}))
+        return behind
+
+    def _window(self, position: WindowPosition) -> Query:
+        content = self._content
+        text = compose(
+            _FILE,
+            "window",
+            columns=content.raw_row,
+            content=content.inlined_join if self._table.install == "outbox" else content.join,
+            keyset=self._keyset("window_keyset", position.after),
+            **self._names,
+        )
+        return Query(text, {**self._inline, **_snapshots(position), **_place(position.after)})
+
+    def _keyset(self, name: str, after: SortKey | None) -> sql.Composable:
+        if after is None:
+            return sql.SQL("")
+        return sql.SQL(load(_FILE)[name]).format(ordering=self._names["ordering"])
+
+
+def history_condition(table: JournalTable) -> sql.Composable:
+    """Whether a row of the journal, named `journal`, is from before the installation."""
+    if table.reader is not None:
+        app, journal = table.reader
+        return sql.SQL(load(_FILE)["is_history_wal"]).format(
+            before=parameter_safe(table.schema, BEFORE_TABLE),
+            app=sql.Literal(app),
+            journal=sql.Literal(journal),
+        )
+    return sql.SQL(load(_FILE)[f"is_history_{table.install}"]).format(
+        outbox=parameter_safe(table.schema, table.read_table),
+        txid=sql.Identifier(table.txid_column),
+        once=_once(table),
+    )
+
+
+def _entity(persistence_id: str) -> sql.Composable:
+    name = "of_stand_in" if persistence_id.startswith(STAND_IN_PREFIX) else "of_entity"
+    return sql.SQL(load(_FILE)[name])
+
+
+def _once(table: JournalTable) -> sql.Composable:
+    """That a row of the outbox, named `copied`, is not the second one of its event."""
+    if table.install != "outbox":
+        return sql.SQL("")
+    purged = parameter_safe(table.schema, PURGED_TABLE)
+    return sql.SQL(load(_FILE)["once_outbox"]).format(purged=purged)
+
+
+def _snapshots(position: WindowPosition) -> dict[str, Any]:
+    old, new = position.old, position.new or position.old
+    return {
+        "old": str(old),
+        "old_xmax": str(old.xmax),
+        "old_xip": _array(old),
+        "new": str(new),
+        "new_xmax": str(new.xmax),
+    }
+
+
+def _array(snapshot: PgSnapshot) -> str:
+    return "{" + ",".join(map(str, sorted(snapshot.xip))) + "}"
+
+
+def _place(after: SortKey | None) -> dict[str, Any]:
+    return {f"after_{i}": part for i, part in enumerate(after or ())}

@@ -1,0 +1,59 @@
+"""Turn the raw rows of a query into a page, fetching large rows one by one."""
+
+from collections.abc import Sequence
+from functools import partial
+
+import structlog
+from psycopg import Connection
+from psycopg.rows import TupleRow
+
+from bridge.core.model.rows import JournalRow
+from bridge.errors import shortened
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.read_queries import Query, ReadQueries
+from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.row_mapper import RawRow
+
+__all__ = ["fetch_all", "read_rows", "take_rows"]
+
+_log = structlog.get_logger("bridge.journals")
+
+_SIZE = 3
+
+
+def read_rows(
+    conn: Connection[TupleRow], queries: ReadQueries, limits: PageLimits, query: Query
+) -> tuple[list[JournalRow], bool]:
+    """Return a page of a query's rows in its order, and whether more follow.
+
+    Args:
+        queries: built `query`; see `ReadQueries.on`.
+    """
+    while True:
+        found = fetch_all(conn, query, limits.max_rows + 1)  # one more shows whether more follow
+        rows, used = take_rows(conn, queries, limits, found)
+        if rows or not found:  # otherwise all that fitted were deleted meanwhile
+            return rows, used < len(found)
+
+
+def fetch_all(conn: Connection[TupleRow], query: Query, limit: int) -> list[RawRow]:
+    """Return the first rows of a query."""
+    with conn.cursor(binary=True) as cursor:
+        return cursor.execute(f"{query.text}\nLIMIT {limit}", query.params).fetchall()
+
+
+def take_rows(
+    conn: Connection[TupleRow], queries: ReadQueries, limits: PageLimits, found: Sequence[RawRow]
+) -> tuple[list[JournalRow], int]:
+    """Return a page from the start of `found`, and how many raw rows it used up."""
+    return take_page(found, queries.row_maker, partial(_content, conn, queries), limits)
+
+
+def _content(conn: Connection[TupleRow], queries: ReadQueries, raw: RawRow) -> Content | None:
+    if raw[_SIZE] <= queries.inline_bytes:  # nothing was withheld: the payload is NULL
+        return Content(0, 0, None, raw[4], *raw[6:9])
+    for query in queries.content(raw):
+        if found := fetch_all(conn, query, 1):
+            return Content(*found[0])
+    _log.warning("event_deleted_while_read", persistence_id=shortened(raw[0]), seq=raw[1])
+    return None

@@ -1,0 +1,127 @@
+"""Connections to PostgreSQL, and its errors as ours."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+import psycopg
+from psycopg import ClientCursor, Connection
+from psycopg.conninfo import conninfo_to_dict
+from psycopg.rows import TupleRow
+
+from bridge.drivers import postgres
+from bridge.drivers.failures import mark_reached, outage, was_reached
+from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.postgres.db.local_settings import TEXT_FORMS, LocalConnection, LocalCursor
+from bridge.redact import redact
+
+__all__ = ["connect", "database_errors", "interrupt", "is_pooled"]
+
+CANCEL_TIMEOUT_S = 2.0
+
+MAX_QUOTED = 1_000
+"""Characters of a server's error that are shown."""
+
+_SETUP_TIMEOUT_S = 30
+
+
+def connect(
+    url: str,
+    application_name: str,
+    *,
+    replication: bool = False,
+    timeout_s: float | None = None,
+    unfiltered: bool = False,
+) -> Connection[TupleRow]:
+    """Open an autocommit connection with transaction-local settings, and UTF-8 as its encoding.
+
+    Args:
+        url: SQLAlchemy or libpq form; a driver in the scheme is ignored.
+        replication: speak the protocol of logical replication, too; it knows no parameters, which
+            are written into the statements.
+        timeout_s: replaces the usual limit for a response.
+        unfiltered: fail a statement that row security would filter.
+    """
+    with database_errors(f"connecting to {redact(url)}", reached=was_reached(url)):
+        # The rest as it is: SQLAlchemy would undo the escape of a space, libpq refuses one.
+        options = postgres.with_defaults(
+            conninfo_to_dict(f"postgresql://{url.partition('://')[2]}")
+        )
+        options["application_name"] = application_name
+        options["client_encoding"] = "UTF8"  # a pooler restores it for each of its clients
+        options["replication"] = "database" if replication else None
+        conn = (postgres.Connection if replication else LocalConnection).connect(
+            autocommit=True,
+            cursor_factory=ClientCursor if replication else LocalCursor,
+            # A prepared statement fails for ever when a column of the journal changes its type.
+            prepare_threshold=None,
+            **options,
+        )
+        mark_reached(url)
+        # A pooler accepts the login even while it has no server to pass statements to.
+        conn.timeout_s = _SETUP_TIMEOUT_S
+        try:
+            if isinstance(conn, LocalConnection):
+                conn.unfiltered = unfiltered
+                with conn.transaction():
+                    pass  # a pooler in statement mode refuses it
+            else:
+                _set_up_walsender(conn)
+        except BaseException:
+            conn.close()
+            raise
+        conn.timeout_s = timeout_s
+        return conn
+
+
+def _set_up_walsender(conn: Connection[TupleRow]) -> None:
+    """Fix how values are printed. Settings may last here: a walsender is never shared."""
+    try:
+        conn.execute("IDENTIFY_SYSTEM")
+    except psycopg.errors.SyntaxError:
+        what = "PostgreSQL: a pooler has turned a replication connection into an ordinary one"
+        raise postgres.no_replication(what) from None
+    settings = {**TEXT_FORMS, "statement_timeout": "0"}
+    conn.execute("; ".join(f"SET {name} = '{value}'" for name, value in settings.items()))
+
+
+def is_pooled(conn: Connection[TupleRow]) -> bool:
+    """Return whether a pooler is in between: it announces a process id of its own at login."""
+    return conn.execute("SELECT pg_backend_pid()").fetchone() != (conn.info.backend_pid,)
+
+
+def interrupt(*connections: Connection[TupleRow] | None) -> None:
+    """Make statements that other threads wait for fail soon."""
+    for conn in connections:
+        if conn is not None:
+            with suppress(psycopg.Error):
+                conn.cancel_safe(timeout=CANCEL_TIMEOUT_S)
+
+
+@contextmanager
+def database_errors(doing: str, *, reached: bool = True) -> Iterator[None]:
+    """Turn errors of the driver into errors that say what the caller must do."""
+    try:
+        yield
+    except psycopg.Error as e:
+        raise _error(e, doing, reached=reached) from None
+
+
+def _error(error: psycopg.Error, doing: str, *, reached: bool) -> BridgeError:
+    # PostgreSQL may quote a whole event.
+    what = f"PostgreSQL: {doing}: {redact(str(error).strip()[:MAX_QUOTED])}"
+    if error.diag.source_function == "check_enable_rls":
+        hint = "give the role BYPASSRLS: row level security would hide events from it"
+        return SetupError(what, hint, code="journal-unfit")
+    if found := postgres.connection_error(error, what, reached=reached):
+        return found
+    match error:
+        case psycopg.errors.UndefinedTable() | psycopg.errors.UndefinedColumn():
+            return SetupError(
+                what, "run `bridge init`, or correct schema, table and layout", code="journal-unfit"
+            )
+        case psycopg.InternalError():
+            return outage(what)
+        case _:
+            return OperatorError(
+                what, "`bridge check --connect` inspects the journal", code="database-error"
+            )

@@ -1,0 +1,247 @@
+"""Journals and the outbox as table expressions with columns of our own; each needs an alias.
+
+Beside the columns of `bridge.journals.shared.column_sql`, they have:
+
+- `stored_id`, `stored_nr`: the key as stored, which an index can find. `persistence_id` holds a
+  stand-in where the key is unusable, and `sequence_nr` 0 in place of NULL.
+- `binary_payload`: see `Layout`.
+- `location`: the row's `ctid`.
+"""
+
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from functools import cache
+
+from psycopg import sql
+
+from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX
+from bridge.journals.postgres.db.encoding import VALID_TEXT
+from bridge.journals.postgres.db.statements import load
+from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
+from bridge.journals.shared.column_sql import ColumnSql
+from bridge.layouts import Layout
+
+__all__ = [
+    "event_columns",
+    "event_key",
+    "invalid_text",
+    "is_event",
+    "journal_source",
+    "known_keys",
+    "logged_source",
+    "marked_source",
+    "read_source",
+    "stored_bytes",
+    "stored_source",
+    "usable_id",
+    "with_parameters",
+]
+
+_NO_BYTES = "NULL::bytea"
+_LOCATION = {"location": "ctid"}
+
+
+def journal_source(table: JournalTable, *more: str) -> sql.Composable:
+    """Return the events in the application's table.
+
+    An event without a sequence number is among them once its copy is purged, under that copy's.
+
+    Args:
+        more: further columns of a foreign table with sequence numbers.
+    """
+    name = _quoted(table.schema, table.table)
+    if table.shape is None:
+        return sql.SQL(_fill("own_source", journal=name, usable_id=usable_id("raw.persistence_id")))
+    if table.shape.sequence_nr is None:
+        keys = _optional(_fill("purged_keys", purged=_purged(table)), "purged_key")
+        source = stored_source(table).as_string(None)
+        return sql.SQL(_fill("numbered_source", source=source, keys=keys))
+    further = {column: column for column in more}
+    if table.install == "columns":
+        further |= {table.txid_column: table.txid_column}
+    if table.install != "outbox" and table.reader is None:
+        further |= {table.ordering_column: table.id_column}
+    return sql.SQL(_source(table, table.shape, name, _LOCATION | further))
+
+
+def stored_source(table: JournalTable, *more: str) -> sql.Composable:
+    """Return the events in a foreign table as the trigger copies them, with `event_key`."""
+    further = _LOCATION | {column: column for column in more}
+    return sql.SQL(_source(table, _foreign(table), _quoted(table.schema, table.table), further))
+
+
+def read_source(table: JournalTable) -> sql.Composable:
+    """Return the rows that the relay reads, with the columns that carry the order."""
+    if table.install != "outbox":
+        return journal_source(table)
+    shape = _foreign(table)
+    source = _fill(
+        "outbox_source",
+        outbox=_quoted(table.schema, table.read_table),
+        usable_id=usable_id("raw.persistence_id"),
+        binary_payload="binary_payload" if shape.binary_payload else _NO_BYTES,
+        wanted=_fill("first_copy", purged=_purged(table)) if shape.identity else "true",
+    )
+    if shape.identity or shape.binary_payload:  # format 1 lacks these columns
+        source = _optional(source, "event_key", "purged_key", "binary_payload")
+    return sql.SQL(source)
+
+
+def known_keys(table: JournalTable) -> sql.Composable:
+    """Return the `event_key` of all copies, purged or not; none in format 1."""
+    outbox = _quoted(table.schema, table.read_table)
+    keys = _fill("known_keys", outbox=outbox, purged=_purged(table))
+    return sql.SQL(_optional(keys, "event_key", "purged_key"))
+
+
+def logged_source(table: JournalTable, raw: str) -> sql.Composable:
+    """Return the events among rows of the write-ahead log, for a statement with parameters.
+
+    Args:
+        raw: a table expression with parameters that has the journal's columns, and `ctid`.
+    """
+    here = "\0"  # in no statement: a parameter must not be taken for a name with a % in it
+    if table.shape is None:
+        source = _fill("own_source", journal=here, usable_id=usable_id("raw.persistence_id"))
+    else:
+        source = _source(table, table.shape, here, _LOCATION)
+    return sql.SQL(source.replace("%", "%%").replace(here, raw))
+
+
+def marked_source(table: JournalTable) -> sql.Composable:
+    """The journal with the rows that are no events; column `mark` tells those."""
+    if table.shape is None or table.shape.skip is None:
+        raise ValueError(f"{table.shown} has no such rows")
+    name, mark = _quoted(table.schema, table.table), {"mark": table.shape.skip[0]}
+    return sql.SQL(_source(table, replace(table.shape, skip=None), name, mark))
+
+
+def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
+    """Return SQL for each of our columns but `binary_payload`; `raw` names the foreign row."""
+    shape = _foreign(table)
+    found = _DIALECT.columns(shape, raw, lambda name: _quoted(table.schema, name))
+    columns = {name: "NULL::text" if text == "NULL" else text for name, text in found.items()}
+    stored_id = columns["persistence_id"]
+    stored_nr = columns["sequence_nr"] if shape.sequence_nr else "NULL::bigint"
+    payload = columns["payload"] if shape.binary else stored_bytes(columns["payload"])
+    event_id = f"{raw}.{_quoted(shape.identity)}::text" if shape.identity else None
+    rising = f"{raw}.{_quoted(shape.id)}" if shape.id else None
+    time = columns["timestamp"] if shape.timestamp else None
+    # From the content, so that the copy and the row it was made of get the same stand-in.
+    content = ", ".join(filter(None, (stored_id, stored_nr, event_id, rising, time)))
+    key = [stored_id, stored_nr] if shape.sequence_nr else [stored_id]
+    usable = _fill(
+        "usable_key",
+        missing=" OR ".join(f"{part} IS NULL" for part in key),
+        stand_in=_stand_in(_fill("row_digest", values=content, payload=payload)),
+        usable_id=usable_id(stored_id),
+    )
+    return columns | {
+        "persistence_id": usable,
+        "stored_id": stored_id,
+        "sequence_nr": f"coalesce({stored_nr}, 0)",
+        "stored_nr": stored_nr,
+        "moment": rising or f"coalesce({time or 0}, 0)",
+        "event_key": event_key(event_id, stored_id, payload) if event_id else _NO_BYTES,
+    }
+
+
+def is_event(shape: Layout, raw: str) -> str:
+    """Return the condition that the foreign row named `raw` is an event."""
+    return _DIALECT.wanted(shape, raw)
+
+
+def event_key(event_id: str, persistence_id: str, payload: str) -> str:
+    """Return SQL for the digest of `Layout.identity`, from SQL for two strings and bytes."""
+    digest = _fill("row_digest", values=f"{event_id}, {persistence_id}", payload=payload)
+    return _fill("event_key", event_id=event_id, digest=digest)
+
+
+def usable_id(stored_id: str) -> str:
+    """Return SQL for an id, or for its stand-in if it is too long or invalid."""
+    return _fill(
+        "usable_id",
+        id=stored_id,
+        max_bytes=str(MAX_ID_BYTES),
+        invalid=invalid_text(stored_id),
+        stand_in=_stand_in(stored_bytes(stored_id)),
+    )
+
+
+def stored_bytes(text: str) -> str:
+    """Return SQL for the bytes of a string in the database's encoding."""
+    return _fill("stored_bytes", text=text)
+
+
+def invalid_text(text: str) -> str:
+    """Return a condition that is true if a string cannot be sent as UTF-8, else false or NULL."""
+    return _fill("invalid_text", text=text, patterns=_patterns())
+
+
+def with_parameters(part: sql.Composable) -> sql.Composable:
+    """The same for statements with parameters, where the driver takes a lone % for one."""
+    return sql.SQL(part.as_string(None).replace("%", "%%"))
+
+
+def _source(table: JournalTable, shape: Layout, raw: str, more: Mapping[str, str]) -> str:
+    """Return a table expression; `more` maps names of ours to further columns of the table."""
+    binary = shape.binary_payload
+    columns = event_columns(table, "raw")
+    columns["binary_payload"] = _quoted(binary) if binary else _NO_BYTES
+    columns |= {name: f"raw.{_quoted(column)}" for name, column in more.items()}
+    selected = ", ".join(f"{text} AS {_quoted(name)}" for name, text in columns.items())
+    source = _fill("source", columns=selected, raw=raw, wanted=is_event(shape, "raw"))
+    return _optional(source, binary) if binary else source
+
+
+def _optional(source: str, *columns: str) -> str:
+    nulls = ", ".join(f"{_NO_BYTES} AS {_quoted(name)}" for name in columns)
+    return _fill("optional", source=source, nulls=nulls)
+
+
+def _stand_in(unique: str) -> str:
+    return _fill("stand_in", prefix=_literal(STAND_IN_PREFIX), bytes=unique)
+
+
+@cache
+def _patterns() -> str:
+    return _literal(json.dumps(VALID_TEXT))
+
+
+def _foreign(table: JournalTable) -> Layout:
+    if table.shape is None:
+        raise ValueError(f"{table.shown} is no foreign table")
+    return table.shape
+
+
+def _purged(table: JournalTable) -> str:
+    return _quoted(table.schema, PURGED_TABLE)
+
+
+def _fill(name: str, **values: str) -> str:
+    return load("source")[name].format(**values)
+
+
+def _quoted(*names: str) -> str:
+    return sql.Identifier(*names).as_string(None)
+
+
+def _literal(value: str | bool | list[str]) -> str:
+    return sql.Literal(value).as_string(None)
+
+
+class _PostgresDialect(ColumnSql):
+    """Never parses the metadata column: a cast to jsonb can fail."""
+
+    def _metadata(self, layout: Layout, column: Callable[[str], str]) -> str:
+        pairs = (f"{_literal(name)}, {column(name)}::text" for name in layout.headers)
+        headers = _fill("headers", pairs=", ".join(pairs))
+        if layout.metadata is None:
+            return f"{headers}::text" if layout.headers else "NULL"
+        if not layout.headers:
+            return _fill("text", column=column(layout.metadata))
+        return _fill("headers_and_metadata", column=column(layout.metadata), headers=headers)
+
+
+_DIALECT = _PostgresDialect(load("source"), _quoted, _literal)

@@ -1,0 +1,1 @@
+"""Reading a PostgreSQL journal by queries, and purging its outbox."""

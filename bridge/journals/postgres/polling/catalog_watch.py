@@ -1,0 +1,121 @@
+"""Detect catalog changes that could hide rows, before a page moves the cursor past them."""
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from psycopg import sql
+
+from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.journals.postgres.db import catalog
+from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.setup.inspect import inspect
+from bridge.journals.postgres.setup.steps import Names
+from bridge.layouts import TagTable
+
+__all__ = ["CatalogWatch"]
+
+T = TypeVar("T")
+
+_ATTEMPTS = 10
+"""Tries while the catalog keeps changing; after that the relay backs off and attaches again."""
+
+
+class CatalogWatch:
+    """Inspects a journal at first, and again whenever its entries in the catalog have changed.
+
+    Raises:
+        SetupError: the journal is not fit to be read.
+    """
+
+    def __init__(self, conn: Connection, table: JournalTable) -> None:
+        self._conn = conn
+        self._table = table
+        self._statement = b""
+        self._version: tuple[Any, ...] = ()
+        self._require_fit()
+        self._inspect()
+        self._origin = self._read_origin()
+
+    def guarded(self, read: Callable[[], T]) -> T:
+        """Return a result of `read` during which nothing changed; it may be called again.
+
+        Raises:
+            SetupError: the journal is no longer fit to be read.
+            OperatorError: it is fit again, but rows have been missed.
+        """
+        for _ in range(_ATTEMPTS):
+            result = read()
+            if self._current() == self._version:
+                return result
+            self._inspect()
+            if self._read_origin() != self._origin:
+                raise OperatorError(
+                    f"journal {self._table.shown} was swapped, or rows got past its trigger",
+                    "stop the relays, run `bridge init` and then `bridge cursors reanchor`, which "
+                    "publishes what the topics lack",
+                    code="database-changed",
+                )
+        raise self._unsettled()
+
+    def _inspect(self) -> None:
+        """Inspect until the catalog holds still, since a concurrent `init` can mislead it."""
+        for _ in range(_ATTEMPTS):
+            oids = self._oids()
+            self._statement = _version_statement(self._table, oids)
+            before = self._current()
+            problem = self._problem()
+            if (self._current(), self._oids()) == (before, oids):
+                if problem is not None:
+                    raise problem
+                self._version = before
+                return
+        raise self._unsettled()
+
+    def _problem(self) -> SetupError | None:
+        errors = inspect(self._conn, self._table).errors
+        if not errors:
+            return None
+        return SetupError("; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit")
+
+    def _require_fit(self) -> None:
+        """Name the cause if the version cannot even be queried."""
+        state = catalog.relation(self._conn, self._table.schema, STATE_TABLE)
+        schema = catalog.schema(self._conn, self._table.schema)
+        readable = state and not catalog.missing_privileges(self._conn, state.oid, ["SELECT"])
+        if not (readable and schema and schema.may_use) and (problem := self._problem()):
+            raise problem
+
+    def _read_origin(self) -> tuple[object, ...]:
+        _, oid, reanchor = self._version
+        return (reanchor,) if self._table.install else (reanchor, oid)
+
+    def _oids(self) -> list[int]:
+        journal = catalog.relation(self._conn, self._table.schema, self._table.table)
+        return (
+            [member.oid for member in catalog.members(self._conn, journal.oid)] if journal else []
+        )
+
+    def _current(self) -> tuple[Any, ...]:
+        return tuple(self._conn.execute(self._statement).fetchall()[0])
+
+    def _unsettled(self) -> UnavailableError:
+        return UnavailableError(
+            f"journal {self._table.shown} is being altered",
+            "it is read again when that has ended",
+            code="database-unavailable",
+        )
+
+
+def _version_statement(table: JournalTable, oids: list[int]) -> bytes:
+    names = Names(table)
+    others = [table.read_table, PURGED_TABLE] if table.install == "outbox" else []
+    if table.shape is not None and isinstance(table.shape.tags, TagTable):
+        others.append(table.shape.tags.table)
+    relations = sql.SQL(", ").join(
+        sql.SQL("to_regclass({})").format(names.function(name).as_string(None)) for name in others
+    )
+    values = {"oid": sql.Literal(oids[0] if oids else 0), "oids": sql.Literal(oids)}
+    if table.by_id:  # ordering gaps adapts to a changed sequence by itself
+        values["sequence_name"] = sql.Literal(None)
+    return names.fill("record", "version", relations=relations, **values).encode()

@@ -1,0 +1,202 @@
+"""A PostgreSQL table as the `gaps` ordering needs it."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from psycopg import Connection, sql
+from psycopg.rows import TupleRow
+
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.id_ranges import IdRange, IdRanges
+from bridge.core.model.rows import JournalRow, RowKey
+from bridge.drivers.failures import not_connected
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.catalog import relation
+from bridge.journals.postgres.db.durability import DurabilityBarrier
+from bridge.journals.postgres.db.id_holders import Allocation, SequenceHorizon, allocation
+from bridge.journals.postgres.db.identity import IdentityKeeper
+from bridge.journals.postgres.db.read_queries import Query, ReadQueries
+from bridge.journals.postgres.db.row_fetcher import read_rows
+from bridge.journals.postgres.db.session import connect, database_errors, interrupt
+from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.db.table_expressions import read_source, with_parameters
+from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
+from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
+from bridge.journals.shared.witness import new_token
+
+__all__ = ["PostgresGaps"]
+
+_FILE = "gaps"
+
+
+class PostgresGaps:
+    """See :class:`bridge.journals.gaps.database.GapsDatabase`.
+
+    Args:
+        url: address of the writable primary.
+        table: one that is read by its ids.
+        limits: bounds of a page.
+        standbys: standbys that must have flushed a row before it is delivered.
+        token: makes witnesses; only tests give another one.
+        shard: whose witness is kept.
+    """
+
+    def __init__(
+        self,
+        *,
+        app: str,
+        name: str,
+        url: str,
+        table: JournalTable,
+        limits: PageLimits,
+        standbys: int = 0,
+        token: Callable[[], str] = new_token,
+        shard: int = 0,
+    ) -> None:
+        self.shown = table.shown
+        self._url = url
+        self._table = table
+        self._label = f"bridge relay {app}/{name}"
+        self._identity = IdentityKeeper(app, name, table.schema, token, shard)
+        self._barrier = DurabilityBarrier(standbys)
+        self._queries = ReadQueries(table, limits)
+        self._conn: Connection[TupleRow] | None = None
+        self._watch: CatalogWatch | None = None
+        self._sequence = 0
+        self._full_page = 0
+
+    def connect(self) -> None:
+        """See the protocol."""
+        self._conn = conn = connect(self._url, self._label)
+        self._queries = self._queries.on(conn)
+        self._barrier.reset()
+        with database_errors(f"attaching journal {self.shown}"):
+            self._watch = CatalogWatch(conn, self._table)
+            sequence = relation(conn, self._table.schema, self._table.sequence)
+            self._sequence = sequence.oid if sequence else 0
+
+    def establish(self, cursor: Cursor | None) -> JournalIdentity:
+        """See the protocol."""
+        with database_errors(f"attaching journal {self.shown}"):
+            return self._identity.establish(self._live(), cursor.identity if cursor else None)
+
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
+        """See the protocol."""
+        with database_errors("writing the witness"):
+            return self._identity.renew(self._live(), committed)
+
+    def note(self) -> str | None:
+        """See the protocol."""
+        with database_errors(f"reading journal {self.shown}"):
+            return self._identity.remembered(self._live(), SENTINEL_KEY)
+
+    def write_note(self, note: str) -> None:
+        """See the protocol."""
+        with database_errors(f"reading journal {self.shown}"):
+            self._identity.remember(self._live(), SENTINEL_KEY, note)
+
+    def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
+        """See the protocol."""
+        return self._ask("newest", limit=limit)
+
+    def handed_out(self) -> int | None:
+        """See the protocol."""
+        [[last]] = self._ask("handed_out")
+        return None if last is None else int(last)
+
+    def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
+        """See the protocol."""
+        return self._ask("with_ids", ids=ids)
+
+    def highest(self) -> int:
+        """See the protocol."""
+        [[highest]] = self._ask("highest")
+        return int(highest)
+
+    def increment(self) -> int:
+        """See the protocol; under hi/lo allocation the ids between two steps are used, too."""
+        found = self._allocation()
+        return found.increment if found.by_who_uses_them else 1
+
+    def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
+        """See the protocol."""
+        return [(first, last) for first, last in self._ask("newest_gaps", up_to=up_to, limit=limit)]
+
+    def read(
+        self, above: int, missing: IdRanges, limits: PageLimits
+    ) -> tuple[list[JournalRow], bool]:
+        """See the protocol.
+
+        What does not fit into the page's bytes is asked for again by the next one. So after a full
+        page no more rows are asked for than twice as many as were in it.
+        """
+        if self._full_page:
+            limits = replace(limits, max_rows=min(limits.max_rows, 2 * self._full_page))
+        query = self._queries.by_id(above, missing, limits.max_rows + 1)
+        rows, more = self._rows(query, limits)
+        self._full_page = len(rows) if more else 0
+        return rows, more
+
+    def read_entity(
+        self, persistence_id: str, first: int, last: int, limits: PageLimits
+    ) -> tuple[list[JournalRow], bool]:
+        """See the protocol."""
+        return self._rows(self._queries.entity(persistence_id, first, last), limits)
+
+    def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
+        """See the protocol."""
+        found = self._ask("recent", up_to=up_to, limit=limit)
+        return [RowKey(pid, seq) for id_, pid, seq in reversed(found) if id_ not in left_out]
+
+    def make_durable(self) -> None:
+        """See the protocol."""
+        with database_errors(f"reading journal {self.shown}"):
+            self._barrier.pass_now(self._live())
+
+    def take_fence(self) -> SequenceHorizon | None:
+        """See the protocol; of ids that are taken in advance nobody can tell who holds them."""
+        if not self._allocation().by_who_uses_them:
+            return None
+        return SequenceHorizon(self._live(), self._sequence)
+
+    def interrupt(self) -> None:
+        """See the protocol."""
+        interrupt(self._conn)
+
+    def close(self) -> None:
+        """See the protocol."""
+        if self._conn is not None:
+            self._conn.close()
+        self._conn = None
+
+    def _rows(self, query: Query, limits: PageLimits) -> tuple[list[JournalRow], bool]:
+        conn = self._live()
+        if self._watch is None:
+            raise not_connected(self.shown)
+        with database_errors(f"reading journal {self.shown}"):
+            return self._watch.guarded(lambda: read_rows(conn, self._queries, limits, query))
+
+    def _allocation(self) -> Allocation:
+        with database_errors(f"reading journal {self.shown}"):
+            return allocation(self._live(), self._table, self._sequence)
+
+    def _ask(self, name: str, **params: object) -> list[TupleRow]:
+        table = self._table
+        statement = compose(
+            _FILE,
+            name,
+            table=with_parameters(read_source(table)),
+            ordering=sql.Identifier(table.ordering_column),
+        )
+        with database_errors(f"reading journal {self.shown}"):
+            return (
+                self._live()
+                .execute(statement.encode(), {**params, "sequence": self._sequence})
+                .fetchall()
+            )
+
+    def _live(self) -> Connection[TupleRow]:
+        if self._conn is None or self._conn.closed:
+            raise not_connected(self.shown)
+        return self._conn

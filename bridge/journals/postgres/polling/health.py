@@ -1,0 +1,219 @@
+"""A PostgreSQL journal as :class:`bridge.journals.ports.health.JournalHealth` describes it."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import chain, islice
+from typing import Any
+
+from psycopg import Connection, sql
+from psycopg.rows import TupleRow
+
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.positions import BackfillPosition, GapsPosition, Position, WindowPosition
+from bridge.errors import OperatorError
+from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
+from bridge.journals.ports.outbox import CHECKPOINT_KEY
+from bridge.journals.postgres.db.catalog import relation_oids
+from bridge.journals.postgres.db.identity import IdentityKeeper
+from bridge.journals.postgres.db.read_queries import history_condition
+from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.statements import compose, load, parameter_safe
+from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import (
+    invalid_text,
+    journal_source,
+    read_source,
+    with_parameters,
+)
+from bridge.journals.postgres.polling.checkpoints import ClaimKeeper
+from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.wrong_ordering import wrong_ordering
+
+__all__ = ["PostgresHealth"]
+
+_FILE = "health"
+_MAX_TAG_BYTES = 32_768  # longer lists are left out of the sample, which bounds its size
+_Fragment = tuple[str, dict[str, Any]]
+
+
+class PostgresHealth:
+    """Looks at one journal table over a read-only session of its own.
+
+    Args:
+        url: address of the writable primary.
+    """
+
+    def __init__(self, app: str, name: str, url: str, table: JournalTable) -> None:
+        self._url = url
+        self._table = table
+        self._identity = IdentityKeeper(app, name, table.schema)
+        self._claims = ClaimKeeper(app, name, table)
+        self._conn: Connection[TupleRow] | None = None
+        # Whoever has only taken an id holds it back as well.
+        self._ids = [table.sequence] if table.by_id else []
+        self._names: dict[str, sql.Composable] = {
+            "table": with_parameters(read_source(table)),
+            "journal": with_parameters(journal_source(table)),
+            "txid": parameter_safe(table.txid_column),
+            "ordering": parameter_safe(table.ordering_column),
+            "time": sql.Identifier("timestamp_ms" if table.shape is None else "timestamp"),
+        }
+
+    def ping(self) -> None:
+        with self._session() as conn:
+            conn.execute("SELECT 1")
+
+    def identity_problem(self, named: JournalIdentity) -> str | None:
+        """See the port."""
+        with self._session() as conn:
+            try:
+                self._identity.establish(conn, named)
+            except OperatorError as e:
+                return e.what
+            return None
+
+    def purge_problem(self, position: Position) -> str | None:
+        """See the port."""
+        if self._table.install != "outbox":
+            return None
+        with self._session() as conn:
+            return self._claims.problem(conn, position)
+
+    def lag(self, position: Position | None, limit: int) -> Lag:
+        """See the port."""
+        text, params = self._rows_behind(position)
+        statement = compose(_FILE, "lag", rows=sql.SQL(text), limit=sql.Literal(limit))
+        with self._session() as conn:
+            found = conn.execute(statement.encode(), params).fetchone()
+        rows, oldest_ms, newest_ms = found or (0, None, None)
+        return Lag(rows, rows >= limit, oldest_ms, newest_ms)
+
+    def blockers(self) -> Sequence[Blocker]:
+        """See the port."""
+        with self._session() as conn:
+            oids = relation_oids(conn, self._table.schema, [self._table.read_table, *self._ids])
+            rows = conn.execute(load(_FILE)["blockers"].encode(), {"oids": oids}).fetchall()
+        return [Blocker(*row) for row in rows]
+
+    def outbox(self, limit: int) -> OutboxSize | None:
+        """See the port."""
+        if self._table.install != "outbox":
+            return None
+        statement = compose(
+            _FILE,
+            "outbox",
+            table=self._names["table"],
+            table_text=self._named(self._table.read_table),
+            purged_text=self._named(PURGED_TABLE),
+            state=parameter_safe(self._table.schema, STATE_TABLE),
+        )
+        with self._session() as conn:
+            found = conn.execute(
+                statement.encode(), {"limit": limit, "key": CHECKPOINT_KEY}
+            ).fetchone()
+        rows, size, readers = found or (0, 0, [])
+        return OutboxSize(rows, rows >= limit, size, tuple(readers))
+
+    def kept_log(self) -> RetainedLog | None:
+        """See the port."""
+        return None
+
+    def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
+        """See the port."""
+        own = self._table.shape is None
+        tag_list = sql.SQL("array_to_json(tags)::text" if own else "tags")
+        by_order = (
+            "{ordering} DESC" if self._table.by_id else "{txid} DESC NULLS LAST, {ordering} DESC"
+        )
+        if self._table.reader is not None:
+            by_order = "(SELECT 1)"  # such a journal does not say which are new
+        newest_first = sql.SQL(by_order).format(**self._names)
+        statement = compose(
+            _FILE,
+            "tag_lists",
+            tag_list=tag_list,
+            newest_first=newest_first,
+            invalid=sql.SQL(invalid_text("tag_list")),
+            **self._names,
+        )
+        with self._session() as conn:
+            params = {"rows": row_limit, "max_bytes": _MAX_TAG_BYTES}
+            lists = conn.execute(statement.encode(), params).fetchall()
+        shape = self._table.shape
+        found = chain.from_iterable(readable_tags(shape, text) for (text,) in lists if text)
+        return sorted(islice(dict.fromkeys(found), tag_limit))
+
+    def close(self) -> None:
+        """See the port."""
+        if self._conn is not None:
+            self._conn.close()
+            self._conn = None
+
+    def _named(self, table: str) -> sql.Literal:
+        """A table's quoted name as text, for ``::regclass``."""
+        return sql.Literal(parameter_safe(self._table.schema, table).as_string(None))
+
+    def _rows_behind(self, position: Position | None) -> _Fragment:
+        match position:
+            case None if self._table.by_id:
+                return self._not_taken(GapsPosition(0))
+            case None:
+                return self._every_row(None)
+            case BackfillPosition():
+                return self._every_row(position)
+            case WindowPosition():
+                return self._after_snapshot(position)
+            case GapsPosition() if self._table.by_id:
+                return self._not_taken(position)
+            case _:
+                raise wrong_ordering(self._table.shown, position)
+
+    def _every_row(self, position: BackfillPosition | None) -> _Fragment:
+        """What has an order, unless the log tells it, and the history behind the position."""
+        ordered = compose(_FILE, "every_row", **self._names)
+        if self._table.install is None and self._table.reader is None:
+            return ordered, {}
+        is_history = history_condition(self._table)
+        after = position.after if position else None
+        keyset = ""
+        if position is not None and after is not None:
+            order = "by_entity" if position.by_entity else "by_time"
+            keyset = load("read")[f"history_{order}_keyset"]
+        history = compose(
+            _FILE, "history", is_history=is_history, history_keyset=sql.SQL(keyset), **self._names
+        )
+        both = history if self._table.reader is not None else f"{history} UNION ALL {ordered}"
+        return both, _place(after)
+
+    def _after_snapshot(self, position: WindowPosition) -> _Fragment:
+        """What the position's snapshot does not see, without the published part of its window."""
+        published: sql.Composable = sql.SQL("")
+        params: dict[str, Any] = {
+            "old_xmax": str(position.old.xmax),
+            "old_xip": [str(xid) for xid in sorted(position.old.xip)],
+        }
+        if position.new is not None and position.after is not None:
+            published = sql.SQL(compose(_FILE, "not_published", **self._names))
+            params |= {"new": str(position.new), **_place(position.after)}
+        text = compose(_FILE, "rows_after_snapshot", published=published, **self._names)
+        return text, params
+
+    def _not_taken(self, position: GapsPosition) -> _Fragment:
+        """What is there of the ids that the position leaves out, and everything above them."""
+        left_out = position.missing | position.retired
+        firsts, lasts = zip(*left_out.ranges, strict=True) if left_out else ((), ())
+        params = {"above": position.highest, "firsts": list(firsts), "lasts": list(lasts)}
+        return compose(_FILE, "rows_not_taken", **self._names), params
+
+    @contextmanager
+    def _session(self) -> Iterator[Connection[TupleRow]]:
+        if self._conn is None:
+            self._conn = connect(self._url, "bridge status")
+            # For each transaction, not for the session: a pooler shares that with the application.
+            self._conn.read_only = True
+        with database_errors(f"looking at journal {self._table.shown}"), self._conn.transaction():
+            yield self._conn
+
+
+def _place(after: tuple[int | str, ...] | None) -> dict[str, Any]:
+    return {f"after_{i}": part for i, part in enumerate(after or ())}

@@ -1,0 +1,226 @@
+"""The PostgreSQL journal with the `snapshot` ordering: the position is a whole snapshot.
+
+Each window is what a new snapshot sees and the old one did not, sorted by a number taken at insert.
+A row is in exactly one window, an open transaction delays nobody, and no effect comes before its
+cause: what saw A's commit was inserted later or became visible later.
+"""
+
+from collections.abc import Callable
+
+import structlog
+from psycopg import Connection
+from psycopg.rows import TupleRow
+
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.pg_snapshot import GENESIS, PgSnapshot
+from bridge.core.model.positions import BackfillPosition, Position, WindowPosition
+from bridge.core.model.rows import JournalRow, Page, RowKey
+from bridge.core.relay.effects import Attached
+from bridge.drivers.failures import not_connected
+from bridge.errors import OperatorError, UnavailableError
+from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
+from bridge.journals.postgres.db.durability import DurabilityBarrier, lsn
+from bridge.journals.postgres.db.identity import IdentityKeeper
+from bridge.journals.postgres.db.pages import PostgresPageReader, read_history
+from bridge.journals.postgres.db.read_queries import ReadQueries
+from bridge.journals.postgres.db.row_fetcher import read_rows
+from bridge.journals.postgres.db.session import connect, database_errors, interrupt
+from bridge.journals.postgres.db.statements import load
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
+from bridge.journals.postgres.polling.checkpoints import ClaimKeeper
+from bridge.journals.postgres.polling.purged_events import PostgresPurgedEvents
+from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
+from bridge.journals.shared.duplicate_filter import DuplicateFilter
+from bridge.journals.shared.witness import REANCHOR, new_token
+from bridge.journals.shared.wrong_ordering import wrong_ordering
+
+__all__ = ["PostgresJournal"]
+
+_log = structlog.get_logger("bridge.journals")
+
+
+class PostgresJournal:
+    """One journal table of one database, as :class:`bridge.journals.ports.journal.JournalReader`
+    describes it.
+
+    Args:
+        url: address of the writable primary.
+        table: what to read.
+        limits: bounds of a page.
+        start: ``beginning`` or ``now``: where to begin without a cursor.
+        standbys: standbys that must have flushed a row before it is delivered.
+        token: makes witnesses; only tests give another one.
+        shard: whose witness is kept.
+        claims: see `bridge.journals.registry.open_journal`.
+    """
+
+    def __init__(
+        self,
+        *,
+        app: str,
+        name: str,
+        url: str,
+        table: JournalTable,
+        limits: PageLimits,
+        start: str = "beginning",
+        standbys: int = 0,
+        token: Callable[[], str] = new_token,
+        shard: int = 0,
+        claims: bool = True,
+    ) -> None:
+        self._url = url
+        self._table = table
+        self._limits = limits
+        self._start = start
+        self._label = f"bridge relay {app}/{name}"
+        self._identity = IdentityKeeper(app, name, table.schema, token, shard)
+        self._claims = ClaimKeeper(app, name, table, token) if claims else None
+        self._barrier = DurabilityBarrier(standbys)
+        self._queries = ReadQueries(table, limits)
+        self._conn: Connection[TupleRow] | None = None
+        self._catch_up: Connection[TupleRow] | None = None
+        self._pages: PostgresPageReader | None = None
+        self._watch: CatalogWatch | None = None
+        self._repetitions: DuplicateFilter | None = None
+        self._own_window: WindowPosition | None = None
+        self._window_lsn = 0
+
+    def attach(self, cursor: Cursor | None) -> Attached:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.attach`."""
+        self.close()
+        self._conn = conn = connect(self._url, self._label)
+        self._catch_up = catch_up = connect(self._url, f"{self._label} catch-up")
+        with database_errors(f"attaching journal {self._table.shown}"):
+            identity = self._identity.establish(conn, cursor.identity if cursor else None)
+            self._watch = CatalogWatch(conn, self._table)
+            self._queries = self._queries.on(conn)
+            if self._table.install == "outbox":
+                if self._claims is not None:
+                    self._claims.enter(conn, identity.system, cursor)
+                purged = PostgresPurgedEvents(conn, self._table.schema)
+                self._repetitions = DuplicateFilter(purged)
+            self._barrier.reset()
+            self._own_window = None
+            self._pages = PostgresPageReader(conn, catch_up, self._queries, self._limits)
+            position = self._first_position(conn) if cursor is None else cursor.position
+            return Attached(identity, position, self._recent(conn, position))
+
+    def read(self, position: Position, *, settle: bool) -> Page:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.read`."""
+        conn, pages, watch = self._live()
+        with database_errors(f"reading journal {self._table.shown}"):
+            match position:
+                case BackfillPosition():
+                    then = WindowPosition(GENESIS)
+                    return watch.guarded(
+                        lambda: read_history(conn, pages, self._barrier, position, then)
+                    )
+                case WindowPosition():
+                    return self._read_window(position, settle)
+                case _:
+                    raise wrong_ordering(self._table.shown, position)
+
+    def read_entity(
+        self, persistence_id: str, first: int, last: int
+    ) -> tuple[list[JournalRow], bool]:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.read_entity`."""
+        conn, _, watch = self._live()
+        with database_errors(f"reading journal {self._table.shown}"):
+            query = self._queries.entity(persistence_id, first, last)
+            return watch.guarded(lambda: read_rows(conn, self._queries, self._limits, query))
+
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
+        conn, *_ = self._live()
+        with database_errors("writing the witness"):
+            return self._identity.renew(conn, committed)
+
+    def interrupt(self) -> None:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.interrupt`."""
+        interrupt(self._conn, self._catch_up)
+
+    def close(self) -> None:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.close`."""
+        for conn in (self._conn, self._catch_up):
+            if conn is not None:
+                conn.close()
+        self._conn = self._catch_up = self._pages = None
+
+    # --- attaching -------------------------------------------------------------------------
+
+    def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
+        shape = self._table.shape
+        if shape and not shape.sequence_nr and (rows := rows_without_number(conn, self._table)):
+            _log.warning("purged_rows_left_out", table=self._table.shown, rows=rows)
+
+    def _first_position(self, conn: Connection[TupleRow]) -> Position:
+        if self._start == "now":
+            snapshot, position = self._now(conn)
+            self._barrier.pass_(conn, position)
+            return WindowPosition(snapshot)
+        if not self._queries.has_history:
+            return WindowPosition(GENESIS)
+        self._warn_of_lost_numbers(conn)
+        query = self._queries.times_go_back()
+        row = conn.execute(query.text, query.params).fetchone()
+        return BackfillPosition(by_entity=bool(row and row[0]))
+
+    def _recent(self, conn: Connection[TupleRow], position: Position) -> list[RowKey]:
+        if not isinstance(position, WindowPosition):
+            return []
+        keys = [
+            RowKey(pid, seq)
+            for query in self._queries.recent(position, RECENT_EVENTS)
+            for pid, seq in conn.execute(query.text, query.params)
+        ]
+        return keys[::-1]
+
+    # --- reading ---------------------------------------------------------------------------
+
+    def _read_window(self, position: WindowPosition, settle: bool) -> Page:
+        conn, pages, watch = self._live()
+        window = position if position.new else self._next_window(conn, position)
+        if window is None:
+            if settle:
+                self._barrier.pass_(conn, self._window_lsn)
+            return Page((), position, position, drained=True)
+        rows, last = watch.guarded(lambda: pages.read(window))
+        if rows or settle:
+            self._barrier.pass_(conn, self._window_lsn)
+        end = WindowPosition(window.new or window.old) if last is None else window.behind(last)
+        own = self._own_window is not None and self._own_window.new == window.new
+        found = self._repetitions.without(rows) if self._repetitions else rows
+        return Page(found, window, end, drained=own and last is None)
+
+    def _next_window(
+        self, conn: Connection[TupleRow], position: WindowPosition
+    ) -> WindowPosition | None:
+        """The window up to now; None when nothing has ended since the last one."""
+        snapshot, self._window_lsn = self._now(conn)
+        if snapshot == position.old:
+            return None
+        if not snapshot.follows(position.old):
+            raise OperatorError(
+                f"journal {self._table.shown}: the server's snapshot {snapshot} lies before the "
+                f"cursor's {position.old}",
+                f"the database was restored or is another one; {REANCHOR}",
+                code="database-changed",
+            )
+        self._own_window = WindowPosition(position.old, snapshot)
+        return self._own_window
+
+    def _now(self, conn: Connection[TupleRow]) -> tuple[PgSnapshot, int]:
+        row = conn.execute(load("read")["now"]).fetchone()
+        if row is None:
+            raise UnavailableError(
+                "PostgreSQL gave no snapshot", "try again", code="database-unavailable"
+            )
+        snapshot, inserted, flushed = row
+        self._barrier.note_flushed(lsn(flushed))
+        return PgSnapshot.parse(snapshot), lsn(inserted)
+
+    def _live(self) -> tuple[Connection[TupleRow], PostgresPageReader, CatalogWatch]:
+        if self._conn is None or self._pages is None or self._watch is None or self._conn.closed:
+            raise not_connected(self._table.shown)
+        return self._conn, self._pages, self._watch

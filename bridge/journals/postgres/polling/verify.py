@@ -1,0 +1,344 @@
+"""A PostgreSQL journal as one repeatable-read snapshot shows it."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from itertools import count
+from typing import Any
+
+from psycopg import Connection, ServerCursor, sql
+from psycopg.rows import TupleRow
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.pg_snapshot import GENESIS
+from bridge.core.model.positions import (
+    BackfillPosition,
+    GapsPosition,
+    Position,
+    WalPosition,
+    WindowPosition,
+)
+from bridge.errors import SetupError
+from bridge.journals.ports.verify import (
+    Numbers,
+    RowState,
+    SourceEvent,
+    source_event,
+    state_by_id,
+    text_of,
+)
+from bridge.journals.postgres.db import catalog
+from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import (
+    invalid_text,
+    journal_source,
+    known_keys,
+    marked_source,
+    read_source,
+    stored_source,
+)
+from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
+from bridge.journals.shared.verify_tags import tag_reader
+from bridge.journals.shared.wrong_ordering import wrong_ordering
+
+__all__ = ["PostgresSource"]
+
+BLOCK_ROWS = 2_000
+"""Rows fetched at a time."""
+
+_FILE = "verify"
+_ALL = sql.SQL("true")
+
+
+class PostgresSource:
+    """See :class:`bridge.journals.ports.verify.VerifySource`.
+
+    Args:
+        url: address of the primary; a standby may not have yet what is in the topics.
+        cursor: where the relay stands; None: it never committed anything.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        table: JournalTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        self._table = table
+        self._max_payload_bytes = max_payload_bytes
+        self.has_outbox = table.install == "outbox"
+        self._read_tags = tag_reader(table.shape)
+        self._journal = journal_source(table)
+        self._cursor = cursor
+        self._numbers = count()
+        for position in (cursor.position, cursor.origin) if cursor else ():
+            _require_fitting(position, table)
+        self._conn: Connection[TupleRow] = connect(url, "bridge verify")
+        with ExitStack() as on_failure, self._errors():
+            on_failure.callback(self._conn.close)
+            row = self._conn.execute(compose(_FILE, "is_standby").encode()).fetchone()
+            if row is None or row[0]:
+                raise SetupError(
+                    f"journal {table.shown}: the server is a standby, which may lag behind",
+                    "give the address of the primary",
+                    code="database-not-primary",
+                )
+            self._begin()
+            on_failure.pop_all()
+
+    def rows(self) -> Iterator[SourceEvent]:
+        """See the port."""
+        return self._rows()
+
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
+        """See the port."""
+        position = earlier.position if earlier else None
+        if self._table.by_id:
+            return self._rows(since=self._not_taken(position))
+        since = self._part(
+            "since" if isinstance(position, WindowPosition) else "since_history",
+            txid=sql.Identifier(self._table.txid_column),
+            old=sql.Literal(str(_window(position).old)),
+            state=self._state(earlier),
+        )
+        if self.has_outbox and isinstance(position, WindowPosition):
+            outbox, old = read_source(self._table), sql.Literal(str(position.old))
+            stored = self._part("with_new_copies", outbox=outbox, old=old)
+            return self._rows(stored, since)
+        return self._rows(since=since)
+
+    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
+        """See the port."""
+        return self._rows(stored=self._among(entities)["stored"])
+
+    def entities(self) -> Iterator[bytes]:
+        """See the port."""
+        copies = [read_source(self._table)] if self._table.install == "outbox" else []
+        for table in (self._journal, *copies):
+            for (pid,) in self._stream(compose(_FILE, "entities", table=table)):
+                yield pid.encode()
+
+    def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
+        """See the port."""
+        for pid, first in self._stream(self._kept_statement(self._among(entities))):
+            yield pid.encode(), first
+
+    def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
+        """See the port."""
+        if self._table.install != "outbox":
+            return
+        statement = compose(
+            _FILE,
+            "purged" if with_rows else "purged_and_deleted",
+            journal=self._journal,
+            purged=self._purged,
+            **self._among(entities),
+        )
+        for pid, first, last in self._stream(statement):
+            yield pid.encode(), first, last
+
+    def close(self) -> None:
+        """See the port."""
+        self._conn.close()
+
+    def _begin(self) -> None:
+        """Take the snapshot."""
+        self._conn.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+        self._conn.execute("SELECT")
+
+    def _errors(self) -> Any:
+        return database_errors(f"verifying journal {self._table.shown}")
+
+    def _rows(
+        self, stored: sql.Composable = _ALL, since: sql.Composable = _ALL
+    ) -> Iterator[SourceEvent]:
+        table, read_tags = self._table, self._read_tags
+        outbox = {}
+        if self.has_outbox:
+            rows, copied = self._application_rows(stored), self._compared(None)
+            outbox = {"outbox": read_source(table), "rows": rows, "copied": copied}
+        statement = compose(
+            _FILE,
+            "rows_outbox" if outbox else "rows",
+            journal=self._journal,
+            compared=self._compared(self._max_payload_bytes),
+            state=self._state(self._cursor),
+            stored=stored,
+            since=since,
+            **outbox,
+        )
+        position, origin = _places(self._cursor)
+        shape, by_id = table.shape, table.by_id
+        for pid, seq, found, gone, tags, tags_fit, digest, kind, time in self._stream(statement):
+            state = state_by_id(found, position, origin) if by_id else found
+            content = row_content(shape, digest, kind, time)
+            known = read_tags(tags) if tags_fit else None
+            yield source_event((pid, seq), known, state, content, gone=gone)
+
+    def _application_rows(self, stored: sql.Composable) -> sql.Composable:
+        """Return the rows of a table that has an outbox, with their sequence numbers."""
+        table, compared = self._table, self._compared(self._max_payload_bytes)
+        parts = {"journal": stored_source(table), "compared": compared, "stored": stored}
+        if table.shape is None or table.shape.sequence_nr:
+            return self._part("numbered_rows", **parts)
+        ours = {"outbox": sql.Identifier(table.schema, table.read_table), "purged": self._purged}
+        names = {key: sql.Literal(name.as_string(None)) for key, name in ours.items()}
+        [(has_keys,)] = self._stream(compose(_FILE, "has_keys", **names))  # format 1 has none
+        number = self._part("number_by_key", **ours) if has_keys else sql.SQL("NULL::bigint")
+        return self._part("unnumbered_rows", **parts, number=number, keys=known_keys(table))
+
+    def _compared(self, max_payload_bytes: int | None) -> sql.Composable:
+        """Return the columns that are compared; without a limit, the digest is NULL."""
+        own = self._table.shape is None
+        tags = "array_to_json(tags)::text" if own else "tags::text"
+        no_digest = sql.SQL("NULL::bytea")
+        return self._part(
+            "compared",
+            tags=sql.SQL(tags),
+            tags_fit=self._fits(tags, MAX_TEXT_BYTES),
+            type_fits=self._fits("event_type::text", MAX_TEXT_BYTES),
+            digest=no_digest if max_payload_bytes is None else self._digest(max_payload_bytes),
+            time=sql.Identifier("timestamp_ms" if own else "timestamp"),
+        )
+
+    def _digest(self, max_bytes: int) -> sql.Composable:
+        def of_bytes(column: str) -> sql.Composable:
+            name, limit = sql.Identifier(column), sql.Literal(max_bytes)
+            return self._part("digest_of_bytes", payload=name, max_bytes=limit)
+
+        shape, digest = self._table.shape, of_bytes("payload")
+        if shape is not None and not shape.binary:
+            digest = self._part("digest_of_text", fits=self._fits("payload", max_bytes))
+        if shape is None or not shape.binary_payload:
+            return digest
+        binary = of_bytes("binary_payload")
+        return self._part("digest_of_either", payload=digest, binary_payload=binary)
+
+    def _fits(self, text: str, max_bytes: int) -> sql.Composable:
+        invalid, limit = sql.SQL(invalid_text(text)), sql.Literal(max_bytes)
+        return self._part("fits", text=sql.SQL(text), max_bytes=limit, invalid=invalid)
+
+    def _stream(self, statement: str) -> Iterator[TupleRow]:
+        name = f"bridge_verify_{next(self._numbers)}"  # several may be open at a time
+        with self._errors(), ServerCursor(self._conn, name) as cursor:
+            cursor.execute(statement.encode(), binary=True)
+            while block := cursor.fetchmany(BLOCK_ROWS):
+                yield from block
+
+    def _state(self, cursor: Cursor | None) -> sql.Composable:
+        """State of a row as `cursor` tells it, an expression; the id where that is what tells."""
+        if self._table.by_id:
+            return self._part("id", ordering=sql.Identifier(self._table.ordering_column))
+        position, origin = _places(cursor)
+        window = _window(position)
+        # Without a place nothing of the window in progress is published: NULL compares so.
+        ordering, pid, seq = window.after or (None,) * 3
+        return self._part(
+            "state",
+            txid=sql.Identifier(self._table.txid_column),
+            ordering=sql.Identifier(self._table.ordering_column),
+            history=self._history(position, origin),
+            origin=sql.Literal(str(_window(origin).old)),
+            old=sql.Literal(str(window.old)),
+            new=sql.Literal(str(window.new or window.old)),
+            place_ordering=sql.Literal(ordering),
+            place_pid=sql.Literal(pid),
+            place_seq=sql.Literal(seq),
+        )
+
+    def _not_taken(self, position: Position | None) -> sql.Composable:
+        """Whether a row was not there yet, or not looked at, when a relay stood at `position`."""
+        if not isinstance(position, GapsPosition):
+            return _ALL
+        left_out = (position.missing | position.retired).ranges
+        return self._part(
+            "not_taken",
+            table=self._journal,
+            ordering=sql.Identifier(self._table.ordering_column),
+            highest=sql.Literal(position.highest),
+            firsts=sql.Literal([first for first, _ in left_out]),
+            lasts=sql.Literal([last for _, last in left_out]),
+        )
+
+    def _history(self, position: Position | None, origin: Position | None) -> sql.Composable:
+        """State of rows from before the installation, which no snapshot can tell about."""
+        if isinstance(position, BackfillPosition) and position.after is not None:
+            row = "journal" if self._table.install == "outbox" else "placed"
+            *time, pid, seq = position.after
+            return self._part(
+                "history_by_entity" if position.by_entity else "history_by_time",
+                row=sql.Identifier(row),
+                time=sql.Literal(time[0] if time else None),
+                pid=sql.Literal(pid),
+                seq=sql.Literal(seq),
+            )
+        if isinstance(position, WalPosition):
+            never_meant = not isinstance(origin, BackfillPosition)
+            return sql.Literal(int(RowState.BEFORE_START if never_meant else RowState.EXPECTED))
+        if isinstance(position, WindowPosition):
+            never_meant = isinstance(origin, WindowPosition) and origin.old != GENESIS
+            if self._table.install == "outbox" and not never_meant:
+                return self._part("history_done", purged=self._purged)
+            return sql.Literal(int(RowState.BEFORE_START if never_meant else RowState.EXPECTED))
+        return sql.Literal(int(RowState.PENDING))
+
+    def _kept_statement(self, among: dict[str, sql.Composable]) -> str:
+        table = self._table
+        if table.layout == "actor-ts":
+            name = f"{table.table}_meta"
+            meta = catalog.relation(self._conn, table.schema, name)
+            if meta and not catalog.missing_privileges(self._conn, meta.oid, ["SELECT"]):
+                identifier = sql.Identifier(table.schema, name)
+                return compose(
+                    _FILE,
+                    "kept_with_meta",
+                    journal=self._journal,
+                    meta=identifier,
+                    **among,
+                )
+        if table.shape and table.shape.skip:
+            return compose(
+                _FILE,
+                "kept_with_marks",
+                marked=marked_source(table),
+                value=sql.Literal(table.shape.skip[1]),
+                **among,
+            )
+        return compose(_FILE, "kept", journal=self._journal, **among)
+
+    def _among(self, entities: Sequence[bytes]) -> dict[str, sql.Composable]:
+        ids = [text for pid in entities if (text := text_of(pid)) is not None and "\0" not in text]
+        stand_ins = any(pid.startswith(STAND_IN_PREFIX) for pid in ids)
+        names = {"entities": "among", "stored": "among" if stand_ins else "among_stored"}
+        return {key: self._part(name, entities=sql.Literal(ids)) for key, name in names.items()}
+
+    @staticmethod
+    def _part(name: str, **values: sql.Composable) -> sql.Composable:
+        return sql.SQL(compose(_FILE, name, **values))
+
+    @property
+    def _purged(self) -> sql.Identifier:
+        return sql.Identifier(self._table.schema, PURGED_TABLE)
+
+
+def _places(cursor: Cursor | None) -> tuple[Position | None, Position | None]:
+    """Position and origin."""
+    return (cursor.position, cursor.origin) if cursor else (None, None)
+
+
+def _window(position: Position | None) -> WindowPosition:
+    """The position, or the one that sees nothing."""
+    return position if isinstance(position, WindowPosition) else WindowPosition(GENESIS)
+
+
+def _require_fitting(position: Position, table: JournalTable) -> None:
+    fitting: type[Position] = WindowPosition
+    if table.by_id:
+        fitting = GapsPosition
+    elif table.reader is not None:
+        fitting = WalPosition
+    if not isinstance(position, BackfillPosition | fitting):
+        raise wrong_ordering(table.shown, position)

@@ -1,0 +1,74 @@
+"""Rows that got into the journal past the trigger."""
+
+from psycopg import sql
+
+from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import journal_source, known_keys, stored_source
+
+__all__ = [
+    "aged_rows",
+    "bypassed_query",
+    "bypassed_rows",
+    "missing_condition",
+    "rows_without_number",
+]
+
+
+def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
+    """Count rows of the journal that were written after the install and will not be relayed.
+
+    A disabled trigger, an attached partition that held rows before, or a superuser can cause them.
+    The count reads the journal from its beginning, so ask seldom. A row from before the install
+    that was updated since counts as well: journals only append.
+
+    Args:
+        limit: the count ends here.
+
+    Returns:
+        0 to `limit`; 0 where there is no trigger to pass by, or events have no numbers.
+    """
+    if table.install is None or table.shape is None or table.shape.sequence_nr is None:
+        return 0
+    [(count,)] = conn.execute(bypassed_query(table, limit).encode()).fetchall()
+    return int(count)
+
+
+def rows_without_number(conn: Connection, table: JournalTable) -> int:
+    """Count the rows that a new reader of a journal without sequence numbers cannot publish.
+
+    Their copies were purged, and no note has their identity: the layout has none, format 1 kept
+    none, or the row has changed since.
+    """
+    statement = compose(
+        "state",
+        "rows_without_number",
+        purged=sql.Identifier(table.schema, PURGED_TABLE),
+        stored=stored_source(table),
+        keys=known_keys(table),
+    )
+    [(count,)] = conn.execute(statement.encode()).fetchall()
+    return int(count)
+
+
+def bypassed_query(table: JournalTable, limit: int) -> str:
+    """Return the query of `bypassed_rows`."""
+    parts = {"aged": aged_rows(table), "missing": missing_condition(table)}
+    return compose("state", "bypassed", **parts, limit=sql.Literal(limit))
+
+
+def aged_rows(table: JournalTable) -> sql.Composable:
+    """Return the journal with the column `after_install`; needs an alias."""
+    source = stored_source if table.install == "outbox" else journal_source
+    state = sql.Identifier(table.schema, STATE_TABLE)
+    parts = {"journal": source(table, "xmin", "cmin"), "table_text": sql.Literal(table.table)}
+    return sql.SQL(compose("state", "aged_rows", state=state, **parts))
+
+
+def missing_condition(table: JournalTable) -> sql.Composable:
+    """Return the condition that the trigger has not seen the row named `j`."""
+    read_table = sql.Identifier(table.schema, table.read_table)
+    purged = sql.Identifier(table.schema, PURGED_TABLE)
+    name = f"missing_in_{table.install}"
+    return sql.SQL(compose("state", name, read_table=read_table, purged=purged))

@@ -1,0 +1,249 @@
+"""Single checks of an inspection: each asks the catalog one thing and judges the answer."""
+
+from collections.abc import Iterator, Sequence
+
+from psycopg import sql
+
+from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.postgres.db import catalog
+from bridge.journals.postgres.db.catalog import CatalogRelation, Connection, PostgresColumn, Trigger
+from bridge.journals.postgres.db.id_holders import allocation
+from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import (
+    INSERT_TRIGGER,
+    PURGED_TABLE,
+    UPDATE_TRIGGER,
+    JournalTable,
+    Relation,
+)
+
+__all__ = [
+    "check_allocation",
+    "check_column_sources",
+    "check_copy",
+    "check_foreign_triggers",
+    "check_ids",
+    "check_indexes",
+    "check_our_triggers",
+    "check_purge",
+    "check_relation",
+    "check_sequence",
+]
+
+_AGAIN = "run `bridge init` again"
+_ENABLED = {"D": "disabled", "O": "bypassed by replica sessions", "R": "fired by replicas only"}
+
+
+def check_relation(
+    conn: Connection, shown: str, found: CatalogRelation, wanted: Sequence[str]
+) -> Iterator[Finding]:
+    """Rights of the current role on a table, and whether the table keeps and shows its rows."""
+    lacking = catalog.missing_privileges(conn, found.oid, wanted)
+    if lacking:
+        yield error(
+            f"role {conn.info.user} lacks {', '.join(lacking)} on {shown}",
+            "run `bridge init` with this role as the relay's role",
+        )
+    if found.rows_hidden:
+        yield error(
+            f"row level security on {shown} filters what role {conn.info.user} sees",
+            "give the role BYPASSRLS, or a relay role that owns the table",
+        )
+    if found.persistence != "p":
+        yield error(f"{shown} is not logged: a crash empties it", "ALTER TABLE … SET LOGGED")
+
+
+def check_column_sources(
+    table: JournalTable, columns: Sequence[PostgresColumn]
+) -> Iterator[Finding]:
+    """Where the columns that carry the order get their values from."""
+    if not table.is_changed:
+        return
+    for column in columns:
+        if column.name not in {table.txid_column, table.ordering_column}:
+            continue
+        shown = f"column {column.name} of {table.schema}.{table.read_table}"
+        if column.generated or column.identity:
+            yield error(f"{shown} is filled by the server's own rule", f"drop it and {_AGAIN}")
+        elif table.shape is None:
+            yield from _check_default(table, column, shown)
+    if table.shape is None:
+        yield from _check_order_is_last(table, columns)
+
+
+def _check_default(table: JournalTable, column: PostgresColumn, shown: str) -> Iterator[Finding]:
+    source = "pg_current_xact_id()" if column.name == table.txid_column else table.sequence
+    if source not in (column.default or ""):
+        yield error(
+            f"{shown} has the default {column.default}, expected {source}",
+            "restore the default of the layout",
+        )
+
+
+def _check_order_is_last(
+    table: JournalTable, columns: Sequence[PostgresColumn]
+) -> Iterator[Finding]:
+    with_default = [column.name for column in columns if column.default is not None]
+    if with_default[-2:] != [table.txid_column, table.ordering_column]:
+        yield error(
+            f"defaults of {table.shown} are evaluated in the order {', '.join(with_default)}",
+            "txid and ordering must be the last columns that have a default, in this order",
+        )
+
+
+def check_our_triggers(
+    table: JournalTable, members: Sequence[Relation], triggers: Sequence[Trigger]
+) -> Iterator[Finding]:
+    """Our triggers: there on the table and on each partition, firing always, with their rights."""
+    if table.install is None:
+        return
+    wanted = [INSERT_TRIGGER[table.install]]
+    if table.install == "columns":
+        wanted.append(UPDATE_TRIGGER)
+    found = {(trigger.relation, trigger.name): trigger for trigger in triggers}
+    for member in members:
+        for name in wanted:
+            trigger = found.get((member.oid, name))
+            yield from _check_trigger(f"{member.schema}.{member.name}", name, trigger)
+
+
+def _check_trigger(relation: str, name: str, trigger: Trigger | None) -> Iterator[Finding]:
+    lost = "then `bridge cursors reanchor`, if the relay asks for it, publishes the missed rows"
+    if trigger is None:
+        yield error(f"trigger {name} is missing on {relation}", f"{_AGAIN}; {lost}")
+    elif trigger.enabled != "A":
+        state = _ENABLED.get(trigger.enabled, trigger.enabled)
+        yield error(f"trigger {name} on {relation} is {state}", f"{_AGAIN}; {lost}")
+    elif not trigger.security_definer:
+        yield error(f"function of trigger {name} has lost SECURITY DEFINER", _AGAIN)
+
+
+def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> Iterator[Finding]:
+    """BEFORE triggers that run after the order was taken."""
+    if table.install == "outbox" or table.reader is not None or not table.is_changed:
+        return
+    ours = INSERT_TRIGGER["columns"].encode()
+    for trigger in triggers:
+        if not trigger.before_insert_row:
+            continue
+        if table.shape is None:
+            yield error(
+                f"BEFORE trigger {trigger.name} on {table.shown} runs after the defaults",
+                "drop it: what it depends on could get a smaller ordering",
+            )
+        elif trigger.name.encode() > ours:
+            yield error(
+                f"BEFORE trigger {trigger.name} on {table.shown} fires after ours",
+                "rename it so that it sorts before, or use install outbox",
+            )
+
+
+def check_sequence(conn: Connection, table: JournalTable) -> Iterator[Finding]:
+    """The sequence rises with each insert, in whichever session."""
+    shown = f"sequence {table.schema}.{table.sequence}"
+    found = catalog.sequence(conn, table)
+    if found is None:
+        named = "the id's own sequence has to have this name"
+        yield error(f"{shown} is missing", _AGAIN if table.is_changed else named)
+        return
+    if found.cache != 1:
+        yield error(
+            f"{shown} has CACHE {found.cache}: sessions take values in advance",
+            "ALTER SEQUENCE … CACHE 1 and let the writers reconnect",
+        )
+    if found.increment < 1 or found.cycle:
+        yield error(f"{shown} does not only rise", "ALTER SEQUENCE … INCREMENT 1 NO CYCLE")
+
+
+def check_allocation(conn: Connection, table: JournalTable) -> Iterator[Finding]:
+    """Ids that are not taken by who uses them, in a journal that is read by them."""
+    sequence = catalog.relation(conn, table.schema, table.sequence)
+    if not table.by_id or sequence is None:
+        return
+    found = allocation(conn, table, sequence.oid)
+    if found.below_one:
+        yield error(
+            f"{table.shown} has ids below 1 or NULL, which ordering gaps does not read",
+            "use ordering snapshot, or give these rows other ids",
+        )
+    if found.elsewhere:
+        yield warning(
+            f"the newest rows of {table.shown} have ids that are not the next ones of its sequence",
+            "applications take them in advance (hi/lo allocation), so a missing id is awaited for "
+            "ever; leave the ids to the database, or use ordering snapshot",
+        )
+
+
+def check_indexes(conn: Connection, table: JournalTable, oid: int) -> Iterator[Finding]:
+    """The index that finds new rows, and the one that keeps the outbox free of doubles."""
+    order = [table.id_column]
+    wanted = [(order, True) if table.by_id else ([table.txid_column, *order], False)]
+    if table.install == "outbox":
+        wanted.append((["persistence_id", "sequence_nr"], True))
+    found = catalog.indexes(conn, oid)
+    for columns, unique in wanted:
+        fitting = [
+            index
+            for index in found
+            if index.columns[: len(columns)] == columns
+            and not index.partial
+            and (not unique or (index.unique and len(index.columns) == len(columns)))
+        ]
+        if any(index.valid for index in fitting):
+            continue
+        state = f"INVALID ({fitting[0].name})" if fitting else "missing"
+        shown = f"{table.schema}.{table.read_table} ({', '.join(columns)})"
+        yield error(f"{'unique ' if unique else ''}index on {shown} is {state}", _AGAIN)
+
+
+def check_purge(
+    conn: Connection, table: JournalTable, outbox: CatalogRelation
+) -> Iterator[Finding]:
+    """What deleting published rows from the outbox takes; without it the relay still works."""
+    shown = f"{table.schema}.{PURGED_TABLE}"
+    purged = catalog.relation(conn, table.schema, PURGED_TABLE)
+    if purged is None:
+        yield error(f"table {shown} does not exist", _AGAIN)
+        return
+    yield from check_relation(conn, shown, purged, ["SELECT"])
+    lacking = {
+        f"{table.schema}.{table.read_table}": catalog.missing_privileges(
+            conn, outbox.oid, ["DELETE"]
+        ),
+        shown: catalog.missing_privileges(conn, purged.oid, ["INSERT", "UPDATE"]),
+    }
+    for name, privileges in lacking.items():
+        if privileges:
+            yield warning(
+                f"role {conn.info.user} lacks {', '.join(privileges)} on {name}: published rows "
+                "stay in the outbox, which grows",
+                "run `bridge init` with this role as the relay's role",
+            )
+
+
+def check_ids(conn: Connection, table: JournalTable) -> Iterator[Finding]:
+    """Whether this server has given the transaction ids of all rows: those of a dump it has not."""
+    txid = sql.Identifier(table.txid_column)
+    statement = compose(
+        "state",
+        "has_foreign_ids",
+        read_table=sql.Identifier(table.schema, table.read_table),
+        txid=txid,
+    )
+    row = conn.execute(statement.encode()).fetchone()
+    if row is not None and row[0]:
+        yield error(
+            f"{table.schema}.{table.read_table} holds rows with transaction ids of another server: "
+            "it was restored from a dump",
+            "run `bridge init` again, then `bridge cursors reanchor`",
+        )
+
+
+def check_copy(table: JournalTable) -> Iterator[Finding]:
+    """What added columns break."""
+    if table.install == "columns":
+        yield warning(
+            f"COPY {table.shown} FROM without a column list fails, and so does a prepared "
+            "statement with SELECT * from before `bridge init`: the table has two columns more",
+            "name the columns, and let the application reconnect; or use install outbox",
+        )

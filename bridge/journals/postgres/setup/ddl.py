@@ -1,0 +1,285 @@
+"""The statements of an installation and of its removal, as text; nothing here is executed.
+
+An installation is a sequence of steps. A transactional step starts with BEGIN, ends with COMMIT and
+may be tried again as a whole; the others are single statements that refuse to run in a transaction
+(CREATE INDEX CONCURRENTLY).
+"""
+
+from collections.abc import Iterable, Sequence
+
+from psycopg import sql
+
+from bridge.journals.postgres.db.table import (
+    FUNCTIONS,
+    INSERT_TRIGGER,
+    PURGED_TABLE,
+    UPDATE_TRIGGER,
+    JournalTable,
+    Relation,
+)
+from bridge.journals.postgres.db.table_expressions import stored_source
+from bridge.journals.postgres.setup.columns_index import index_steps
+from bridge.journals.postgres.setup.install_record import Damage, record_statement
+from bridge.journals.postgres.setup.repair import begin_repair, copy_waiting, repairs
+from bridge.journals.postgres.setup.steps import InstallStep, Names, locked, on_member, transaction
+from bridge.journals.postgres.setup.triggers import TableTraits, columns_function, outbox_function
+from bridge.layouts import Layout, TagTable
+
+__all__ = [
+    "installation",
+    "plan",
+    "removal",
+    "removal_plan",
+]
+
+_USUAL = TableTraits()
+_TRIGGER_TYPES = {"AFTER INSERT": 5, "BEFORE INSERT": 7, "BEFORE UPDATE": 19}
+"""pg_trigger.tgtype of row triggers."""
+
+
+def plan(
+    table: JournalTable,
+    relay_role: str | None = None,
+    members: Sequence[Relation] = (),
+    traits: TableTraits = _USUAL,
+    damage: Damage = Damage.NONE,
+) -> tuple[str, ...]:
+    """The statements with which `install` prepares the database, in order.
+
+    Args:
+        relay_role: role that gets what the relay needs, if it is not the installing one.
+        members: the partition tree as found (`catalog.members`); nothing for a plain table.
+        damage: the worst that is wrong with an existing installation.
+    """
+    return _flat(installation(table, relay_role, members, traits, damage))
+
+
+def removal_plan(
+    table: JournalTable,
+    relay_role: str | None = None,
+    drop_events: bool = False,
+    relay: tuple[str, str] | None = None,
+) -> tuple[str, ...]:
+    """The statements with which `uninstall` removes everything again, in order.
+
+    Args:
+        relay_role: role from which the rights on the journal and its schema are taken back.
+        drop_events: drop `bridge_events` (layout `bridge`) even if it holds rows.
+        relay: (app, journal) whose rows in `bridge_state` go, too.
+    """
+    return _flat([removal(table, relay_role, drop_events, relay)])
+
+
+def installation(
+    table: JournalTable,
+    relay_role: str | None,
+    members: Sequence[Relation],
+    traits: TableTraits = _USUAL,
+    damage: Damage = Damage.NONE,
+) -> list[InstallStep]:
+    """The steps of `plan`."""
+    names, shape = Names(table), table.shape
+    if shape is None:
+        body = _events(names)
+    elif table.install == "outbox":
+        body = _outbox(names, shape, traits)
+    elif table.install == "columns":
+        body = _columns(names, shape, members)
+    else:
+        body = [] if table.untouched else [names.install("record")]
+    if table.reader is None:
+        body += [record_statement(table), *begin_repair(names, damage)]
+    grants = [] if relay_role is None else _grants(names, relay_role)
+    indexes = index_steps(names, members) if table.install == "columns" else []
+    partitioned = any(not member.leaf for member in members)
+    last = [names.install("renumbering"), names.install("renumber")] if table.is_changed else []
+    last += repairs(names, traits, damage, partitioned=partitioned)
+    return [
+        transaction([names.install("create_state"), *body, *grants]),
+        *indexes,
+        *([transaction(last)] if last else []),
+    ]
+
+
+def removal(
+    table: JournalTable,
+    relay_role: str | None,
+    drop_events: bool,
+    relay: tuple[str, str] | None,
+) -> InstallStep:
+    """The one step of `removal_plan`."""
+    names = Names(table)
+    app, journal = relay or ("", table.table)
+    forget = names.remove(
+        "forget",
+        app=sql.Literal(app),
+        journal_text=sql.Literal(journal),
+        with_outbox=sql.Literal(table.install == "outbox"),
+        # What is recorded of a table that nothing was added to is somebody else's.
+        **({"table_text": sql.Literal("")} if table.untouched else {}),
+    )
+    revokes = [] if relay_role is None else _revokes(names, relay_role)
+    drops = [
+        *locked(names.remove("lock_for_removal")),
+        *_drops(names, drop_events),
+        names.remove("drop_sequence"),
+    ]
+    return transaction([*(drops if table.is_changed else []), forget, *revokes])
+
+
+def _flat(steps: Iterable[InstallStep]) -> tuple[str, ...]:
+    return tuple(statement for step in steps for statement in step.statements)
+
+
+def _events(names: Names) -> list[str]:
+    return [
+        names.install("create_sequence"),
+        names.install("create_events"),
+        names.install("position_index", index_name=sql.Identifier("bridge_events_position")),
+        *([names.install("id_index")] if names.table.by_id else []),
+        names.install("record"),
+    ]
+
+
+def _outbox(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
+    """Writers lock the journal before the outbox, so an existing outbox is locked second here."""
+    source, trigger = stored_source(names.table), INSERT_TRIGGER["outbox"]
+    function = FUNCTIONS["outbox"][trigger]
+    kind, convert = ("bytea", "convert_to") if shape.binary else ("text", "convert_from")
+    payload = {
+        "payload_type": sql.SQL(kind),
+        "payload_type_name": sql.Literal(kind),
+        "converted": sql.SQL(f"{convert}(payload, 'UTF8')"),
+    }
+    return [
+        names.install("create_sequence"),
+        names.install("create_outbox", source=source),
+        names.install("create_purged", source=source),
+        names.install("prepare_purged"),
+        *_identity(names, PURGED_TABLE, "purged", "purged_key" if shape.identity else None),
+        *locked(names.install("lock_for_trigger")),
+        names.install("prepare_outbox", **payload),
+        *_identity(
+            names, names.table.read_table, "outbox", "event_key" if shape.identity else None
+        ),
+        names.install("position_index", index_name=sql.Identifier("bridge_outbox_position")),
+        outbox_function(names, function, shape, traits),
+        # Tags in a table of their own are written after the event: they are there at the commit.
+        *_trigger(names, trigger, "AFTER INSERT", deferred=isinstance(shape.tags, TagTable)),
+        *([] if shape.sequence_nr else [copy_waiting(names)]),
+        names.install("record"),
+        names.install("record_snapshot"),
+    ]
+
+
+def _identity(names: Names, table: str, kind: str, key_column: str | None) -> list[str]:
+    relation, index = names.function(table), sql.Identifier(f"{table}_identity")
+    text = sql.Literal(relation.as_string(None))
+    statements = [
+        names.install(f"{kind}_identity", index_name=index),
+        names.install("exact_identity", relation=relation, relation_name=text, index_name=index),
+    ]
+    if key_column is not None:
+        key = {"index_name": sql.Identifier(f"{table}_key"), "column": sql.Identifier(key_column)}
+        statements.append(names.install("key_index", relation=relation, **key))
+    return statements
+
+
+def _columns(names: Names, shape: Layout, members: Sequence[Relation]) -> list[str]:
+    parents = [member for member in members if not member.leaf]
+    insert, functions = INSERT_TRIGGER["columns"], FUNCTIONS["columns"]
+    return [
+        names.install("create_sequence"),
+        columns_function(names, functions[insert], shape, "columns_insert"),
+        columns_function(names, functions[UPDATE_TRIGGER], shape, "columns_update"),
+        *locked(names.install("lock_for_columns")),
+        names.install("add_columns"),
+        *_trigger(names, insert, "BEFORE INSERT"),
+        *_trigger(names, UPDATE_TRIGGER, "BEFORE UPDATE"),
+        *(on_member(names, "columns_parent_index", member) for member in parents),
+        names.install("record"),
+        names.install("record_snapshot"),
+    ]
+
+
+def _trigger(names: Names, trigger: str, event: str, *, deferred: bool = False) -> list[str]:
+    function = names.function(FUNCTIONS[names.table.install][trigger])
+    create = names.install(
+        "create_trigger",
+        kind=sql.SQL("CONSTRAINT TRIGGER" if deferred else "TRIGGER"),
+        deferral=sql.SQL("DEFERRABLE INITIALLY DEFERRED" if deferred else ""),
+        deferred=sql.Literal(deferred),
+        trigger=sql.Identifier(trigger),
+        trigger_name=sql.Literal(trigger),
+        trigger_type=sql.Literal(_TRIGGER_TYPES[event]),
+        event=sql.SQL(event),
+        function=function,
+        function_name=sql.Literal(f"{function.as_string(None)}()"),
+    )
+    return [
+        names.install("revoke_execute", function=function),
+        create,
+        names.install("enable_always", trigger=sql.Identifier(trigger)),
+    ]
+
+
+def _grants(names: Names, relay_role: str) -> list[str]:
+    role = sql.Identifier(relay_role)
+    table = names.table
+    readable = dict.fromkeys(
+        [*_foreign_tables(table), table.read_table, *([table.sequence] * table.by_id)]
+    )
+    purge = ("grant_delete", "grant_purged") if names.table.install == "outbox" else ()
+    return [
+        names.install("grant_schema", role=role),
+        *(
+            names.install("grant_read", relation=names.function(name), role=role)
+            for name in readable
+        ),
+        *(names.install(statement, role=role) for statement in purge),
+        names.install("grant_state", role=role),
+    ]
+
+
+def _revokes(names: Names, relay_role: str) -> list[str]:
+    role = sql.Identifier(relay_role)
+    table = names.table
+    kept = [*_foreign_tables(table), *([table.sequence] * table.by_id)] if table.shape else []
+    return [
+        *(names.remove("revoke_read", relation=names.function(name), role=role) for name in kept),
+        names.remove("revoke_schema", role=role),
+    ]
+
+
+def _foreign_tables(table: JournalTable) -> list[str]:
+    """The journal, and the table of its tags."""
+    tags = table.shape.tags if table.shape else None
+    return [table.table, *([tags.table] if isinstance(tags, TagTable) else [])]
+
+
+def _drops(names: Names, drop_events: bool) -> list[str]:
+    def trigger(name: str) -> str:
+        return names.remove("drop_trigger", trigger=sql.Identifier(name))
+
+    def function(name: str) -> str:
+        return names.remove("drop_function", function=names.function(name))
+
+    match names.table.install:
+        case None:
+            guard = [] if drop_events else [names.remove("keep_events")]
+            return [*guard, names.remove("drop_table")]
+        case "outbox":
+            return [
+                trigger(INSERT_TRIGGER["outbox"]),
+                function("bridge_outbox_copy"),
+                names.remove("drop_table"),
+                names.remove("drop_purged"),
+            ]
+        case "columns":
+            return [
+                trigger(INSERT_TRIGGER["columns"]),
+                trigger(UPDATE_TRIGGER),
+                function("bridge_columns_assign"),
+                function("bridge_columns_keep"),
+                names.remove("drop_columns"),
+            ]

@@ -1,0 +1,162 @@
+"""Checks of how the owner of a journal treats its entities."""
+
+from collections.abc import Iterator
+
+from psycopg import sql
+
+from bridge.errors import shortened
+from bridge.journals.ports.findings import Finding, warning
+from bridge.journals.postgres.db import catalog
+from bridge.journals.postgres.db.catalog import CatalogRelation, Connection
+from bridge.journals.postgres.db.statements import compose, load
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.db.table_expressions import usable_id
+from bridge.journals.postgres.setup.required_columns import wrong_columns
+from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
+from bridge.layouts import Layout
+
+__all__ = [
+    "KEY_HINT",
+    "check_compaction",
+    "check_key",
+    "check_lossy_columns",
+    "check_merged_ids",
+    "has_unique_key",
+]
+
+KEY_HINT = (
+    "name all columns that make up the id under `columns.persistence_id` (such as the tenant's), "
+    "or let the application add a unique index"
+)
+
+_JSONB_BY_DESIGN = ("marten", "message-db")
+"""These frameworks read their own events from jsonb, so it loses nothing that they would see."""
+
+
+def check_merged_ids(
+    conn: Connection, table: JournalTable, journal: CatalogRelation
+) -> Iterator[Finding]:
+    """A collation by which ids are equal that differ in case or accents only."""
+    ids = table.shape.persistence_id if table.shape else ("persistence_id",)
+    params = {"oid": journal.oid, "ids": list(ids)}
+    row = conn.execute(load("catalog")["merging_collation"], params).fetchone()
+    columns = catalog.columns(conn, journal.oid)
+    citext = any(column.name in ids and column.type == "citext" for column in columns)
+    if row is not None or citext:
+        yield warning(
+            f"{table.shown}: {f'collation {row[0]}' if row else 'type citext'} takes ids for equal "
+            "that differ in case or accents only: to the application they are one entity, to "
+            "bridge they are two",
+            "let the application use ids that differ otherwise",
+        )
+
+
+def check_lossy_columns(
+    conn: Connection, table: JournalTable, journal: CatalogRelation
+) -> Iterator[Finding]:
+    """Warn of columns that change a value, or hide a row, before bridge can read it."""
+    shape = table.shape
+    if shape is None:
+        return
+    columns = catalog.columns(conn, journal.oid)
+    types = {column.name: column.type for column in columns}
+    losses = [
+        (shape.payload, "character", "trailing spaces are lost", "text"),
+        (shape.timestamp, "real", "times are rounded by up to a minute", "timestamptz"),
+    ]
+    if table.layout not in _JSONB_BY_DESIGN:
+        loss = "key order, white space and repeated keys are not published as written"
+        losses.append((shape.payload, "jsonb", loss, "json or text"))
+    if table.by_id and not all(c.not_null for c in columns if c.name == shape.id):
+        yield warning(
+            f"column {shape.id} of {table.shown} may be NULL: such a row would never be read",
+            "ALTER TABLE … SET NOT NULL, or use install outbox",
+        )
+    for column, kind, loss, better in losses:
+        if column is not None and types.get(column) == kind:
+            yield warning(
+                f"column {column} of {table.shown} has type {kind}: {loss}",
+                f"use {better} if consumers depend on that",
+            )
+
+
+def has_unique_key(conn: Connection, shape: Layout, journal: CatalogRelation) -> bool:
+    """Return whether an index keeps two rows from being the same event, where that can be."""
+    number = shape.sequence_nr or shape.identity
+    return number is None or any(
+        index.unique
+        and index.columns
+        and not index.partial
+        and set(index.columns) <= {*shape.persistence_id, number}
+        for index in catalog.indexes(conn, journal.oid)
+    )
+
+
+def check_key(conn: Connection, table: JournalTable, journal: CatalogRelation) -> Iterator[Finding]:
+    """Whether the database keeps two events from having one id and number.
+
+    The key of a partitioned table has further columns: nothing can be told there.
+    """
+    shape = table.shape
+    if shape is None or shape.sequence_nr is None or journal.kind != "r":
+        return
+    if not has_unique_key(conn, shape, journal):
+        key = ", ".join([*shape.persistence_id, shape.sequence_nr])
+        fate = "dropped as a repetition"
+        if table.install == "outbox":
+            fate = f"parked, or {fate} once the first is purged"
+        yield warning(
+            f"{table.shown} has no unique index on ({key}): of two events with one id and number "
+            f"the second would be {fate}",
+            KEY_HINT,
+        )
+
+
+def check_compaction(
+    conn: Connection, table: JournalTable, journal: CatalogRelation
+) -> Iterator[Finding]:
+    """A journal that deletes old events may delete one that was not relayed yet."""
+    unreadable = catalog.missing_privileges(conn, journal.oid, ["SELECT"])
+    if table.install == "outbox" or unreadable:
+        return
+    if wrong_columns(table, catalog.columns(conn, journal.oid)):
+        return
+    evidence = _meta_rows(conn, table) if table.install == "columns" else None
+    if evidence is None:
+        evidence = _cut_entity(conn, table)
+    if evidence is not None:
+        if table.install == "columns":
+            copy = "use install outbox, which keeps a copy until it is published"
+            yield compacted(table.shown, evidence, copy)
+        else:
+            yield compacted(table.shown, evidence)
+
+
+def _cut_entity(conn: Connection, table: JournalTable) -> str | None:
+    """Looks at the columns as they are, by their index; ids made up of several are left out."""
+    shape = table.shape
+    pid, *more = shape.persistence_id if shape else ("persistence_id",)
+    number = shape.sequence_nr if shape else "sequence_nr"
+    if more or number is None:
+        return None
+    statement = compose(
+        "state",
+        "cut_entity",
+        journal=sql.Identifier(table.schema, table.table),
+        pid=sql.Identifier(pid),
+        number=sql.Identifier(number),
+        limit=sql.Literal(LOOKED_AT),
+        usable_id=sql.SQL(usable_id("id::text")),
+    )
+    row = conn.execute(statement.encode()).fetchone()
+    return None if row is None else f"entity {shortened(repr(row[0]))} begins with event {row[1]}"
+
+
+def _meta_rows(conn: Connection, table: JournalTable) -> str | None:
+    name = f"{table.table}_meta"
+    meta = catalog.relation(conn, table.schema, name)
+    if meta is None or catalog.missing_privileges(conn, meta.oid, ["SELECT"]):
+        return None
+    statement = compose("state", "has_rows", relation=sql.Identifier(table.schema, name))
+    row = conn.execute(statement.encode()).fetchone()
+    return f"{name} has rows" if row is not None and row[0] else None

@@ -1,0 +1,193 @@
+"""Record what `bridge init` installed, and compare it with the database and the configuration."""
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Any
+
+from psycopg import sql
+
+from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.table import FUNCTIONS, JournalTable
+from bridge.journals.postgres.setup.steps import Names
+from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
+
+__all__ = ["FORMAT", "Damage", "Drift", "drift", "record_statement"]
+
+FORMAT = 2
+"""Version of the triggers and tables that `bridge init` creates. Format 1 has no record."""
+
+_REPLACE = "run `bridge init`, which replaces the trigger while writers go on"
+_RECOVER = "run `bridge init`, and then `bridge cursors reanchor` if the relay asks for it"
+
+
+class Damage(IntEnum):
+    """What a difference may have done to rows written meanwhile; a higher one includes the rest."""
+
+    NONE = 0
+    STALE = 1
+    """The trigger saw them, but may have copied them wrongly."""
+    MISSED = 2
+    """The trigger may not have seen them."""
+    SWAPPED = 3
+    """They are in another table."""
+
+
+@dataclass(frozen=True)
+class Drift:
+    """One difference between the installation as recorded and as it is or should be."""
+
+    damage: Damage
+    finding: Finding
+
+
+def record_statement(table: JournalTable) -> str:
+    """Return the statement that records the installation as it is at that moment."""
+    mapping = sql.Literal(json.dumps(_mapping(table)))
+    return _statement(table, "write", version=sql.Literal(FORMAT), mapping=mapping)
+
+
+def drift(conn: Connection, table: JournalTable) -> list[Drift]:
+    """Return the differences; none if nothing is installed. Needs `bridge_state`."""
+    if table.reader is not None:
+        return []
+    [(state, now)] = conn.execute(_statement(table, "read").encode()).fetchall()
+    if not state or "install" not in state:
+        return []
+    if "format" not in state:
+        return [*_interrupted(table, state), *_format_1(conn, table)]
+    record = json.loads(state["format"])
+    if record["version"] > FORMAT:
+        what = f"{table.shown} was installed in format {record['version']} by a newer bridge"
+        return [Drift(Damage.STALE, error(what, "upgrade this bridge"))]
+    return [
+        *_replaced(table, record["objects"], now),
+        *_stale(table, record, now),
+        *_interrupted(table, state),
+    ]
+
+
+def _interrupted(table: JournalTable, state: dict[str, str]) -> Iterator[Drift]:
+    if "repair" in state:
+        what = f"`bridge init` has not finished repairing the installation of {table.shown}"
+        yield Drift(Damage[state["repair"]], error(what, "wait for it, or run it again"))
+
+
+def _replaced(table: JournalTable, then: dict[str, Any], now: dict[str, Any]) -> Iterator[Drift]:
+    if then["functions"] != now["functions"]:
+        what = f"the trigger function of {table.shown} is not the one that `bridge init` created"
+        yield Drift(Damage.MISSED, error(what, _RECOVER))
+    if then["origin"] != now["origin"]:
+        what = f"{table.shown} was restored or upgraded: a swapped table would go unnoticed"
+        yield Drift(Damage.NONE, warning(what, "run `bridge init`"))
+    elif then["table"] != now["table"]:
+        what = f"{table.shown} is another table than at `bridge init`: it was swapped or recreated"
+        yield Drift(Damage.SWAPPED, error(what, _RECOVER))
+    elif _has_touched_trigger(then["triggers"] or {}, now):
+        what = f"a trigger on {table.shown} was disabled or recreated since `bridge init`"
+        yield Drift(Damage.MISSED, error(what, _RECOVER))
+
+
+def _has_touched_trigger(recorded: dict[str, str], now: dict[str, Any]) -> bool:
+    untouched = set(now["untouched"] or ())
+    return any(
+        recorded.get(oid) != version and oid not in untouched
+        for oid, version in (now["triggers"] or {}).items()
+    )
+
+
+def _stale(table: JournalTable, record: dict[str, Any], now: dict[str, Any]) -> Iterator[Drift]:
+    if keys := _differing(json.loads(record["mapping"]), _mapping(table)):
+        yield _other_configuration(table, keys)
+    elif columns := _differing(record["objects"]["types"] or {}, now["types"] or {}):
+        what = f"column {columns} of {table.shown} was added, dropped or retyped under its trigger"
+        yield Drift(Damage.STALE, error(what, _REPLACE))
+
+
+def _differing(one: dict[str, object], other: dict[str, object]) -> str:
+    return ", ".join(key for key in {**one, **other} if one.get(key) != other.get(key))
+
+
+def _other_configuration(table: JournalTable, keys: str) -> Drift:
+    what = f"the trigger on {table.shown} was created for other `columns`: {keys}"
+    return Drift(Damage.STALE, error(what, _REPLACE))
+
+
+def _format_1(conn: Connection, table: JournalTable) -> Iterator[Drift]:
+    risk = "a swapped table goes unnoticed while no relay runs"
+    if table.install == "outbox":
+        risk = "its trigger fails inserts with unusual values and leaves out binary Marten events"
+    what = f"{table.shown} was installed in format 1: {risk}"
+    yield Drift(Damage.NONE, warning(what, "run `bridge init`; writers and relays may go on"))
+    if table.install == "outbox" and table.shape is not None:
+        found = conn.execute(_statement(table, "function_source").encode()).fetchone()
+        if found and (keys := _format_1_mismatch(table.shape, found[0])):
+            yield _other_configuration(table, keys)
+
+
+def _format_1_mismatch(shape: Layout, source: str) -> str:
+    """Compare by the names and tags in the function's source, which is all that format 1 keeps."""
+    read = {name.replace('""', '"') for name in re.findall(r'NEW\."((?:[^"]|"")+)"', source)}
+    unread = {shape.id, shape.identity} - set(shape.headers)
+    if differing := (read ^ set(shape.names)) - unread:
+        return ", ".join(sorted(differing))
+    match shape.tags:
+        case FixedTags(tags):
+            expected = f"to_jsonb({sql.Literal(list(tags)).as_string(None)}::text[])"
+        case TagTable(table):
+            expected = f"{sql.Identifier(table).as_string(None)} AS tag"
+        case TagColumn(_, _, str() as path):
+            expected = sql.Literal(path).as_string(None)
+        case TagColumn(column, kind):
+            ending = {"value": ")::text", "json": "::jsonb::text", "commas": "::text"}
+            after = f'{ending[kind]} AS "tags"' if kind in ending else "::text, '-', 1)"
+            expected = f"NEW.{sql.Identifier(column).as_string(None)}{after}"
+    return "" if expected in source else "tags"
+
+
+def _mapping(table: JournalTable) -> dict[str, Any]:
+    """Return the settings that the triggers contain, as they read back from JSON."""
+    shape = table.shape
+    if shape is None or table.install is None:
+        return {}
+    mapping: dict[str, Any] = {
+        "persistence_id": list(shape.persistence_id),
+        "sequence_nr": shape.sequence_nr,
+    }
+    if table.install == "columns":
+        return mapping
+    match shape.tags:
+        case FixedTags(fixed):
+            tags: object = {"fixed": list(fixed)}
+        case TagTable(name, column, keys):
+            tags = {"table": name, "column": column, "keys": dict(keys)}
+        case TagColumn(column, kind, path):
+            tags = {"column": column, "format": kind, "path": path}
+    return mapping | {
+        "payload": [shape.payload, shape.binary, shape.binary_payload],
+        "tags": tags,
+        "timestamp": [shape.timestamp, shape.time_format],
+        "event_type": shape.event_type,
+        "headers": list(shape.headers),
+        "metadata": shape.metadata,
+        "deleted": list(shape.skip or ()),
+        "id": shape.id,
+        "event_id": shape.identity,
+    }
+
+
+def _statement(table: JournalTable, name: str, **more: sql.Composable) -> str:
+    shape, functions = table.shape, FUNCTIONS[table.install]
+    copied = [*shape.names, shape.binary_payload] if shape and table.install == "outbox" else []
+    values = {
+        "trigger_names": sql.Literal(list(functions)),
+        "function_names": sql.Literal(list(functions.values())),
+        "column_names": sql.Literal([column for column in copied if column]),
+        "schema_text": sql.Literal(table.schema),
+    }
+    names = Names(table)
+    objects = sql.SQL(names.fill("record", "objects", **values))
+    return names.fill("record", name, objects=objects, **values, **more)

@@ -1,0 +1,331 @@
+"""Preparing a database for the relay, and taking everything away again."""
+
+import json
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+import psycopg
+import structlog
+from psycopg import errors, sql
+
+from bridge.errors import SetupError, shortened
+from bridge.journals.ports.findings import Finding, warning
+from bridge.journals.ports.outbox import MAX_UNNUMBERED
+from bridge.journals.postgres.db import catalog
+from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import INSERT_TRIGGER, STATE_TABLE, JournalTable, Relation
+from bridge.journals.postgres.db.table_expressions import stored_source
+from bridge.journals.postgres.setup import ddl
+from bridge.journals.postgres.setup.checks import check_copy, check_our_triggers
+from bridge.journals.postgres.setup.entity_checks import KEY_HINT, check_key, has_unique_key
+from bridge.journals.postgres.setup.install_record import Damage, drift
+from bridge.journals.postgres.setup.lock_retry import execute
+from bridge.journals.postgres.setup.required_columns import has_formatted_headers, wrong_columns
+from bridge.journals.postgres.setup.steps import InstallStep
+from bridge.journals.postgres.setup.triggers import TableTraits
+from bridge.journals.shared.lock_retry import LockRetry
+
+__all__ = ["MIN_SERVER_VERSION", "install", "installed", "plan_for", "uninstall"]
+
+MIN_SERVER_VERSION = 130000
+"""BEFORE row triggers on partitioned tables and the 64-bit xid8 came with PostgreSQL 13."""
+
+_HOLDS_ROWS = "BRG01"
+
+_log = structlog.get_logger("bridge.journals")
+
+
+@dataclass(frozen=True)
+class _Survey:
+    """What an installation finds before it changes anything."""
+
+    members: Sequence[Relation] = ()
+    traits: TableTraits = field(default_factory=TableTraits)
+    damage: Damage = Damage.NONE
+
+
+def plan_for(
+    conn: Connection, table: JournalTable, *, relay_role: str | None = None
+) -> tuple[str, ...]:
+    """The statements that `install` would execute in this database now.
+
+    Raises:
+        SetupError: see `install`.
+    """
+    found = _precheck(conn, table)
+    return ddl.plan(table, relay_role, found.members, found.traits, found.damage)
+
+
+def install(
+    conn: Connection,
+    table: JournalTable,
+    *,
+    pause: Callable[[], None],
+    limit_s: float,
+    relay_role: str | None = None,
+) -> None:
+    """Prepare the database; may run again at any time, also after it was cut off.
+
+    The current role has to own an existing journal and may create in its schema; no superuser is
+    needed. Writers may go on writing.
+
+    Args:
+        conn: autocommit connection to the writable primary.
+        pause: waits a short random time between two tries to get a lock (`random_pause`).
+        limit_s: seconds after which a lock that cannot be had is an error.
+        relay_role: role that gets what the relay needs, if it is not the current one.
+
+    Raises:
+        SetupError: the server, the table or the rights of the current role are not as required,
+            another journal has been installed in the schema, or a lock could not be had.
+    """
+    _require_autocommit(conn)
+    found = _precheck(conn, table)
+    steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
+    _execute(conn, table, steps, LockRetry(pause, limit_s))
+
+
+def uninstall(
+    conn: Connection,
+    table: JournalTable,
+    *,
+    pause: Callable[[], None],
+    limit_s: float,
+    relay_role: str | None = None,
+    drop_events: bool = False,
+    relay: tuple[str, str] | None = None,
+) -> None:
+    """Remove what `install` made: the schema of a foreign journal is as it was found.
+
+    Args:
+        relay_role: role whose rights on the journal and on its schema are taken back.
+        drop_events: drop `bridge_events` (layout `bridge`) even if it holds rows.
+        relay: (app, journal) whose rows in `bridge_state` (its witness) go, too; the table
+            itself goes when it is empty then.
+
+    Raises:
+        SetupError: `bridge_events` holds rows, the installation is another journal's, or a lock
+            could not be had.
+    """
+    _require_autocommit(conn)
+    _require_alone(conn, table)
+    step = ddl.removal(table, relay_role, drop_events, relay)
+    _execute(conn, table, [step], LockRetry(pause, limit_s))
+
+
+def installed(conn: Connection, table: JournalTable) -> dict[str, dict[str, object]]:
+    """The installations recorded in the schema's `bridge_state`, by journal table."""
+    if catalog.relation(conn, table.schema, STATE_TABLE) is None:
+        return {}
+    state = sql.Identifier(table.schema, STATE_TABLE)
+    rows = conn.execute(compose("state", "installs", state=state).encode()).fetchall()
+    return {str(journal): json.loads(value) for journal, value in rows}
+
+
+def _execute(
+    conn: Connection, table: JournalTable, steps: list[InstallStep], patience: LockRetry
+) -> None:
+    try:
+        execute(conn, table, steps, patience)
+    except errors.InsufficientPrivilege as error:
+        raise SetupError(
+            f"role {conn.info.user} lacks a right on {table.shown}: {error.diag.message_primary}",
+            "run this as the owner of the journal",
+            code="database-privilege",
+        ) from error
+    except errors.UndefinedObject as error:
+        raise SetupError(f"{error.diag.message_primary}", "create the role first") from error
+    except psycopg.Error as error:
+        if error.sqlstate != _HOLDS_ROWS:
+            raise
+        raise SetupError(
+            f"{table.shown} holds rows; it was not dropped",
+            "say that the events may be dropped, if they may",
+            code="events-present",
+        ) from error
+
+
+def _require_autocommit(conn: Connection) -> None:
+    if not conn.autocommit:
+        raise ValueError("installing needs an autocommit connection: it sends BEGIN itself")
+
+
+def _precheck(conn: Connection, table: JournalTable) -> _Survey:
+    """Refuse what cannot work, and log what is risky, before anything is touched."""
+    _require_server(conn)
+    _require_schema(conn, table)
+    _require_alone(conn, table)
+    journal = catalog.relation(conn, table.schema, table.table)
+    if journal is None:
+        if table.shape is None:
+            return _Survey(damage=_damage(conn, table, []))
+        raise SetupError(
+            f"table {table.shown} does not exist",
+            "let the application create it",
+            code="journal-unfit",
+        )
+    _require_usable(table, journal)
+    columns = catalog.columns(conn, journal.oid)
+    problems = wrong_columns(table, columns)
+    if problems:
+        raise SetupError(
+            f"{table.shown} is not a journal of layout {table.layout}: {problems[0]}",
+            code="journal-unfit",
+        )
+    _require_few_unnumbered(conn, table)
+    members = catalog.members(conn, journal.oid)
+    if table.install == "columns":
+        _require_last_trigger(conn, table, members)
+    damage, shape = _damage(conn, table, members), table.shape
+    if shape is None:
+        return _Survey(members, damage=damage)
+    traits = TableTraits(
+        unique_key=has_unique_key(conn, shape, journal),
+        binary_payload=any(column.name == shape.binary_payload for column in columns),
+        formatted_headers=has_formatted_headers(shape, columns),
+    )
+    risks = [*check_key(conn, table, journal), *_missed_rows(table, damage)]
+    if not table.untouched and table.table not in installed(conn, table):
+        if shape.sequence_nr and not traits.unique_key:
+            _require_distinct_keys(conn, table)
+        risks += [*check_copy(table), *_uncertain_order(conn, table)]
+    for risk in risks:
+        _log.warning("install_warning", what=risk.what, hint=risk.hint)
+    return _Survey(members, traits, damage)
+
+
+def _damage(conn: Connection, table: JournalTable, members: list[Relation]) -> Damage:
+    if table.table not in installed(conn, table):
+        return Damage.NONE
+    found = [difference.damage for difference in drift(conn, table)]
+    triggers = catalog.triggers(conn, [member.oid for member in members])
+    if any(check_our_triggers(table, members, triggers)):
+        found.append(Damage.MISSED)
+    return max(found, default=Damage.NONE)
+
+
+def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
+    if damage < Damage.MISSED or table.shape is None:
+        return
+    if table.shape.sequence_nr:
+        hint = "if the table holds any, relays stop until `bridge cursors reanchor` publishes them"
+    elif table.shape.identity:
+        hint = "those that the table still holds are copied now"
+    else:
+        hint = "without `columns.event_id` they cannot be found: write them again"
+    yield warning(f"rows may have been written to {table.shown} that no relay has seen", hint)
+
+
+def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
+    statement = compose("state", "repeated_key", journal=stored_source(table))
+    if found := conn.execute(statement.encode()).fetchone():
+        raise SetupError(
+            f"{table.shown} holds several events {shortened(repr(found[0]))}/{found[1]}, of which "
+            "only one would be published",
+            KEY_HINT,
+            code="install-conflict",
+        )
+
+
+def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]:
+    if table.shape is None or table.shape.sequence_nr or table.shape.id or table.shape.timestamp:
+        return
+    statement = compose("state", "entity_with_several_rows", journal=stored_source(table))
+    if found := conn.execute(statement.encode()).fetchone():
+        yield warning(
+            f"{table.shown} holds several events of {shortened(repr(found[0]))}: they are "
+            "published in the order of their transaction ids, which an UPDATE changes",
+            "if the application updates these rows, name a rising column: `columns: {id: …}`",
+        )
+
+
+def _require_server(conn: Connection) -> None:
+    if conn.info.server_version < MIN_SERVER_VERSION:
+        raise SetupError(
+            f"PostgreSQL {conn.info.server_version // 10000} is too old, 13 is needed",
+            "upgrade the server",
+            code="database-settings",
+        )
+    row = conn.execute("SELECT pg_is_in_recovery()").fetchone()
+    if row is not None and row[0]:
+        raise SetupError(
+            f"{conn.info.host}:{conn.info.port} is a standby",
+            "connect to the writable primary",
+            code="database-not-primary",
+        )
+
+
+def _require_schema(conn: Connection, table: JournalTable) -> None:
+    schema = catalog.schema(conn, table.schema)
+    if schema is None:
+        raise SetupError(
+            f"schema {table.schema} does not exist", "create it first", code="journal-unfit"
+        )
+    if not schema.may_create:
+        raise SetupError(
+            f"role {conn.info.user} may not create anything in schema {table.schema}",
+            f"GRANT CREATE, USAGE ON SCHEMA {table.schema} to it",
+            code="database-privilege",
+        )
+
+
+def _require_alone(conn: Connection, table: JournalTable) -> None:
+    """The names of our objects are fixed, so a schema has room for one foreign journal."""
+    if table.untouched:
+        return
+    for journal, record in installed(conn, table).items():
+        if record["install"] is None or table.install is None:
+            continue
+        if journal != table.table or record["install"] != table.install:
+            raise SetupError(
+                f"schema {table.schema} has install {record['install']} for table {journal}",
+                "uninstall that first; each further journal needs a schema of its own",
+                code="install-conflict",
+            )
+
+
+def _require_usable(table: JournalTable, journal: catalog.CatalogRelation) -> None:
+    if journal.kind not in {"r", "p"}:
+        raise SetupError(
+            f"{table.shown} is not a table",
+            "name the table that is written to",
+            code="journal-unfit",
+        )
+    if table.install is not None and not journal.owned:
+        raise SetupError(
+            f"{table.shown} belongs to role {journal.owner}, which is for the owner to prepare",
+            "run this as the owner of the table, or as a member of that role",
+            code="database-privilege",
+        )
+
+
+def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
+    """They are copied while writers wait, when this is the first installation."""
+    if table.shape is None or table.shape.sequence_nr or table.table in installed(conn, table):
+        return
+    statement = compose(
+        "state",
+        "has_more_rows",
+        relation=sql.Identifier(table.schema, table.table),
+        limit=sql.Literal(MAX_UNNUMBERED),
+    )
+    row = conn.execute(statement.encode()).fetchone()
+    if row is not None and row[0]:
+        raise SetupError(
+            f"{table.shown} holds more than {MAX_UNNUMBERED} events without numbers, which would "
+            "have to be copied while its writers wait",
+            "delete those that another relay has published already",
+            code="install-conflict",
+        )
+
+
+def _require_last_trigger(conn: Connection, table: JournalTable, members: list[Relation]) -> None:
+    ours = INSERT_TRIGGER["columns"]
+    for trigger in catalog.triggers(conn, [member.oid for member in members]):
+        if trigger.before_insert_row and trigger.name.encode() > ours.encode():
+            raise SetupError(
+                f"BEFORE trigger {trigger.name} on {table.shown} would fire after {ours}",
+                "rename it, or use install outbox",
+                code="install-conflict",
+            )

@@ -1,0 +1,87 @@
+"""Statements with which `bridge init` accounts for rows that the trigger did not copy."""
+
+import json
+
+from psycopg import sql
+
+from bridge.journals.postgres.db.statements import compose, load
+from bridge.journals.postgres.db.table_expressions import event_key, stored_bytes, stored_source
+from bridge.journals.postgres.setup.bypassed_rows import (
+    aged_rows,
+    bypassed_query,
+    missing_condition,
+)
+from bridge.journals.postgres.setup.install_record import Damage
+from bridge.journals.postgres.setup.steps import Names
+from bridge.journals.postgres.setup.triggers import UNCOPIED, TableTraits
+from bridge.layouts import Layout
+
+__all__ = ["begin_repair", "copy_waiting", "repairs"]
+
+_FILE = "repair"
+
+
+def copy_waiting(names: Names) -> str:
+    """Return the statement that numbers the rows present at the first installation."""
+    source = stored_source(names.table, "xmin", "cmin")
+    return _copy_in_order(names, source, names.fill(_FILE, "not_installed"))
+
+
+def begin_repair(names: Names, damage: Damage) -> list[str]:
+    """Return statements that keep relays from reading until `repairs` have run."""
+    return [names.fill(_FILE, "begin_repair", damage=sql.Literal(damage.name))] if damage else []
+
+
+def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: bool) -> list[str]:
+    """Return the statements to run once the trigger is in order. They hold up no writer."""
+    table, shape = names.table, names.table.shape
+    outbox = shape if table.install == "outbox" else None
+    statements = _complete_copies(names, outbox, traits) if outbox else []
+    if damage >= Damage.MISSED:
+        statements += _recover(names, damage)
+    if outbox and outbox.sequence_nr and (partitioned or outbox.updates_rows):
+        rows = _part(
+            names, "backfill_rows", aged=aged_rows(table), missing=missing_condition(table)
+        )
+        runs = sql.SQL(compose("outbox", "runs", events=rows))
+        statements.append(names.fill(_FILE, "note_backfill", runs=runs))
+    return [*statements, *([names.fill(_FILE, "end_repair")] if damage else [])]
+
+
+def _complete_copies(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
+    source = stored_source(names.table, "tableoid")
+    number = sql.SQL("sequence_nr" if shape.sequence_nr else "place")
+    copy = sql.SQL(_copy(names, _part(names, "located_rows", source=source, number=number)))
+    statements = [names.fill(_FILE, "copy_again", copy=copy, uncopied=sql.Literal(UNCOPIED))]
+    if traits.binary_payload:
+        statements.append(names.fill(_FILE, "add_binary_payloads", source=source))
+    if shape.identity in shape.headers:
+        payload = "payload" if shape.binary else stored_bytes("payload")
+        key = sql.SQL(event_key("event_id", "persistence_id", payload))
+        header = sql.Literal(f'{json.dumps(shape.identity, ensure_ascii=False)}: "')
+        statements.insert(0, names.fill(_FILE, "add_event_keys", event_key=key, header=header))
+    return statements
+
+
+def _recover(names: Names, damage: Damage) -> list[str]:
+    table = names.table
+    if table.shape is not None and table.shape.sequence_nr is None:
+        wanted = names.fill(_FILE, "has_no_number")
+        if damage is Damage.SWAPPED:
+            return [_copy_in_order(names, stored_source(table, "xmin", "cmin"), wanted)]
+        return [_copy_in_order(names, aged_rows(table), f"after_install AND {wanted}")]
+    missed = "true" if damage is Damage.SWAPPED else f"({bypassed_query(table, 1)}) > 0"
+    return [names.fill(_FILE, "require_reanchor", missed=sql.SQL(missed))]
+
+
+def _copy_in_order(names: Names, source: sql.Composable, wanted: str) -> str:
+    return _copy(names, _part(names, "in_written_order", source=source, wanted=sql.SQL(wanted)))
+
+
+def _copy(names: Names, rows: sql.Composable) -> str:
+    columns = sql.SQL(load("trigger")["copy_columns"])
+    return names.fill(_FILE, "copy_rows", rows=rows, copy_columns=columns)
+
+
+def _part(names: Names, name: str, **values: sql.Composable) -> sql.Composable:
+    return sql.SQL(names.fill(_FILE, name, **values))

@@ -1,0 +1,108 @@
+"""The columns that a table must have, as sentences about what differs."""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from bridge.journals.postgres.db.catalog import PostgresColumn
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.layouts import Layout, TagColumn
+
+__all__ = ["has_formatted_headers", "wrong_columns", "wrong_read_columns"]
+
+_WORDS = ("text", "character varying", "character", "citext", "enum")
+_COUNT = ("bigint", "integer", "smallint")
+_TEXTS = (*_WORDS, "uuid", *_COUNT)
+_JSON = (*_WORDS, "json", "jsonb")
+_TIMES = {
+    "ms": _COUNT,
+    "s": (*_COUNT, "numeric", "double precision", "real"),
+    "time": ("timestamp with time zone", "timestamp without time zone"),
+}
+_TAGS = {
+    "value": (*_WORDS, "text[]", "character varying[]", "jsonb"),
+    "json": _JSON,
+    "commas": _WORDS,
+    "category": _WORDS,
+}
+
+_EVENTS: Mapping[str, Sequence[str]] = {
+    "persistence_id": ("text",),
+    "sequence_nr": ("bigint",),
+    "event_type": ("text",),
+    "content_type": ("text",),
+    "payload": ("bytea",),
+    "tags": ("text[]",),
+    "metadata": ("jsonb",),
+    "timestamp_ms": ("bigint",),
+    "txid": ("xid8",),
+    "ordering": ("bigint",),
+}
+_COPIES: Mapping[str, Sequence[str]] = {
+    "persistence_id": ("text",),
+    "sequence_nr": ("bigint",),
+    "payload": ("text", "bytea"),
+    "tags": ("text",),
+    "timestamp": ("bigint",),
+    "event_type": ("text",),
+    "metadata": ("text",),
+}
+
+
+def wrong_columns(table: JournalTable, found: Iterable[PostgresColumn]) -> list[str]:
+    """What the journal itself lacks, each naming column, what was found and what is expected."""
+    if table.shape is None:
+        return _differences(_EVENTS, found)
+    columns, wanted = list(found), _foreign(table.shape)
+    optional = {column.name for column in columns} & {table.shape.binary_payload}
+    return _differences(wanted | {name: ("bytea",) for name in optional if name}, columns)
+
+
+def has_formatted_headers(shape: Layout, found: Iterable[PostgresColumn]) -> bool:
+    """Return whether a session's settings could change how a header or event id is printed."""
+    plain = (*_TEXTS, *_JSON, "boolean", "numeric")
+    printed = (*shape.headers, shape.identity)
+    return any(column.name in printed and column.type not in plain for column in found)
+
+
+def wrong_read_columns(table: JournalTable, found: Iterable[PostgresColumn]) -> list[str]:
+    """The same for the table that the relay reads, with the columns that carry the order."""
+    if table.shape is None:
+        return _differences(_EVENTS, found)
+    if table.by_id:
+        return _differences(_foreign(table.shape), found)
+    order = {table.txid_column: ("xid8",), table.ordering_column: ("bigint",)}
+    columns = _COPIES if table.install == "outbox" else _foreign(table.shape)
+    return _differences({**columns, **order}, found)
+
+
+def _foreign(shape: Layout) -> dict[str, Sequence[str]]:
+    """The columns that are read, with the types that can be."""
+    wanted: dict[str, Sequence[str]] = dict.fromkeys(shape.persistence_id, _TEXTS)
+    if shape.sequence_nr:
+        wanted[shape.sequence_nr] = _COUNT
+    wanted[shape.payload] = ("bytea",) if shape.binary else _JSON
+    if shape.timestamp:
+        wanted[shape.timestamp] = _TIMES[shape.time_format]
+    if isinstance(shape.tags, TagColumn):
+        tags = _JSON if shape.tags.path else _TAGS[shape.tags.format]
+        wanted.setdefault(shape.tags.column, tags)
+    if shape.event_type:
+        wanted.setdefault(shape.event_type, _WORDS)
+    if shape.metadata:
+        wanted.setdefault(shape.metadata, _JSON)
+    if shape.id:
+        wanted.setdefault(shape.id, _COUNT)
+    for name in shape.names:
+        wanted.setdefault(name, ())
+    return wanted
+
+
+def _differences(
+    expected: Mapping[str, Sequence[str]], found: Iterable[PostgresColumn]
+) -> list[str]:
+    types = {column.name: column.type for column in found}
+    return [
+        f"column {name}: found {types.get(name, 'no such column')}, "
+        f"expected {' or '.join(wanted) or 'one'}"
+        for name, wanted in expected.items()
+        if name not in types or (wanted and types[name] not in wanted)
+    ]

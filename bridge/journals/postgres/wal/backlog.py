@@ -1,0 +1,58 @@
+"""What was committed behind a place of the log up to now, for whoever looks at a journal."""
+
+from collections.abc import Iterator
+from contextlib import closing
+
+from bridge.core.model.positions import Position, WalPosition
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.durability import DurabilityBarrier
+from bridge.journals.postgres.db.read_queries import ReadQueries
+from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.wal.decoding import Decoder
+from bridge.journals.postgres.wal.reader import WalReader
+from bridge.journals.postgres.wal.rows import LoggedKey, WalRowConverter
+from bridge.journals.postgres.wal.slot import look, require_kept, require_slot
+from bridge.journals.postgres.wal.stream import WalStream
+
+__all__ = ["rows_behind"]
+
+_BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
+
+
+def rows_behind(
+    url: str, label: str, table: JournalTable, position: Position | None
+) -> Iterator[list[LoggedKey]]:
+    """Yield the keys of the events, in blocks that may be empty while nothing is found.
+
+    Args:
+        position: one in the history, or None, means all that is behind the history.
+
+    Raises:
+        OperatorError: not all of them can be read any more.
+    """
+    with (
+        database_errors(f"looking at the write-ahead log for journal {table.shown}"),
+        closing(connect(url, label)) as conn,
+    ):
+        names, slot = require_slot(conn, table)
+        behind = position if isinstance(position, WalPosition) else WalPosition(slot.began)
+        now = look(conn, names)
+        require_kept(table.shown, slot, now, behind)
+        barrier = DurabilityBarrier(0)
+        barrier.pass_now(conn)
+        until = look(conn, names).flushed
+        reader = WalReader(
+            lambda begin: WalStream(url, label, names.slot, begin),
+            Decoder(conn, table, names, _BLOCK.event),
+            _BLOCK,
+            lambda: barrier.pass_now(conn),
+            keys_only=True,
+        )
+        events = WalRowConverter(conn, table, names, ReadQueries(table, _BLOCK), _BLOCK)
+        with closing(reader):
+            reader.begin(behind, behind.lsn)
+            reached = False
+            while not reached:
+                rows, _, reached = reader.read(until)
+                yield events.keys(rows)

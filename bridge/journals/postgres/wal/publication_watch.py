@@ -1,0 +1,125 @@
+"""Detect rows that get into a journal without passing through its publication."""
+
+from typing import Any, NamedTuple
+
+from psycopg import Connection, sql
+
+from bridge.errors import SetupError
+from bridge.journals.ports.findings import Finding, error
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.wal.slot import WalNames
+
+__all__ = ["TableWatch", "Tables", "note", "partitions_entry", "tables_of"]
+
+
+class Tables(NamedTuple):
+    """The journal's table with its partitions and child tables; names are None if there is none.
+
+    Attributes:
+        unlogged: a member whose rows are not in the log.
+        unpublished: a child table, other than a partition, that the publication lacks.
+        generated: a column that the layout reads and the log lacks.
+        version: changes whenever a partition is attached or detached.
+    """
+
+    exists: bool
+    unlogged: str | None
+    unpublished: str | None
+    generated: str | None
+    version: str
+
+    def problem(self, shown: str) -> Finding | None:
+        """Return why the log cannot give all events of these tables; None if it can."""
+        if self.generated is not None:
+            return error(
+                f"{shown}: column {self.generated} is generated, and the write-ahead log lacks it",
+                "read the columns that it is computed from, or use `install: outbox`",
+            )
+        if self.unlogged is not None:
+            return error(
+                f"{shown}: rows of {self.unlogged} are not in the write-ahead log",
+                "ALTER TABLE … SET LOGGED, or detach it; if it holds events, also drop the "
+                "replication slot, and run `bridge init` and `bridge cursors reanchor`",
+            )
+        return None
+
+
+def tables_of(conn: Connection[Any], names: WalNames) -> Tables:
+    """Read the catalog; this takes no lock on the tables."""
+    return Tables(*conn.execute(names.statement("tables").encode()).fetchall()[0])
+
+
+def note(conn: Connection[Any], names: WalNames, key: str, value: str) -> None:
+    """Store a value of the journal's reader in `bridge_state`."""
+    conn.execute(names.statement("note", key=sql.Literal(key), value=sql.Literal(value)).encode())
+
+
+def partitions_entry(conn: Connection[Any], names: WalNames) -> str:
+    """Return the value for the key ``partitions`` that accepts the present ones with their rows."""
+    return _entries(_partitions(conn, names))
+
+
+def _partitions(conn: Connection[Any], names: WalNames) -> list[Any]:
+    return conn.execute(names.statement("partitions").encode()).fetchall()
+
+
+def _entries(partitions: list[Any]) -> str:
+    return ",".join(entry for entry, *_ in partitions)
+
+
+class TableWatch:
+    """Records in `bridge_state` that rows were missed, so that undoing the cause does not hide it.
+
+    `look` then reports the slot as damaged, until `bridge init` replaces it.
+    """
+
+    def __init__(self, conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
+        self._conn = conn
+        self._shown = table.shown
+        self._names = names
+        self._checked: str | None = None
+
+    def check(self) -> None:
+        """Look at the tables as they are now.
+
+        Raises:
+            SetupError: the table is gone, or a column that is read is generated.
+        """
+        tables = tables_of(self._conn, self._names)
+        if not tables.exists:
+            what = f"table {self._shown} does not exist"
+            raise SetupError(what, "give it its name back", code="journal-unfit")
+        if tables.generated and (found := tables.problem(self._shown)):
+            raise SetupError(found.what, found.hint, code="journal-unfit")
+        if tables.unlogged:
+            self._note(
+                "lost", f"{tables.unlogged} was not logged, and needs ALTER TABLE SET LOGGED"
+            )
+        elif tables.unpublished:
+            self._note("lost", f"its child table {tables.unpublished} is not in its publication")
+        elif tables.version != self._checked:
+            self._check_partitions()
+            self._checked = tables.version
+
+    def _check_partitions(self) -> None:
+        """Rows that a table held when it was attached were never inserted into the journal."""
+        partitions = _partitions(self._conn, self._names)
+        for entry, is_new, name, bounds, attached, command, created_with in partitions:
+            if not is_new:
+                continue
+            values = {"xmin": attached, "cmin": command, "created_with": created_with}
+            statement = self._names.statement(
+                "attached_with_rows",
+                oid=sql.Literal(entry.partition(":")[0]),
+                bounds=sql.SQL(bounds or "true"),
+                **{key: sql.Literal(value) for key, value in values.items()},
+            )
+            if self._conn.execute(statement.encode()).fetchall():
+                self._note("lost", f"partition {name} held rows when it was attached")
+                return
+        self._note("partitions", _entries(partitions))
+
+    def _note(self, key: str, value: str) -> None:
+        with self._conn.transaction():
+            self._conn.execute("SET LOCAL synchronous_commit = local")  # not held up by standbys
+            note(self._conn, self._names, key, value)

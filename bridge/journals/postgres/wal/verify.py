@@ -1,0 +1,97 @@
+"""A journal's side of the comparison where its rows do not say when they were committed.
+
+The log says it of those behind the cursor. What it lists is pending, everything else is published.
+"""
+
+from collections.abc import Iterator
+
+from psycopg import sql
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import BackfillPosition, Position, WalPosition
+from bridge.errors import OperatorError
+from bridge.journals.ports.verify import RowState, SourceEvent
+from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
+from bridge.journals.postgres.polling.verify import PostgresSource
+from bridge.journals.postgres.wal.backlog import rows_behind
+from bridge.journals.postgres.wal.slot import reader_of
+
+__all__ = ["PostgresWalSource"]
+
+_FILE = "verify"
+
+
+class PostgresWalSource(PostgresSource):
+    """See :class:`bridge.journals.ports.verify.VerifySource`."""
+
+    def __init__(
+        self,
+        url: str,
+        table: JournalTable,
+        cursor: Cursor | None,
+        max_payload_bytes: int | None = None,
+    ) -> None:
+        super().__init__(url, table, cursor, max_payload_bytes)
+        self._url = url
+        self._listed_from: WalPosition | None = None
+        try:
+            self._list_behind(_place(cursor))
+        except BaseException:
+            self.close()
+            raise
+
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
+        """See the port; every row, if the log from then on is gone."""
+        try:
+            self._list_behind(_place(earlier))
+        except OperatorError:
+            return self._rows()
+        return self._rows(since=self._part("since_history", state=self._state(earlier)))
+
+    def _begin(self) -> None:
+        """Take the snapshot. The list lives in its transaction: a pooler shares the session."""
+        self._conn.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        self._conn.execute(compose(_FILE, "create_listed").encode())
+        self._conn.execute("SET TRANSACTION READ ONLY")
+
+    def _list_behind(self, place: WalPosition | None) -> None:
+        """List what was committed behind a place, keys only; None: behind the history."""
+        before = self._listed_from
+        if before is not None and place is not None and place >= before:
+            return
+        statement = compose(_FILE, "list").encode()
+        for rows in rows_behind(self._url, "bridge verify", self._table, place):
+            if rows:
+                keys = ((row.persistence_id, row.sequence_nr, *row.place) for row in rows)
+                params = [list(column) for column in zip(*keys, strict=True)]
+                with self._errors():
+                    self._conn.execute(statement, params)
+        self._listed_from = place or WalPosition(0)
+
+    def _state(self, cursor: Cursor | None) -> sql.Composable:
+        position = cursor.position if cursor else None
+        origin = cursor.origin if cursor else None
+        app, journal = reader_of(self._table)
+        place = position if isinstance(position, WalPosition) else WalPosition(0)
+        return self._part(
+            "state_by_log",
+            before=sql.Identifier(self._table.schema, BEFORE_TABLE),
+            app=sql.Literal(app),
+            journal=sql.Literal(journal),
+            history=self._history(position, origin),
+            lsn=sql.Literal(place.lsn),
+            number=sql.Literal(place.rows),
+            other=sql.Literal(int(_other(position))),
+        )
+
+
+def _place(cursor: Cursor | None) -> WalPosition | None:
+    position = cursor.position if cursor else None
+    return position if isinstance(position, WalPosition) else None
+
+
+def _other(position: Position | None) -> RowState:
+    """State of a row that is neither listed nor from before the log was read."""
+    in_history = position is None or isinstance(position, BackfillPosition)
+    return RowState.PENDING if in_history else RowState.EXPECTED

@@ -1,0 +1,102 @@
+"""A foreign journal's columns as SQL expressions with names of our own, for each database.
+
+What differs between databases are the fragments in the `source.sql` of each, and how names and
+values are quoted.
+"""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
+
+__all__ = ["ColumnSql"]
+
+
+@dataclass(frozen=True)
+class ColumnSql:
+    """Makes the expressions.
+
+    Attributes:
+        fragments: named texts; `{column}` and others in braces are filled in.
+        quoted: an identifier as SQL text.
+        literal: a text, a boolean or a list of texts as SQL text.
+    """
+
+    fragments: Mapping[str, str]
+    quoted: Callable[[str], str]
+    literal: Callable[[str | bool | list[str]], str]
+
+    def columns(
+        self, layout: Layout, raw: str, beside: Callable[[str], str] | None = None
+    ) -> dict[str, str]:
+        """Expressions by our names; those that the layout lacks are NULL.
+
+        They are `persistence_id`, `sequence_nr`, `payload` (text or bytes), `tags` (JSON, or joined
+        by commas), `timestamp` (ms), `event_type`, `metadata` (JSON) and `moment`, by which the
+        history is sorted: the layout's rising id, else the time.
+
+        Args:
+            raw: prefix of the journal's columns.
+            beside: qualified name of another table of the journal's schema; None: the name alone.
+        """
+
+        def column(name: str) -> str:
+            return f"{raw}.{self.quoted(name)}"
+
+        def part(name: str, of: str | None, **values: str) -> str:
+            return self._fill(name, column=column(of), **values) if of else "NULL"
+
+        time = part(f"time_{layout.time_format}", layout.timestamp)
+        *first, last = layout.persistence_id
+        ids = [*(part("id_part", name) for name in first), part("id", last)]
+        return {
+            "persistence_id": self._fill("joined", parts=self.fragments["join"].join(ids)),
+            "sequence_nr": part("number", layout.sequence_nr),
+            "payload": part("payload_bytes" if layout.binary else "payload_text", layout.payload),
+            "tags": self._tags(layout, column, beside or self.quoted),
+            "timestamp": time if layout.timestamp else self.fragments["time_none"],
+            "event_type": part("text", layout.event_type),
+            "metadata": self._metadata(layout, column),
+            "moment": column(layout.id) if layout.id else time if layout.timestamp else "0",
+        }
+
+    def wanted(self, layout: Layout, raw: str) -> str:
+        """Whether a row is an event."""
+        if layout.skip is None:
+            return self.fragments["every"]
+        column, value = layout.skip
+        return self._fill(
+            "wanted", column=f"{raw}.{self.quoted(column)}", value=self.literal(value)
+        )
+
+    def _tags(
+        self, layout: Layout, column: Callable[[str], str], beside: Callable[[str], str]
+    ) -> str:
+        match layout.tags:
+            case FixedTags(tags):
+                return self._fill("tags_fixed", tags=self.literal(list(tags)))
+            case TagTable(table, name, keys):
+                pairs = [f"tag.{self.quoted(key)} = {column(to)}" for key, to in keys.items()]
+                return self._fill(
+                    "tags_table",
+                    column=self.quoted(name),
+                    table=beside(table),
+                    keys=" AND ".join(pairs),
+                )
+            case TagColumn(name, _, str() as path):
+                return self._fill("tags_path", column=column(name), path=self.literal(path))
+            case TagColumn(name, kind):
+                return self._fill(f"tags_{kind}", column=column(name))
+
+    def _metadata(self, layout: Layout, column: Callable[[str], str]) -> str:
+        if not layout.headers and layout.metadata is None:
+            return "NULL"
+        pairs = [
+            f"{self.literal(name)}, {self._fill('header', column=column(name))}"
+            for name in layout.headers
+        ]
+        found = column(layout.metadata) if layout.metadata else "NULL"
+        return self._fill("metadata", object=found, headers=", ".join(pairs))
+
+    def _fill(self, name: str, **values: str) -> str:
+        return self.fragments[name].format(**values)

@@ -1,0 +1,91 @@
+"""Build a page from the raw rows of a SQL query, in bounded memory; the same for every database.
+
+A page query selects NULL for the payload, tags, event type, content type and metadata of a large
+row. A second query fetches them for that row alone, unless they exceed the limits for an event.
+"""
+
+from collections.abc import Callable, Iterable
+from itertools import islice
+from typing import NamedTuple
+
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.journals.shared.row_mapper import RawRow, RowMaker
+
+__all__ = ["Content", "FetchContent", "take_page"]
+
+_PAYLOAD = 2
+_SIZE = 3
+
+
+class Content(NamedTuple):
+    """The variable-length columns of one row.
+
+    Attributes:
+        payload_bytes: size of the payload; 0 for NULL.
+        metadata_bytes: size of the last four fields together.
+        payload: may be None if `payload_bytes` exceeds its limit.
+        tags, event_type, content_type, metadata: may be None if `metadata_bytes` exceeds its limit.
+    """
+
+    payload_bytes: int
+    metadata_bytes: int
+    payload: bytes | None
+    tags: str | None
+    event_type: str | None
+    content_type: str | None
+    metadata: str | None
+
+
+FetchContent = Callable[[RawRow], Content | None]
+"""Fetches the columns of exactly this row; None if the row has been deleted since."""
+
+
+def take_page(
+    found: Iterable[RawRow], make: RowMaker, fetch: FetchContent | None, limits: PageLimits
+) -> tuple[list[JournalRow], int]:
+    """Return a page from the start of `found`, and how many raw rows it used up.
+
+    Args:
+        fetch: called for rows whose payload is None; None if the query withholds nothing.
+    """
+    rows: list[JournalRow] = []
+    used, room = 0, limits.max_bytes
+    small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
+    for raw in islice(found, limits.max_rows):
+        payload, size = raw[_PAYLOAD], raw[_SIZE] or 0
+        room -= size
+        if room < 0 and rows:
+            break
+        used += 1
+        if payload is not None and size <= small:
+            rows.append(make(raw, payload))
+            continue
+        content = fetch(raw) if fetch and payload is None else _selected(raw)
+        if content is not None:
+            rows.append(_checked(raw, content, make, limits))
+    return rows, used
+
+
+def _selected(raw: RawRow) -> Content:
+    payload, _, tags, _, *rest = raw[_PAYLOAD:9]
+    texts = (text for text in (tags, *rest) if isinstance(text, str))
+    metadata_bytes = sum(len(text.encode("utf-8", "replace")) for text in texts)
+    return Content(len(payload or b""), metadata_bytes, payload, tags, *rest)
+
+
+def _checked(raw: RawRow, content: Content, make: RowMaker, limits: PageLimits) -> JournalRow:
+    """Make the row from its content, leaving out what exceeds a limit."""
+    payload_bytes, metadata_bytes, payload, tags, *rest = content
+    if payload_bytes > limits.event.payload_bytes:
+        payload = None
+    tags_known = metadata_bytes <= limits.event.metadata_bytes
+    if not tags_known:
+        tags, rest = None, [None, None, None]
+    row = make((*raw[:2], payload, raw[_SIZE], tags, raw[5], *rest, *raw[9:]), payload)
+    problem = limits.event.size_problem(payload_bytes, metadata_bytes)
+    if problem is None:
+        return row
+    if isinstance(row, UnreadableRow):
+        tags_known &= row.tags_known
+    return UnreadableRow.of(row, problem, payload_bytes=payload_bytes, tags_known=tags_known)

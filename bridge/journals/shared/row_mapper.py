@@ -1,0 +1,292 @@
+"""Convert raw columns to a `JournalRow`, in the same way for every SQL database.
+
+A raw row is ``(persistence_id, sequence_nr, payload, size, tags, timestamp_ms, event_type,
+content_type, metadata, *place)``. `size` counts the bytes of all its variable-length columns.
+Invalid bytes in a string are surrogate escapes. `timestamp_ms` is None for a time that has no value
+in milliseconds, such as infinity.
+
+Conversion never raises: a value that no event can hold gives an `UnreadableRow`, which is parked.
+"""
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from decimal import Decimal
+from functools import partial
+from typing import Any
+
+from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.errors import shortened
+from bridge.layouts import Layout, TagColumn
+
+__all__ = [
+    "RAW_PREFIX",
+    "RawRow",
+    "RowMaker",
+    "joined_tags",
+    "manifest",
+    "readable_tags",
+    "row_maker",
+    "usable_id",
+]
+
+RawRow = tuple[Any, ...]
+RowMaker = Callable[[RawRow, bytes | None], JournalRow]
+
+RAW_PREFIX = "raw:"
+"""Marks a value that SQL left unparsed, because parsing could fail the statement.
+
+In tags with a path, the whole column follows. In metadata of a layout with both header columns and
+a metadata column, a JSON object of the headers follows, and then the metadata column.
+"""
+
+_Tags = tuple[str, ...]
+_Metadata = tuple[tuple[str, str], ...]
+
+# A named tuple's own constructor is a Python function, twice as slow; this runs for every event.
+_row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, JournalRow)
+
+_MAX_CACHED = 10_000
+_MAX_CACHED_LENGTH = 1_000
+_PLACE = 9  # index of the first place column
+_INT64 = range(-(2**63), 2**63)
+_BAD_VALUE = (ValueError, TypeError, AttributeError, RecursionError)
+_DECODER = json.JSONDecoder()
+
+
+def row_maker(shape: Layout | None) -> RowMaker:
+    """Return the function that converts raw rows of a table.
+
+    Args:
+        shape: of somebody else's table; None: our own.
+    """
+    tags_of = _cached(_tag_parser(shape))
+    metadata_of = _metadata_parser(shape)
+    typed_payload = shape is not None and shape.typed_payload
+    content_type = shape.content_type if shape else None
+
+    def make(raw: RawRow, payload: bytes | None) -> JournalRow:
+        pid, number, tags, timestamp, metadata = raw[0], raw[1], raw[4], raw[5], raw[8]
+        event_type = manifest(payload) if typed_payload else raw[6]
+        media_type, place = raw[7] if shape is None else raw[7] or content_type, raw[_PLACE:]
+        try:
+            if (
+                type(number) is int is type(timestamp)
+                and 0 <= number < 2**63
+                and ((pid.isascii() and len(pid) <= MAX_ID_BYTES) or usable_id(pid) is pid)
+                and not pid.startswith(STAND_IN_PREFIX)
+            ):
+                tags = tags_of(tags) if tags else ()
+                metadata = metadata_of(metadata) if metadata else ()
+                return _row(
+                    (pid, number, payload, tags, timestamp, event_type, media_type, metadata, place)
+                )
+        except _BAD_VALUE:
+            pass  # the checks below name the column
+        row = JournalRow("", 0, payload, (), 0, event_type, media_type, (), place)
+        return _checked_row(raw, row, tags_of, metadata_of)
+
+    return make
+
+
+def _checked_row(
+    raw: RawRow,
+    row: JournalRow,
+    tags_of: Callable[[str], _Tags],
+    metadata_of: Callable[[str], _Metadata],
+) -> JournalRow:
+    """Fill in `row` column by column, and report the first column that cannot be converted."""
+    problems: list[str] = []
+    pid, number = usable_id(raw[0]), _integer(raw[1])
+    if number is None or number not in _INT64:
+        problems.append(f"the sequence number {_shown(raw[1])} of {_shown(raw[0])} is no integer")
+        pid, number = None, 0
+    elif pid is None or pid.startswith(STAND_IN_PREFIX):
+        problems.append(_id_problem(raw[0]))
+    if pid is None:  # such rows have no entity: each is parked by itself
+        pid = stand_in_id(ascii((raw[:2], row.place)).encode())
+    timestamp = _integer(raw[5], exact=False)
+    if timestamp is None:
+        value = "" if raw[5] is None else f" {_shown(raw[5])}"
+        problems.append(f"its time{value} is infinite, out of range or no time")
+    tags: _Tags | None = None
+    metadata: _Metadata = ()
+    try:
+        tags = tags_of(raw[4]) if raw[4] else ()
+    except _BAD_VALUE as e:
+        problems.append(f"its tags {_shown(raw[4])} cannot be read: {_cause(e)}")
+    try:
+        metadata = metadata_of(raw[8]) if raw[8] else ()
+    except _BAD_VALUE as e:
+        problems.append(f"its metadata {_shown(raw[8])} cannot be read: {_cause(e)}")
+    row = row._replace(
+        persistence_id=pid,
+        sequence_nr=number,
+        tags=tags or (),
+        timestamp_ms=timestamp or 0,
+        metadata=metadata,
+    )
+    # A trigger that could not read its row leaves a stand-in without tags.
+    known = tags is not None and not (raw[4] is None and pid.startswith(STAND_IN_PREFIX))
+    return UnreadableRow.of(row, problems[0], tags_known=known) if problems else row
+
+
+def usable_id(value: object) -> str | None:
+    """Return a persistence id, or its stand-in if it is too long or invalid; None for no string."""
+    if not isinstance(value, str):
+        return None
+    try:
+        encoded = value.encode()
+    except UnicodeEncodeError:
+        return stand_in_id(value.encode("utf-8", "surrogateescape"))
+    return value if len(encoded) <= MAX_ID_BYTES else stand_in_id(encoded)
+
+
+def _id_problem(value: object) -> str:
+    if isinstance(value, str) and value.startswith(f"{STAND_IN_PREFIX}duplicate"):
+        return "another event has the same persistence id and sequence number"
+    if isinstance(value, str) and value.startswith(f"{STAND_IN_PREFIX}uncopied"):
+        return "the trigger could not read its row after a column changed; the payload is that row"
+    if isinstance(value, str) and value.startswith(STAND_IN_PREFIX):
+        return (
+            f"its persistence id is NULL, invalid or longer than {MAX_ID_BYTES} bytes "
+            "(255 characters in an outbox on MySQL), or its sequence number is NULL or no integer"
+        )
+    shown = "NULL" if value is None else _shown(value)
+    return f"its persistence id {shown} is no valid string of at most {MAX_ID_BYTES} bytes"
+
+
+def _integer(value: object, *, exact: bool = True) -> int | None:
+    """Convert a number of any type that drivers return; None if it is none."""
+    if isinstance(value, int | float | Decimal):
+        with suppress(ValueError, OverflowError):
+            whole = int(value)
+            return whole if whole == value or not exact else None
+    return None
+
+
+def _shown(value: object) -> str:
+    return shortened(repr(value))
+
+
+def _cause(error: Exception) -> str:
+    return "it is nested too deeply" if isinstance(error, RecursionError) else shortened(str(error))
+
+
+def joined_tags(shape: Layout | None) -> bool:
+    """Whether tags come joined by commas, not as JSON."""
+    return shape is not None and isinstance(shape.tags, TagColumn) and shape.tags.format == "commas"
+
+
+def readable_tags(shape: Layout | None, text: str) -> list[str]:
+    """Tags in a text column; none in one that cannot be read, which the relay will name."""
+    try:
+        return list(_tag_parser(shape)(text))
+    except _BAD_VALUE:
+        return []
+
+
+def _tag_parser(shape: Layout | None) -> Callable[[str], _Tags]:
+    if shape is not None and isinstance(shape.tags, TagColumn) and shape.tags.path:
+        return partial(_tags_at, shape.tags.path.split(".")[1:])
+    return _joined_tags if joined_tags(shape) else _json_tags
+
+
+def _joined_tags(text: str) -> _Tags:
+    return tuple(dict.fromkeys(tag for tag in text.split(",") if tag))
+
+
+def _json_tags(text: str) -> _Tags:
+    return _tag_list(json.loads(text))
+
+
+def _tags_at(path: list[str], text: str) -> _Tags:
+    if not text.startswith(RAW_PREFIX):
+        return _json_tags(text)  # the database has followed the path
+    found = json.loads(text.removeprefix(RAW_PREFIX) or "null")
+    for name in path:
+        found = found.get(name) if isinstance(found, dict) else None
+    return _tag_list(found)
+
+
+def _tag_list(found: object) -> _Tags:
+    tags = [found] if isinstance(found, str) else [] if found is None or found == {} else found
+    if not isinstance(tags, list) or not all(isinstance(tag, str) for tag in tags):
+        raise ValueError("it is neither a string nor a list of strings")
+    return tuple(dict.fromkeys(tag for tag in tags if tag))
+
+
+def _metadata_parser(shape: Layout | None) -> Callable[[str], _Metadata]:
+    if shape is None:
+        return _own_metadata
+    return _headers_and_metadata if shape.headers and shape.metadata else _foreign_metadata
+
+
+def _own_metadata(text: str) -> _Metadata:
+    metadata = _json_object(text)
+    if not all(isinstance(value, str) for value in metadata.values()):
+        raise ValueError("it has a value that is no string")
+    return tuple(sorted(metadata.items()))
+
+
+def _foreign_metadata(text: str) -> _Metadata:
+    return _as_headers(_json_object(text))
+
+
+def _headers_and_metadata(text: str) -> _Metadata:
+    if not text.startswith(RAW_PREFIX):
+        return _foreign_metadata(text)  # the database has merged them
+    headers, end = _DECODER.raw_decode(text, len(RAW_PREFIX))
+    present = {name: value for name, value in headers.items() if value is not None}
+    return _as_headers(_json_object(text[end:] or "null") | present)
+
+
+def _json_object(text: str) -> dict[str, Any]:
+    found = json.loads(text)
+    if found is not None and not isinstance(found, dict):
+        raise ValueError("it is no JSON object")
+    return found or {}
+
+
+def _as_headers(metadata: dict[str, Any]) -> _Metadata:
+    """Values that are no strings travel as JSON; null and empty ones are left out."""
+    return tuple(
+        (name, value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+        for name, value in sorted(metadata.items())
+        if value is not None and value != ""
+    )
+
+
+def manifest(payload: bytes | None) -> str | None:
+    """Event type of an adapted (``_t``) or custom-serialised event; None for a plain one."""
+    if payload is None or not (b'"_t"' in payload or b'"__serialized__"' in payload):
+        return None
+    try:
+        event = json.loads(payload)
+    except (ValueError, RecursionError):
+        return None  # the payload is carried as it is; only its type stays unknown
+    if not isinstance(event, dict):
+        return None
+    serialized = event.get("__serialized__")
+    if isinstance(serialized, dict):
+        event = {"_t": serialized.get("manifest")}
+    manifest = event.get("_t")
+    return manifest if isinstance(manifest, str) and manifest else None
+
+
+def _cached(parse: Callable[[str], _Tags]) -> Callable[[str], _Tags]:
+    """Remember results: a journal has few distinct tag lists."""
+    known: dict[str, _Tags] = {}
+
+    def lookup(text: str) -> _Tags:
+        tags = known.get(text)
+        if tags is None:
+            if len(known) >= _MAX_CACHED:
+                known.clear()
+            tags = parse(text)
+            if len(text) <= _MAX_CACHED_LENGTH:
+                known[text] = tags
+        return tags
+
+    return lookup

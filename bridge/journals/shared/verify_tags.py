@@ -1,0 +1,36 @@
+"""Parse stored tags."""
+
+from collections.abc import Callable
+from functools import lru_cache
+
+from bridge.core.model.rows import UnreadableRow
+from bridge.journals.shared.row_mapper import row_maker
+from bridge.layouts import Layout
+
+__all__ = ["TagReader", "tag_reader", "valid_tags"]
+
+TagReader = Callable[[str | None], tuple[str, ...] | None]
+
+_MAX_CACHED = 10_000
+_MAX_CACHED_LENGTH = 1_000
+
+
+def tag_reader(shape: Layout | None) -> TagReader:
+    """Return the parser for a journal's tags; it gives None for tags that cannot be read."""
+    make = row_maker(shape)
+
+    def parse(text: str | None) -> tuple[str, ...] | None:
+        row = make(("", 0, None, 0, text, 0, None, None, None), None)
+        return None if isinstance(row, UnreadableRow) else valid_tags(row.tags)
+
+    cached = lru_cache(_MAX_CACHED)(parse)
+    return lambda text: parse(text) if text and len(text) > _MAX_CACHED_LENGTH else cached(text)
+
+
+def valid_tags(tags: tuple[str, ...]) -> tuple[str, ...] | None:
+    """Return the tags; None if one of them is not Unicode, so that it has no topic name."""
+    try:
+        "".join(tags).encode()
+    except UnicodeEncodeError:
+        return None
+    return tags

@@ -1,0 +1,71 @@
+"""The columns of an application's table as SQL expressions, for the trigger and for reading."""
+
+import json
+from dataclasses import replace
+
+from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.journals.shared.column_sql import ColumnSql
+from bridge.journals.shared.named_sql import named_statements
+from bridge.layouts import Layout
+
+__all__ = ["expressions", "key_columns", "literal", "quoted"]
+
+
+def quoted(name: str) -> str:
+    """Return an identifier as SQL text."""
+    return '"' + name.replace('"', '""') + '"'
+
+
+def literal(value: str | bool | list[str]) -> str:
+    """Return a value as SQL text; a list as JSON."""
+    if isinstance(value, bool):
+        return str(int(value))
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    return "'" + text.replace("'", "''") + "'"
+
+
+def key_columns(shape: Layout) -> tuple[str, ...]:
+    """Return the columns of the persistence id and the sequence number."""
+    return (*shape.persistence_id, *filter(None, [shape.sequence_nr]))
+
+
+def expressions(shape: Layout, row: str) -> dict[str, str]:
+    """Return those of `ColumnSql.columns` for the row named `row`, and two more.
+
+    `persistence_id` and `sequence_nr` are NULL if they are unusable. `stand_in` is then the id of
+    the row. `is_event` is false for a row that the layout skips.
+    """
+
+    def column(name: str) -> str:
+        return f"{row}.{quoted(name)}"
+
+    found = _DIALECT.columns(replace(shape, metadata=None), row)
+    if shape.metadata:
+        text = _fill("text", column=column(shape.metadata))
+        both = _fill("headers_and_metadata", headers=found["metadata"], metadata=text)
+        found["metadata"] = both if shape.headers else text
+    if shape.timestamp and not shape.id:
+        found["moment"] = _fill(f"sort_time_{shape.time_format}", column=column(shape.timestamp))
+    names = (*key_columns(shape), *filter(None, [shape.timestamp]))
+    found["stand_in"] = _fill(
+        "stand_in",
+        prefix=literal(STAND_IN_PREFIX),
+        values=" || '/' || ".join(f"hex({column(name)})" for name in names),
+        payload=column(shape.payload),
+    )
+    return {**found, "is_event": _DIALECT.wanted(shape, row)}
+
+
+def _fill(name: str, **values: str) -> str:
+    return _DIALECT.fragments[name].format(**values)
+
+
+def _fragments() -> dict[str, str]:
+    """Return the fragments of `source.sql`, with those that are part of others filled in."""
+    found = dict(named_statements("bridge.journals.sqlite", "source"))
+    for outer, inner in (("id", "uuid"), ("header", "uuid"), ("id_part", "id")):
+        found[outer] = found[outer].replace(f"{{{inner}}}", found[inner])
+    return found
+
+
+_DIALECT = ColumnSql(_fragments(), quoted, literal)

@@ -1,0 +1,114 @@
+"""Pages of an SQLite journal, in bounded memory and without a transaction between them.
+
+Rows are stepped one at a time, so a page of large events never holds more than its byte budget and
+one row. A statement that stayed open between pages would block writers (rollback mode) or keep the
+write-ahead log from being reset.
+"""
+
+import sqlite3
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+from functools import cache
+from itertools import count
+from operator import itemgetter
+
+from bridge.core.model.positions import BackfillPosition, SequencePosition
+from bridge.core.model.rows import JournalRow
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.page_builder import FetchContent, take_page
+from bridge.journals.shared.row_mapper import RawRow, RowMaker
+from bridge.journals.sqlite.db.large_rows import LargeRows, small_values_only
+from bridge.journals.sqlite.db.lookups import entity_lookup, place_params
+from bridge.journals.sqlite.db.table import SqliteTable
+
+__all__ = ["SqlitePageReader"]
+
+_PLACE = 9
+_ORDERS = {False: "time, id_bytes, nr", True: "id_bytes, nr"}
+
+
+class SqlitePageReader:
+    """Reads one attached journal page by page.
+
+    Args:
+        conn: used by this reader alone, also for the temporary table of the history.
+    """
+
+    def __init__(self, conn: sqlite3.Connection, table: SqliteTable, limits: PageLimits) -> None:
+        self._conn = conn
+        self._table = table
+        self._limits = limits
+        self._make = table.row_maker
+        self._sql = cache(table.sql)
+        self._large = LargeRows(conn, table, limits.event)
+        self._history_at: BackfillPosition | None = None
+        self._history_number = 0
+
+    def read(self, position: SequencePosition | BackfillPosition) -> tuple[list[JournalRow], bool]:
+        """Return the rows after `position`, and whether more follow."""
+        if isinstance(position, BackfillPosition):
+            return self._read_history(position)
+        return self._page("page", {"after": position.after}, self._make)
+
+    def read_entity(
+        self, persistence_id: str, first: int, last: int
+    ) -> tuple[list[JournalRow], bool]:
+        """Return events of one entity, and whether more follow."""
+        conditions, params = entity_lookup(self._table, persistence_id, first, last)
+        statement = "entity" if self._table.install is None else "entity_outbox"
+        return self._page(statement, params, self._make, **conditions)
+
+    def _read_history(self, position: BackfillPosition) -> tuple[list[JournalRow], bool]:
+        if self._history_at != position:
+            self._sort_history(position)
+        number = self._history_number
+
+        def make(raw: RawRow, payload: bytes | None) -> JournalRow:
+            nonlocal number
+            _, number, time = raw[_PLACE:]
+            place = raw[:2] if position.by_entity else (time, *raw[:2])
+            return self._make((*raw[:_PLACE], *place), payload)
+
+        rows, more = self._page("history_page", {"after": number}, make)
+        self._history_number = number
+        self._history_at = position.behind(rows[-1].place) if rows else position
+        return rows, more
+
+    def _page(
+        self, name: str, params: Mapping[str, object], make: RowMaker, **values: str
+    ) -> tuple[list[JournalRow], bool]:
+        params = {**params, "limit": self._limits.max_rows + 1}  # the extra row shows more
+        statement = self._sql("read", name, selected=self._sql("read", "columns"), **values)
+        # SQLite refuses a large value before loading it, so that this block is left early.
+        with (
+            small_values_only(self._conn),
+            closing(self._conn.execute(statement, params)) as found,
+        ):
+            return self._take(found, make, None)
+        keys_only = self._sql("read", "columns_withheld")
+        statement = self._sql("read", name, selected=keys_only, **values)
+        self._conn.execute("BEGIN")  # one snapshot for the rows and their content
+        try:
+            with closing(self._conn.execute(statement, params)) as found:
+                return self._take(map(self._large.sized, found), make, self._large.content)
+        finally:
+            self._conn.rollback()
+
+    def _take(
+        self, found: Iterator[RawRow], make: RowMaker, fetch: FetchContent | None
+    ) -> tuple[list[JournalRow], bool]:
+        stepped = count()
+        counted = map(itemgetter(0), zip(found, stepped, strict=False))
+        rows, used = take_page(counted, make, fetch, self._limits)
+        return rows, next(stepped) > used or next(found, None) is not None
+
+    def _sort_history(self, position: BackfillPosition) -> None:
+        order = _ORDERS[position.by_entity]
+        for name in ("history_table_drop", "history_table", "history_sort"):
+            self._conn.execute(self._sql("read", name, order=order))
+        self._history_number = 0
+        if position.after is not None:
+            params = place_params(position.after)
+            place = ", ".join(f":{name}" for name in params)
+            statement = self._sql("read", "history_behind", order=order, place=place)
+            self._history_number = self._conn.execute(statement, params).fetchone()[0]

@@ -1,0 +1,128 @@
+"""What the tables of an SQLite journal look like, and what differs from what they must be."""
+
+import json
+import re
+import sqlite3
+from collections.abc import Iterable
+
+from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.sqlite.db.column_sql import key_columns
+from bridge.journals.sqlite.db.table import SqliteTable, quoted
+
+__all__ = [
+    "columns",
+    "has_text_ids",
+    "has_unique_key",
+    "is_autoincrement",
+    "numeric_columns",
+    "table_exists",
+    "without_rowid",
+    "wrong_columns",
+    "wrong_copies",
+]
+
+_EVENTS = (
+    "persistence_id",
+    "sequence_nr",
+    "event_type",
+    "content_type",
+    "payload",
+    "tags",
+    "metadata",
+    "timestamp_ms",
+)
+_COPIES = (
+    "persistence_id",
+    "sequence_nr",
+    "payload",
+    "tags",
+    "timestamp",
+    "event_type",
+    "metadata",
+)
+_OTHER_AFFINITY = re.compile("INT|CHAR|CLOB|TEXT|BLOB|^ANY$", re.IGNORECASE)
+_NOT_A_KEYWORD = re.compile(
+    r"""--[^\n]* | /\*.*?(?:\*/|\Z) | '(?:[^']|'')*' | "(?:[^"]|"")*" | `[^`]*` | \[[^\]]*\]""",
+    re.VERBOSE | re.DOTALL,
+)
+
+
+def table_exists(conn: sqlite3.Connection, name: str) -> bool:
+    """Whether there is a table (not a view) of this name."""
+    return _sql_of(conn, name) is not None
+
+
+def columns(conn: sqlite3.Connection, name: str) -> dict[str, int]:
+    """Columns of a table, each with its place in the primary key, 0 for none."""
+    found = conn.execute(f"PRAGMA table_xinfo({quoted(name)})")
+    return {row[1]: row[5] for row in found}
+
+
+def has_unique_key(conn: sqlite3.Connection, table: SqliteTable) -> bool:
+    """Return whether an index keeps two rows from having one id and sequence number."""
+    if table.shape is None:
+        return True
+    statement = named_statements("bridge.journals.sqlite", "inspect")["unique_keys"]
+    found = conn.execute(statement, {"table": table.table}).fetchall()
+    return any(set(json.loads(names)) <= set(key_columns(table.shape)) for (names,) in found)
+
+
+def numeric_columns(conn: sqlite3.Connection, name: str) -> dict[str, str]:
+    """Return the declared types of the columns with NUMERIC or REAL affinity, such as JSON."""
+    found = conn.execute(f"PRAGMA table_xinfo({quoted(name)})")
+    return {row[1]: row[2] for row in found if row[2] and not _OTHER_AFFINITY.search(row[2])}
+
+
+def has_text_ids(conn: sqlite3.Connection, table: SqliteTable) -> bool:
+    """Return whether ids are one TEXT column that compares exactly, and numbers an INTEGER one."""
+    shape = table.shape
+    if shape is None or len(shape.persistence_id) > 1:
+        return False
+    found = conn.execute(f"PRAGMA table_xinfo({quoted(table.table)})")
+    declared = {row[1]: row[2].upper() for row in found}
+    text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, table.table) or "")
+    return (
+        re.search("CHAR|CLOB|TEXT", declared.get(shape.persistence_id[0], "")) is not None
+        and "INT" in declared.get(shape.sequence_nr, "")
+        and re.search(r"\bCOLLATE\b", text, re.IGNORECASE) is None
+    )
+
+
+def wrong_columns(conn: sqlite3.Connection, table: SqliteTable) -> list[str]:
+    """The columns that a journal lacks."""
+    shape = table.shape
+    if shape and shape.id and without_rowid(conn, table.table):
+        return ["it is WITHOUT ROWID, so there is no rising id"]
+    return _missing(conn, table.table, _EVENTS if shape is None else shape.names)
+
+
+def wrong_copies(conn: sqlite3.Connection, name: str) -> list[str]:
+    """The columns that the outbox lacks."""
+    return _missing(conn, name, _COPIES)
+
+
+def _missing(conn: sqlite3.Connection, name: str, wanted: Iterable[str]) -> list[str]:
+    found = {*columns(conn, name), "rowid"}
+    return [f"column {column}: no such column" for column in wanted if column not in found]
+
+
+def is_autoincrement(conn: sqlite3.Connection, name: str) -> bool:
+    """Whether `ordering` is the table's AUTOINCREMENT key.
+
+    SQLite allows that word on an INTEGER PRIMARY KEY only, and never WITHOUT ROWID.
+    """
+    text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, name) or "")
+    keyword = re.search(r"\bAUTOINCREMENT\b", text, re.IGNORECASE)
+    return keyword is not None and columns(conn, name).get("ordering") == 1
+
+
+def without_rowid(conn: sqlite3.Connection, name: str) -> bool:
+    """Whether a table has no implicit number."""
+    text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, name) or "")
+    return re.search(r"\bWITHOUT\s+ROWID\b", text, re.IGNORECASE) is not None
+
+
+def _sql_of(conn: sqlite3.Connection, name: str) -> str | None:
+    query = "SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ? COLLATE NOCASE"
+    row = conn.execute(query, (name,)).fetchone()
+    return None if row is None else str(row[0])

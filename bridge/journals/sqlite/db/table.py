@@ -1,0 +1,149 @@
+"""What is read from an SQLite journal, and what the objects of an installation are called."""
+
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from bridge.errors import ConfigError
+from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.row_mapper import RowMaker, row_maker
+from bridge.journals.sqlite.db.column_sql import expressions, key_columns, quoted
+from bridge.layouts import THIRD_PARTY_LAYOUTS, Layout
+
+__all__ = ["INSERT_TRIGGER", "OUTBOX", "PURGED_TABLE", "STATE_TABLE", "SqliteTable", "quoted"]
+
+OUTBOX = "bridge_outbox"
+PURGED_TABLE = "bridge_purged"
+STATE_TABLE = "bridge_state"
+INSERT_TRIGGER = "bridge_outbox_copy"
+
+_EVENTS = "bridge_events"
+
+
+@dataclass(frozen=True)
+class SqliteTable:
+    """A journal table in an SQLite file and how bridge gets at its order.
+
+    Attributes:
+        layout: name of the table's layout.
+        install: ``outbox`` for somebody else's table, None for layout `bridge`.
+        table: the journal itself, the table that applications write to.
+        columns: what the configuration says of them; None: as the layout has them.
+
+    Raises:
+        ConfigError: `install` or `table` does not belong to the layout.
+    """
+
+    layout: str
+    install: str | None
+    table: str
+    columns: Layout | None = None
+
+    def __post_init__(self) -> None:
+        if self.install == "columns":
+            raise ConfigError(
+                "install columns is not possible on SQLite: a column that orders rows must be its "
+                "primary key",
+                "use install outbox",
+            )
+        if (self.shape is None) != (self.install is None):
+            raise ConfigError(
+                f"install {self.install!r} does not fit layout {self.layout!r}",
+                "somebody else's table takes install outbox, layout bridge takes none",
+            )
+        if self.shape is None and self.table != _EVENTS:
+            raise ConfigError(
+                f"layout bridge has its events in {_EVENTS}, not in {self.table!r}",
+                "leave the table name out",
+            )
+
+    @property
+    def shape(self) -> Layout | None:
+        """The columns of somebody else's table; None for our own."""
+        found = self.columns or (
+            None if self.layout == "bridge" else THIRD_PARTY_LAYOUTS[self.layout]
+        )
+        # The row's own number is what other databases need a column for.
+        return replace(found, id="rowid") if found and found.id else found
+
+    @property
+    def read_table(self) -> str:
+        """Name of the table that the relay reads; its `ordering` is the position."""
+        return self.table if self.install is None else OUTBOX
+
+    @property
+    def row_maker(self) -> RowMaker:
+        """How raw rows of the reading statements become journal rows."""
+        return row_maker(self.shape)
+
+    def sql(self, file: str, name: str, **values: str) -> str:
+        """Return a statement of this package with the journal's names and `values` filled in."""
+        template = named_statements("bridge.journals.sqlite", file)[name]
+        return template.format(**self._names, **values)
+
+    @property
+    def trigger(self) -> str:
+        """The statement that creates the trigger."""
+        if self.shape is None:
+            return ""
+        template = named_statements("bridge.journals.sqlite", "install")["create_trigger"]
+        return template.format(journal_table=quoted(self.table), **expressions(self.shape, "NEW"))
+
+    @property
+    def source(self) -> str:
+        """The application's table with our column names; `raw_0`, … are its own key columns."""
+        return self._source({})
+
+    @property
+    def source_with_rowid(self) -> str:
+        """The same with a column `row_id`; not for a table WITHOUT ROWID."""
+        return self._source({"row_id": "raw.rowid"})
+
+    def indexed_source(self, *, with_rowid: bool = False) -> str:
+        """Return the same with the key columns as they are, so that joins use their index.
+
+        It needs `has_text_ids`. A row with an unusable key does not match its copy here.
+        """
+        pid, *_, number = key_columns(self.shape) if self.shape else ("", "")
+        native = {"persistence_id": pid, "sequence_nr": number}
+        native |= {"row_id": "rowid"} if with_rowid else {}
+        return self._source({name: f"raw.{quoted(column)}" for name, column in native.items()})
+
+    @property
+    def key(self) -> str:
+        """The published id, as an expression of `persistence_id` and `sequence_nr`."""
+        return self._names["key"]
+
+    def _source(self, more: dict[str, str]) -> str:
+        if self.shape is None:
+            return quoted(self.table)
+        found = expressions(self.shape, "raw")
+        is_event, stand_in = found.pop("is_event"), found.pop("stand_in")
+        pid, number = found["persistence_id"], found["sequence_nr"]
+        usable = f"CASE WHEN {number} IS NOT NULL THEN {pid} END"
+        found["persistence_id"] = f"coalesce({usable}, CAST({stand_in} AS BLOB))"
+        found["sequence_nr"] = f"coalesce({number}, 0)"
+        found |= {f"raw_{i}": f"raw.{quoted(n)}" for i, n in enumerate(key_columns(self.shape))}
+        selected = ", ".join(f"{sql} AS {quoted(name)}" for name, sql in (found | more).items())
+        return f"(SELECT {selected} FROM {quoted(self.table)} AS raw WHERE {is_event})"
+
+    @cached_property
+    def _names(self) -> dict[str, str]:
+        fragments = named_statements("bridge.journals.sqlite", "read")
+        utf8 = fragments["utf8"].format
+        key = fragments["key"].format(id_bytes=utf8(value="persistence_id"))
+        raw_key = [f"raw_{i}" for i in range(len(key_columns(self.shape)) if self.shape else 0)]
+        return {
+            "journal": self.source,
+            "journal_with_rowid": self.source_with_rowid,
+            "journal_table": quoted(self.table),
+            "read_table": quoted(self.read_table),
+            "has_no_copy": fragments["has_no_copy"].format(read_table=quoted(self.read_table)),
+            "key": key,
+            "key_bytes": utf8(value=key),
+            "number": fragments["number"],
+            "payload": utf8(value="payload"),
+            "time": '"timestamp"' if self.shape else "timestamp_ms",
+            "content_type": "NULL" if self.shape else "content_type",
+            "raw_key": ", ".join(raw_key),
+            "same_raw_key": " AND ".join(f"journal.{name} IS history.{name}" for name in raw_key),
+        }

@@ -1,0 +1,1 @@
+"""Reading a SQLite journal by queries, and purging its outbox."""

@@ -1,0 +1,121 @@
+"""An SQLite journal as :class:`bridge.journals.ports.health.JournalHealth` describes it."""
+
+import sqlite3
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import chain, islice
+from typing import Any
+
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.positions import BackfillPosition, Position, SequencePosition
+from bridge.errors import OperatorError
+from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
+from bridge.journals.ports.outbox import CHECKPOINT_KEY
+from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.wrong_ordering import wrong_ordering
+from bridge.journals.sqlite.db.identity import IdentityKeeper
+from bridge.journals.sqlite.db.lookups import place_params
+from bridge.journals.sqlite.db.session import connect, database_errors
+from bridge.journals.sqlite.db.table import SqliteTable
+from bridge.journals.sqlite.polling.checkpoints import ClaimKeeper
+
+__all__ = ["SqliteHealth"]
+
+_FILE = "health"
+
+
+class SqliteHealth:
+    """Looks at one journal table over a connection of its own.
+
+    Args:
+        url: ``sqlite:///path`` of an existing file.
+    """
+
+    def __init__(self, app: str, name: str, url: str, table: SqliteTable) -> None:
+        self._url = url
+        self._table = table
+        self._identity = IdentityKeeper(app, name, table.table)
+        self._claims = ClaimKeeper(app, name, table.table)
+        self._conn: sqlite3.Connection | None = None
+
+    def ping(self) -> None:
+        with self._session() as conn:
+            conn.execute("PRAGMA schema_version")
+
+    def identity_problem(self, named: JournalIdentity) -> str | None:
+        """See the port."""
+        with self._session() as conn:
+            try:
+                self._identity.establish(conn, named)
+            except OperatorError as e:
+                return e.what
+            return None
+
+    def purge_problem(self, position: Position) -> str | None:
+        """See the port."""
+        if self._table.install != "outbox":
+            return None
+        with self._session() as conn:
+            return self._claims.problem(conn, position)
+
+    def lag(self, position: Position | None, limit: int) -> Lag:
+        """See the port."""
+        statement, params = self._rows_behind(position)
+        with self._session() as conn:
+            found = conn.execute(statement, {**params, "limit": limit}).fetchone()
+        rows, oldest_ms, newest_ms = found
+        return Lag(rows, rows >= limit, oldest_ms, newest_ms)
+
+    def blockers(self) -> Sequence[Blocker]:
+        """See the port; SQLite does not tell who holds its one write lock."""
+        return []
+
+    def outbox(self, limit: int) -> OutboxSize | None:
+        """See the port; SQLite does not tell what a single table takes."""
+        if self._table.install != "outbox":
+            return None
+        with self._session() as conn:
+            rows = conn.execute(self._table.sql(_FILE, "outbox_rows"), {"limit": limit}).fetchone()
+            found = conn.execute(self._table.sql(_FILE, "outbox_readers"), {"key": CHECKPOINT_KEY})
+            return OutboxSize(rows[0], rows[0] >= limit, None, tuple(name for (name,) in found))
+
+    def kept_log(self) -> RetainedLog | None:
+        """See the port."""
+        return None
+
+    def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
+        """See the port."""
+        with self._session() as conn:
+            lists = conn.execute(self._table.sql(_FILE, "tag_lists"), {"rows": row_limit})
+            shape = self._table.shape
+            found = chain.from_iterable(readable_tags(shape, text) for (text,) in lists if text)
+            return sorted(islice(dict.fromkeys(found), tag_limit))
+
+    def close(self) -> None:
+        """See the port."""
+        if self._conn is not None:
+            self._conn.close()
+            self._conn = None
+
+    def _rows_behind(self, position: Position | None) -> tuple[str, dict[str, Any]]:
+        match position:
+            case None if self._table.install is None:
+                return self._rows_behind(SequencePosition(0))
+            case None:
+                return self._rows_behind(BackfillPosition(by_entity=True))
+            case BackfillPosition(by_entity, after):
+                condition = self._table.sql(_FILE, "after_entity" if by_entity else "after_time")
+                statement = self._table.sql(_FILE, "lag_history", after=condition if after else "1")
+                return statement, place_params(after or ())
+            case SequencePosition(number):
+                return self._table.sql(_FILE, "lag"), {"after": number}
+            case _:
+                raise wrong_ordering(self._table.table, position)
+
+    @contextmanager
+    def _session(self) -> Iterator[sqlite3.Connection]:
+        if self._conn is None:
+            self._conn = connect(self._url)
+            self._conn.execute("PRAGMA query_only = ON")
+        with database_errors(f"looking at journal {self._table.table}"):
+            yield self._conn

@@ -1,0 +1,249 @@
+"""The SQLite journal with the `sequence` ordering: the position is the last row's number.
+
+SQLite has one writer at a time, so rows are numbered in the order in which they are committed, and
+AUTOINCREMENT never hands out a number again that a committed row had.
+"""
+
+import sqlite3
+from collections.abc import Callable
+
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.positions import BackfillPosition, Position, SequencePosition
+from bridge.core.model.rows import JournalRow, Page, RowKey
+from bridge.core.relay.effects import Attached
+from bridge.drivers.failures import not_connected
+from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
+from bridge.journals.shared.id_reuse import IdReuseDetector
+from bridge.journals.shared.witness import REANCHOR, new_token
+from bridge.journals.shared.wrong_ordering import wrong_ordering
+from bridge.journals.sqlite.db.durability import flush_files
+from bridge.journals.sqlite.db.identity import IdentityKeeper
+from bridge.journals.sqlite.db.pages import SqlitePageReader
+from bridge.journals.sqlite.db.session import connect, database_errors, file_id, immediate, path_of
+from bridge.journals.sqlite.db.table import SqliteTable
+from bridge.journals.sqlite.polling.checkpoints import ClaimKeeper
+from bridge.journals.sqlite.polling.id_reuse import SqliteSentinels
+from bridge.journals.sqlite.setup.inspect import inspect
+from bridge.journals.sqlite.setup.trigger_check import audit, is_audited, schema_version
+
+__all__ = ["SqliteJournal"]
+
+
+class SqliteJournal:
+    """One journal table of one file, as :class:`bridge.journals.ports.journal.JournalReader`
+    describes it.
+
+    Args:
+        url: ``sqlite:///path`` of an existing file.
+        table: what to read.
+        limits: bounds of a page.
+        start: ``beginning`` or ``now``: where to begin without a cursor.
+        token: makes witnesses and the file's id; only tests give another one.
+        shard: whose witness is kept.
+        flush: makes the files at a path durable; only tests give another one.
+        claims: see `bridge.journals.registry.open_journal`.
+    """
+
+    def __init__(
+        self,
+        *,
+        app: str,
+        name: str,
+        url: str,
+        table: SqliteTable,
+        limits: PageLimits,
+        start: str = "beginning",
+        token: Callable[[], str] = new_token,
+        shard: int = 0,
+        flush: Callable[[str], None] = flush_files,
+        claims: bool = True,
+    ) -> None:
+        self._relay = (app, name)
+        self._url = url
+        self._table = table
+        self._limits = limits
+        self._start = start
+        self._identity = IdentityKeeper(app, name, table.table, token, shard)
+        claims = claims and table.install == "outbox"
+        self._claims = ClaimKeeper(app, name, table.table, token) if claims else None
+        self._flush = flush
+        self._conn: sqlite3.Connection | None = None
+        self._pages: SqlitePageReader | None = None
+        self._numbering: IdReuseDetector | None = None
+        self._path = self._system = ""
+        self._schema_version = 0
+        self._file: tuple[int, int] | None = None
+
+    def attach(self, cursor: Cursor | None) -> Attached:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.attach`."""
+        self.close()
+        self._path = path_of(self._url)
+        self._conn = conn = connect(self._url)
+        self._file = file_id(self._path)
+        with database_errors(f"attaching journal {self._table.table} in {self._path}"):
+            self._schema_version = self._check_schema(conn)
+            identity = self._identity.establish(conn, cursor.identity if cursor else None)
+            self._system = identity.system
+            if self._claims is not None:
+                self._claims.enter(conn, identity.system, cursor)
+            self._pages = SqlitePageReader(conn, self._table, self._limits)
+            position = self._first_position(conn) if cursor is None else cursor.position
+            if isinstance(position, SequencePosition):
+                self._require_not_reset(conn, position)
+            begun = isinstance(position, SequencePosition) and cursor is not None
+            begun = begun and position != SequencePosition(0)
+            notes = SqliteSentinels(conn, self._table, self._relay)
+            self._numbering = IdReuseDetector(
+                f"{self._table.table} in {self._path}", notes, begun=begun
+            )
+            self._numbering.check()
+            return Attached(identity, position, self._recent(conn, position))
+
+    def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
+        """See :meth:`bridge.journals.ports.journal.JournalReader.read`.
+
+        Settling costs nothing here: a position without rows behind it is that of a row delivered
+        before, and so durable.
+        """
+        conn, pages, numbering = self._live()
+        with database_errors(f"reading journal {self._table.table} in {self._path}"):
+            match position:
+                case BackfillPosition():
+                    page = self._read_history(pages, position)
+                case SequencePosition():
+                    page = self._read_rows(conn, pages, numbering, position)
+                case _:
+                    raise wrong_ordering(self._table.table, position)
+            self._watch_schema(conn)
+            return page
+
+    def read_entity(
+        self, persistence_id: str, first: int, last: int
+    ) -> tuple[list[JournalRow], bool]:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.read_entity`."""
+        _, pages, _ = self._live()
+        with database_errors(f"reading journal {self._table.table} in {self._path}"):
+            return pages.read_entity(persistence_id, first, last)
+
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
+        conn, _, numbering = self._live()
+        with database_errors(f"writing the witness into {self._path}"):
+            numbering.renew()
+            self._watch_schema(conn)
+            if self._table.install is not None:
+                with immediate(conn):
+                    audit(conn, self._table)
+                self._identity.require_uninterrupted(conn, self._system)
+            return self._identity.renew(conn, committed)
+
+    def interrupt(self) -> None:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.interrupt`."""
+        if self._conn is not None:
+            self._conn.interrupt()
+
+    def close(self) -> None:
+        """See :meth:`bridge.journals.ports.journal.JournalReader.close`."""
+        if self._conn is not None:
+            self._conn.close()
+        self._conn = self._pages = self._numbering = None
+
+    # --- attaching -------------------------------------------------------------------------
+
+    def _watch_schema(self, conn: sqlite3.Connection) -> None:
+        """Raise if a change of the schema may have hidden rows."""
+        if schema_version(conn) != self._schema_version:
+            version = self._check_schema(conn)
+            self._identity.require_uninterrupted(conn, self._system)
+            self._schema_version = version
+
+    def _check_schema(self, conn: sqlite3.Connection) -> int:
+        """Inspect the file; return the version of the schema that was found sound."""
+        version = schema_version(conn)
+        errors = inspect(conn, self._table).errors
+        if errors:
+            raise SetupError(
+                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+            )
+        if self._table.install is not None and not is_audited(conn, self._table):
+            with immediate(conn):
+                audit(conn, self._table)
+        return version
+
+    def _first_position(self, conn: sqlite3.Connection) -> Position:
+        if self._start == "now":
+            highest = self._highest(conn)
+            self._make_durable()
+            return SequencePosition(highest)
+        if self._table.install is None:
+            return SequencePosition(0)
+        row = conn.execute(self._table.sql("read", "times_go_back")).fetchone()
+        return BackfillPosition(by_entity=bool(row[0]))
+
+    def _recent(self, conn: sqlite3.Connection, position: Position) -> list[RowKey]:
+        if not isinstance(position, SequencePosition):
+            return []
+        params = {"after": position.after, "limit": RECENT_EVENTS}
+        found = conn.execute(self._table.sql("read", "recent"), params).fetchall()
+        return [RowKey(pid, nr) for pid, nr in reversed(found)]
+
+    # --- reading ---------------------------------------------------------------------------
+
+    def _read_history(self, pages: SqlitePageReader, position: BackfillPosition) -> Page:
+        rows, more = pages.read(position)
+        if rows:
+            self._make_durable()
+        end: Position = position.behind(rows[-1].place) if more else SequencePosition(0)
+        return Page(rows, position, end, drained=False)
+
+    def _read_rows(
+        self,
+        conn: sqlite3.Connection,
+        pages: SqlitePageReader,
+        numbering: IdReuseDetector,
+        position: SequencePosition,
+    ) -> Page:
+        rows, more = pages.read(position)
+        if not rows:
+            self._require_not_reset(conn, position)
+            return Page((), position, position, drained=True)
+        numbering.check()
+        self._make_durable()
+        return Page(rows, position, position.behind(rows[-1].place), drained=not more)
+
+    def _require_not_reset(self, conn: sqlite3.Connection, position: SequencePosition) -> None:
+        """Numbers that begin anew would be below the cursor, and never read."""
+        highest = self._highest(conn)
+        if highest < position.after:
+            raise OperatorError(
+                f"journal {self._table.table} in {self._path}: its rows are numbered up to "
+                f"{highest}, the cursor stands behind {position.after}",
+                "the table was made anew, its sqlite_sequence was reset, or the file was restored; "
+                f"{REANCHOR}",
+                code="ids-reused",
+            )
+
+    def _highest(self, conn: sqlite3.Connection) -> int:
+        params = {"read_table": self._table.read_table}
+        return int(conn.execute(self._table.sql("read", "highest"), params).fetchone()[0])
+
+    def _make_durable(self) -> None:
+        try:
+            self._flush(self._path)
+        except OSError as e:
+            raise UnavailableError(
+                f"SQLite: flushing {self._path}: {e}", "check the disk", code="database-unavailable"
+            ) from e
+
+    def _live(self) -> tuple[sqlite3.Connection, SqlitePageReader, IdReuseDetector]:
+        if self._conn is None or self._pages is None or self._numbering is None:
+            raise not_connected(self._table.table)
+        if file_id(self._path) != self._file:
+            # What was opened is no longer what the application writes to.
+            raise UnavailableError(
+                f"file {self._path} was replaced or removed",
+                "check that the file is the journal",
+                code="database-unavailable",
+            )
+        return self._conn, self._pages, self._numbering

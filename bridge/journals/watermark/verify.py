@@ -1,0 +1,118 @@
+"""A journal in a store without an order, as one pass over its events shows it."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.published_head import NOTHING_PUBLISHED
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.errors import SetupError
+from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event, text_of
+from bridge.journals.shared.verify_digests import RowContent, payload_digest, row_content
+from bridge.journals.shared.verify_tags import valid_tags
+from bridge.journals.watermark.store import HeadsView
+
+__all__ = ["StoredEvent", "UnorderedSource"]
+
+_BLOCK = 1_000
+
+StoredEvent = tuple[str, int, tuple[str, ...] | None, RowContent | None]
+"""Persistence id, number, tags, content; the last two are None if they are unknown."""
+
+
+class UnorderedSource(ABC):
+    """See :class:`bridge.journals.ports.verify.VerifySource`; subclasses read the events.
+
+    There is no snapshot: what is written meanwhile may be among the rows. What the heads have taken
+    is published, but perhaps behind the place up to which topics were read: `RowState.PURGED` says
+    just that.
+
+    Args:
+        shown: the journal as errors name it.
+        heads: what is published of all entities; None: nothing ever was.
+        max_payload_bytes: None: the content is not compared.
+    """
+
+    has_outbox = False
+
+    def __init__(
+        self, shown: str, heads: HeadsView | None, max_payload_bytes: int | None = None
+    ) -> None:
+        self._max_payload_bytes = max_payload_bytes
+        self._shown = shown
+        self._heads = heads
+        if heads is not None:
+            heads.recall()
+
+    @abstractmethod
+    def all_events(self) -> Iterator[StoredEvent]:
+        """Every event, in any order."""
+
+    @abstractmethod
+    def events_of(self, persistence_id: str) -> Iterator[StoredEvent]:
+        """Every event of an entity."""
+
+    @abstractmethod
+    def entities(self) -> Iterator[bytes]:
+        """See the port."""
+
+    @abstractmethod
+    def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:
+        """Return the number up to which the application says it has deleted events; 0: none."""
+
+    def stored(self, row: JournalRow) -> StoredEvent:
+        """Return what is compared of an event, which is small whatever its payload."""
+        if isinstance(row, UnreadableRow):
+            return row.persistence_id, row.sequence_nr, None, None
+        content, limit = None, self._max_payload_bytes
+        if limit is not None and len(row.payload or b"") <= limit:
+            digest = payload_digest(row.payload)
+            content = row_content(None, digest, row.event_type, row.timestamp_ms)
+        return row.persistence_id, row.sequence_nr, valid_tags(row.tags), content
+
+    def rows(self) -> Iterator[SourceEvent]:
+        """See the port."""
+        return self._judged(self.all_events())
+
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:  # noqa: ARG002
+        """See the port; there is no telling."""
+        raise SetupError(
+            f"{self._shown}: a store without an order does not say which events are new",
+            "leave --watch out: a comparison of everything, or --sample, is possible",
+            code="unsupported",
+        )
+
+    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
+        """See the port."""
+        for pid in filter(None, map(text_of, entities)):
+            yield from self._judged(self.events_of(pid))
+
+    def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
+        """See the port."""
+        for pid in filter(None, map(text_of, entities)):
+            first = min((number for _, number, _, _ in self.events_of(pid)), default=None)
+            deleted_to = self.deleted_to(pid, has_events=first is not None)
+            if first is not None or deleted_to:
+                yield pid.encode(), max(first or 0, deleted_to + 1 if deleted_to else 0)
+
+    def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:  # noqa: ARG002
+        """See the port; there is no outbox."""
+        return iter(())
+
+    def close(self) -> None:
+        """See the port."""
+        if self._heads is not None:
+            self._heads.close()
+
+    def _judged(self, events: Iterable[StoredEvent]) -> Iterator[SourceEvent]:
+        remaining = iter(events)
+        while block := list(islice(remaining, _BLOCK)):
+            entities = sorted({pid for pid, *_ in block})
+            heads = {} if self._heads is None else self._heads.of(entities)
+            for pid, number, tags, content in block:
+                taken = heads.get(pid, NOTHING_PUBLISHED).took(number)
+                taken = taken or pid.startswith(STAND_IN_PREFIX)  # no relay will ever take it
+                state = RowState.PURGED if taken else RowState.PENDING
+                yield source_event((pid, number), tags, state, content)

@@ -1,0 +1,1 @@
+"""The ACLs that bridge needs: listing, formatting and probing them."""

@@ -1,0 +1,117 @@
+"""The ACLs that relays, commands and projections need on a cluster that denies by default.
+
+Describe is listed only where it stands alone: Read, Write and Alter imply it.
+"""
+
+from collections.abc import Collection, Iterable, Iterator
+from typing import Literal, NamedTuple, get_args
+
+from bridge.config import Config
+from bridge.kafka.admin.topics import (
+    cursor_topic_name,
+    dead_letter_topic_name,
+    heads_topic_name,
+    parked_topic_name,
+)
+from bridge.kafka.client.settings import READER_GROUP
+from bridge.kafka.consume.membership import relay_group_name
+from bridge.kafka.factory import topic_names
+
+__all__ = [
+    "ROLES",
+    "Acl",
+    "Resource",
+    "Role",
+    "internal_topics",
+    "projection_group_name",
+    "required_acls",
+    "tag_topics",
+]
+
+Role = Literal["relay", "commands", "projections"]
+ROLES: tuple[Role, ...] = get_args(Role)
+
+Operation = Literal["Alter", "Create", "Describe", "DescribeConfigs", "Read", "Write"]
+
+
+class Resource(NamedTuple):
+    """A Kafka resource, or all whose names begin with `name`; types are spelled as by Strimzi."""
+
+    type: Literal["cluster", "group", "topic", "transactionalId"]
+    name: str
+    prefixed: bool = False
+
+    def __str__(self) -> str:
+        kind = "transactional id" if self.type == "transactionalId" else self.type
+        return f"{kind} {self.name}{'*' if self.prefixed else ''}"
+
+
+class Acl(NamedTuple):
+    """Permission for one operation."""
+
+    resource: Resource
+    operation: Operation
+
+
+_CLUSTER = Resource("cluster", "kafka-cluster")
+
+
+def required_acls(config: Config, journals: Iterable[str], roles: Collection[Role]) -> list[Acl]:
+    """Return the sorted ACLs of one principal that has these roles for these journals."""
+    needs = {"relay": _relay, "commands": _commands, "projections": _projections}
+    found = {acl for journal in journals for role in roles for acl in needs[role](config, journal)}
+    # librdkafka looks up the coordinator of a reader's group, though it never joins.
+    found.add(Acl(Resource("group", READER_GROUP), "Describe"))
+    implied = {Acl(acl.resource, "Describe") for acl in found if acl.operation == "Read"}
+    return sorted(found - implied)
+
+
+def projection_group_name(app: str, projection: str) -> str:
+    """Return the name of a projection's consumer group."""
+    return f"{app}--projection--{projection}"
+
+
+def internal_topics(config: Config, journal: str) -> list[Resource]:
+    """Return the topics that a journal's relay keeps for itself."""
+    names = [cursor_topic_name, parked_topic_name, dead_letter_topic_name]
+    if config.journals[journal].strategy == "watermark":
+        names.append(heads_topic_name)
+    return [Resource("topic", name(config.app, journal)) for name in names]
+
+
+def tag_topics(config: Config, journal: str) -> list[Resource]:
+    """Return patterns that cover every topic to which a journal's events may go."""
+    topics, names = config.topics_of(journal), topic_names(config, journal)
+    literal_tags = tuple(tag for tag in topics.include if not set(tag) & set("*?["))
+    known = names.of_tags((*literal_tags, *topics.map))
+    if len(literal_tags) == len(topics.include):
+        return [Resource("topic", name) for name in known]
+    template = topics.name.replace("{app}", config.app).replace("{journal}", journal)
+    if not (prefix := template.partition("{tag}")[0]):
+        return [Resource("topic", "*")]
+    others = (Resource("topic", name) for name in known if not name.startswith(prefix))
+    return [Resource("topic", prefix, prefixed=True), *others]
+
+
+def _relay(config: Config, journal: str) -> Iterator[Acl]:
+    app = config.app
+    for topic in (*internal_topics(config, journal), *tag_topics(config, journal)):
+        yield from (Acl(topic, "Create"), Acl(topic, "DescribeConfigs"))
+        yield from (Acl(topic, "Read"), Acl(topic, "Write"))
+    yield Acl(Resource("transactionalId", f"{app}--{journal}--", prefixed=True), "Write")
+    yield Acl(Resource("group", relay_group_name(app, journal)), "Read")
+    yield Acl(_CLUSTER, "DescribeConfigs")  # `check --connect`
+    for name in (cursor_topic_name, parked_topic_name):
+        yield Acl(Resource("topic", name(app, journal)), "Alter")  # `cursors reshard`
+
+
+def _commands(config: Config, journal: str) -> Iterator[Acl]:
+    for topic in (*internal_topics(config, journal), *tag_topics(config, journal)):
+        yield from (Acl(topic, "DescribeConfigs"), Acl(topic, "Read"))
+    yield Acl(Resource("topic", parked_topic_name(config.app, journal)), "Write")  # `dlq`
+    yield Acl(Resource("group", relay_group_name(config.app, journal)), "Describe")
+
+
+def _projections(config: Config, journal: str) -> Iterator[Acl]:
+    yield from (Acl(topic, "Read") for topic in tag_topics(config, journal))
+    yield Acl(Resource("group", projection_group_name(config.app, ""), prefixed=True), "Read")

@@ -1,0 +1,1 @@
+"""Topic administration: creation, settings, identity and offset ranges."""

@@ -1,0 +1,404 @@
+"""Topics: created explicitly, their facts and identities."""
+
+import time
+from collections.abc import Collection, Iterable, Mapping
+from concurrent.futures import Future
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+import structlog
+from confluent_kafka import KafkaError, KafkaException, TopicCollection
+from confluent_kafka.admin import (
+    AdminClient,
+    ClusterMetadata,
+    ConfigEntry,
+    ConfigResource,
+    NewPartitions,
+    NewTopic,
+    ResourceType,
+    TopicDescription,
+)
+
+from bridge.core.model.cursor import TopicIdentity
+from bridge.envelope.records import TopicFacts
+from bridge.envelope.topic_names import collision_key
+from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.kafka.acl.errors import AclError
+from bridge.kafka.admin.topic_policy import accepted_settings, is_refusal, optional_settings
+from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
+from bridge.kafka.client.deadline import Deadline
+from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.lifecycle import create_client
+from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
+
+__all__ = [
+    "KafkaTopics",
+    "TopicDefaults",
+    "cursor_topic_name",
+    "dead_letter_topic_name",
+    "heads_topic_name",
+    "parked_topic_name",
+]
+
+T = TypeVar("T")
+
+_log = structlog.get_logger("bridge.kafka")
+
+_METADATA_PAUSE_S = 0.02
+
+_FOREVER = str(2**63 - 1)
+
+TAG_TOPIC_CONFIG = {
+    "cleanup.policy": "delete",
+    # The topic is the log that projections are rebuilt from.
+    "retention.ms": "-1",
+    "retention.bytes": "-1",
+    # Record times are event times: old ones would roll a segment a day, far ones be refused.
+    "segment.ms": _FOREVER,
+    "message.timestamp.type": "CreateTime",
+    "message.timestamp.after.max.ms": _FOREVER,
+    "message.timestamp.before.max.ms": _FOREVER,
+}
+
+COMPACTED_TOPIC_CONFIG = {
+    "cleanup.policy": "compact",
+    "segment.bytes": str(16 * 1024 * 1024),
+    "segment.ms": "600000",
+    "min.cleanable.dirty.ratio": "0.1",
+    "unclean.leader.election.enable": "false",
+}
+
+
+def cursor_topic_name(app: str, journal: str) -> str:
+    """Name of the compacted topic that holds a journal's cursors."""
+    return f"{app}--{journal}--cursors"
+
+
+def parked_topic_name(app: str, journal: str) -> str:
+    """Name of the compacted topic that tells which of a journal's entities are parked."""
+    return f"{app}--{journal}--parked"
+
+
+def dead_letter_topic_name(app: str, journal: str) -> str:
+    """Name of the topic that holds the events of parked entities."""
+    return f"{app}--{journal}--dlq"
+
+
+def heads_topic_name(app: str, journal: str) -> str:
+    """Name of the compacted topic that says what is published of each entity of a journal."""
+    return f"{app}--{journal}--heads"
+
+
+@dataclass(frozen=True, slots=True)
+class TopicDefaults:
+    """How new topics are made; `replication_factor` -1 means the broker's default."""
+
+    partitions: int
+    replication_factor: int
+
+
+class KafkaTopics:
+    """Topic administration; every call raises errors of :mod:`bridge.errors`."""
+
+    def __init__(self, settings: KafkaSettings, defaults: TopicDefaults) -> None:
+        self._client = settings.administrator()
+        self._admin = create_client(AdminClient, self._client)
+        self._offsets = KafkaOffsets(settings)
+        self._connection = settings
+        self._defaults = defaults
+
+    def ensure(self, names: Iterable[str]) -> dict[str, TopicFacts]:
+        """Facts of the topics; missing ones are created first."""
+        wanted = list(names)
+        described = self._describe(wanted)
+        if missing := [name for name in wanted if name not in described]:
+            self.create(missing, self._defaults.partitions, TAG_TOPIC_CONFIG)
+        return self.facts(wanted)
+
+    def create(self, names: Iterable[str], partitions: int, config: Mapping[str, str]) -> None:
+        """Create topics and wait until they have leaders; existing ones are left as they are.
+
+        Tuning that the cluster's policy refuses is dropped with a warning.
+        """
+        names = list(names)
+        self._refuse_collisions(names)
+        config = {**config, **self._in_sync()}
+        created = [name for name in names if self._create(name, partitions, config)]
+        described = self._await(names)
+        # A broker is named as the leader some time before it has the log and answers as one.
+        self._edges(_partitions(described[name] for name in created), OffsetKind.END)
+
+    def refused_tuning(self, name: str, partitions: int, config: Mapping[str, str]) -> list[str]:
+        """Return the settings that `create` would drop; nothing is created.
+
+        Raises:
+            BridgeError: `create` would fail.
+        """
+        config = {**config, **self._in_sync()}
+        if self._refusal_of(name, partitions, config) is None:
+            return []
+        return list(self._negotiate(name, partitions, config)[1])
+
+    def _create(self, name: str, partitions: int, config: Mapping[str, str]) -> bool:
+        """Create a topic; False if it exists."""
+        error = self._request_creation(name, partitions, config, validate_only=False)
+        if error is not None and is_refusal(error):
+            accepted, dropped = self._negotiate(name, partitions, config)
+            for setting, reason in dropped.items():
+                _log.warning(
+                    "topic_setting_dropped",
+                    topic=name,
+                    setting=f"{setting}={config[setting]}",
+                    reason=reason,
+                )
+            error = self._request_creation(name, partitions, accepted, validate_only=False)
+        if error is not None and error.code() != KafkaError.TOPIC_ALREADY_EXISTS:
+            raise to_bridge_error(KafkaException(error), f"creating topic {name}")
+        return error is None
+
+    def _negotiate(
+        self, name: str, partitions: int, config: Mapping[str, str]
+    ) -> tuple[dict[str, str], dict[str, str]]:
+        try:
+            brokers = list(self.broker_settings().values())
+        except (AclError, SetupError):
+            brokers = []
+        optional = optional_settings(config, brokers)
+        return accepted_settings(
+            name, config, optional, partial(self._refusal_of, name, partitions)
+        )
+
+    def _refusal_of(self, name: str, partitions: int, config: Mapping[str, str]) -> str | None:
+        error = self._request_creation(name, partitions, config, validate_only=True)
+        if error is None or error.code() == KafkaError.TOPIC_ALREADY_EXISTS:
+            return None
+        if not is_refusal(error):
+            raise to_bridge_error(KafkaException(error), f"validating the settings of topic {name}")
+        return error.str()
+
+    def _request_creation(
+        self, name: str, partitions: int, config: Mapping[str, str], *, validate_only: bool
+    ) -> KafkaError | None:
+        topic = NewTopic(name, partitions, self._defaults.replication_factor, config=dict(config))
+        requests = self._admin.create_topics(
+            [topic],
+            validate_only=validate_only,
+            operation_timeout=CALL_TIMEOUT_S,
+            request_timeout=CALL_TIMEOUT_S,
+        )
+        try:
+            self._answer(requests[name])
+        except KafkaException as e:
+            error: KafkaError = e.args[0]
+            return error
+        return None
+
+    def _answer(self, request: "Future[T]") -> T:
+        return await_result(request, settings=self._connection)
+
+    def grow(self, name: str, partitions: int) -> None:
+        """Give an internal topic more partitions, and wait until they are there."""
+        future = self._admin.create_partitions(
+            [NewPartitions(name, partitions)],
+            operation_timeout=CALL_TIMEOUT_S,
+            request_timeout=CALL_TIMEOUT_S,
+        )[name]
+        try:
+            self._answer(future)
+        except KafkaException as e:
+            raise to_bridge_error(e, f"giving topic {name} {partitions} partitions") from e
+        deadline = Deadline(CALL_TIMEOUT_S)
+        while len(self._describe([name])[name].partitions) < partitions:
+            if deadline.expired:
+                raise outage(
+                    f"the new partitions of topic {name} do not appear",
+                    "check the brokers' controller and metadata, then try again",
+                )
+            time.sleep(_METADATA_PAUSE_S)
+
+    def facts(self, names: Iterable[str]) -> dict[str, TopicFacts]:
+        """Facts of the topics that exist."""
+        return {name: facts for name, (facts, _) in self.facts_and_settings(names).items()}
+
+    def facts_and_settings(
+        self, names: Iterable[str]
+    ) -> dict[str, tuple[TopicFacts, dict[str, str]]]:
+        """Facts of the topics that exist, and all their settings."""
+        described = self._describe(names)
+        settings = self._settings(
+            ResourceType.TOPIC, described, f"the settings of {', '.join(described)}"
+        )
+        return {name: (_facts(described[name], found), found) for name, found in settings.items()}
+
+    def identities(self, names: Iterable[str]) -> dict[str, TopicIdentity]:
+        """Ids and partitions of the topics that exist; cheaper than `facts`."""
+        return {
+            name: TopicIdentity(name, str(found.topic_id), len(found.partitions))
+            for name, found in self._describe(names).items()
+        }
+
+    def existing(self) -> list[str]:
+        """Names of all topics that this client may see."""
+        return sorted(self._metadata("listing topics").topics)
+
+    def first_with_records(self, names: Iterable[str]) -> str | None:
+        """Name of a topic that holds, or once held, a record; None when all are untouched."""
+        ends = self._edges(_partitions(self._describe(names).values()), OffsetKind.END)
+        return next((topic for (topic, _), end in ends.items() if end > 0), None)
+
+    def await_visible(self, names: Iterable[str], limit_s: float = CALL_TIMEOUT_S) -> None:
+        """Return once `read_committed` readers can see the topics to their ends.
+
+        Just after a commit its records can stay invisible for some ms.
+
+        Raises:
+            UnavailableError: an open transaction hides an end for longer than `limit_s`.
+        """
+        deadline = Deadline(limit_s)
+        where = _partitions(self._describe(names).values())
+        while (hidden := self._hidden(where)) is not None:
+            if deadline.expired:
+                raise UnavailableError(
+                    f"Kafka: the end of {hidden} is hidden by an open transaction",
+                    "everything is published; readers see it once that transaction ends",
+                    code="kafka-open-transaction",
+                )
+            time.sleep(_METADATA_PAUSE_S)
+
+    def _hidden(self, places: list[PartitionId]) -> str | None:
+        stable = self._edges(places, OffsetKind.STABLE)
+        ends = self._edges(places, OffsetKind.END)
+        hidden = (place for place, end in ends.items() if stable[place] < end)
+        return next((f"{topic}[{partition}]" for topic, partition in hidden), None)
+
+    def _edges(self, places: list[PartitionId], edge: OffsetKind) -> dict[PartitionId, int]:
+        try:
+            told = self._offsets.of(places, edge)
+        except KafkaException as e:
+            raise to_bridge_error(e, "asking for the ends of topics") from e
+        return {place: answer.offset for place, (answer,) in told.items()}
+
+    def broker_settings(self) -> dict[str, dict[str, str]]:
+        """Settings of each broker by its id: limits that safety rests on are among them."""
+        brokers = [str(broker) for broker in self._metadata("listing brokers").brokers]
+        return self._settings(ResourceType.BROKER, brokers, "broker settings")
+
+    def _settings(
+        self, kind: ResourceType, names: Iterable[str], what: str
+    ) -> dict[str, dict[str, str]]:
+        resources = [ConfigResource(kind, name) for name in names]
+        # A broker's own settings are told by that broker alone: one call for each.
+        apart = kind is ResourceType.BROKER
+        calls = [[r] for r in resources] if apart else [resources] if resources else []
+        told: dict[ConfigResource, dict[str, ConfigEntry]] = {}
+        try:
+            for call in calls:
+                told |= retry_on_stale_metadata(partial(self._ask_settings, call))
+        except KafkaException as e:
+            raise to_bridge_error(e, f"asking for {what}") from e
+        return {
+            resource.name: {k: e.value for k, e in entries.items() if e.value is not None}
+            for resource, entries in told.items()
+        }
+
+    def _ask_settings(
+        self, resources: list[ConfigResource]
+    ) -> dict[ConfigResource, dict[str, ConfigEntry]]:
+        requests = self._admin.describe_configs(resources, request_timeout=CALL_TIMEOUT_S)
+        return {resource: self._answer(request) for resource, request in requests.items()}
+
+    def _metadata(self, doing: str) -> ClusterMetadata:
+        try:
+            return fetch_metadata(self._admin, self._connection, None, CALL_TIMEOUT_S)
+        except KafkaException as e:
+            raise to_bridge_error(e, doing) from e
+
+    def _describe(self, names: Iterable[str]) -> dict[str, TopicDescription]:
+        """Those that exist for certain: a broker may not have heard of a topic yet."""
+        names = list(names)
+        found = self._heard_of(names)
+        absent = [name for name in names if name not in found]
+        if absent and (late := existing_on_controller(self._admin, absent)):
+            found |= self._await(late)
+        return found
+
+    def _heard_of(self, names: Collection[str]) -> dict[str, TopicDescription]:
+        self._admin.poll(0)  # hands over the client's log lines, which would pile up
+        if not names:
+            return {}
+        futures = self._admin.describe_topics(
+            TopicCollection(list(names)), request_timeout=CALL_TIMEOUT_S
+        )
+        found = {}
+        for name, future in futures.items():
+            try:
+                found[name] = self._answer(future)
+            except KafkaException as e:
+                if e.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                    # It may go on waiting for a controller that is gone; another one asks anew.
+                    self._admin = create_client(AdminClient, self._client)
+                    servers = self._connection.bootstrap_servers
+                    raise to_bridge_error(e, f"asking {servers} for topic {name}") from e
+        return found
+
+    def _await(self, names: Collection[str]) -> dict[str, TopicDescription]:
+        """Topics that exist, once the brokers that are asked know of them."""
+        deadline = Deadline(CALL_TIMEOUT_S)
+        while len(found := self._heard_of(names)) < len(names):
+            if deadline.expired:
+                raise outage(
+                    f"topics {', '.join(names)} exist but do not appear",
+                    "check the brokers' controller and metadata",
+                )
+            time.sleep(_METADATA_PAUSE_S)
+        return found
+
+    def _refuse_collisions(self, names: list[str]) -> None:
+        """A broker's metrics cannot tell '.' from '_' in names."""
+        forms = {collision_key(name): name for name in self.existing()}
+        for name in names:
+            other = forms.setdefault(collision_key(name), name)
+            if other != name:
+                raise OperatorError(
+                    f"topics {name} and {other} differ only in '.' and '_': brokers refuse that",
+                    "give one of the tags another topic name under topics.map",
+                    code="topic-collision",
+                )
+
+    def _in_sync(self) -> dict[str, str]:
+        """Two replicas must hold a record where the cluster has three; else none may be lost."""
+        replicas = self._defaults.replication_factor
+        if replicas == -1:
+            replicas = len(_brokers(self._metadata("counting brokers")))
+        return {"min.insync.replicas": "2"} if replicas >= 3 else {}
+
+
+def _brokers(cluster: ClusterMetadata) -> set[int]:
+    """One that is away is not listed, but its replicas are."""
+    partitions = (one for topic in cluster.topics.values() for one in topic.partitions.values())
+    return {*cluster.brokers, *(broker for one in partitions for broker in one.replicas)}
+
+
+def _partitions(topics: Iterable[TopicDescription]) -> list[PartitionId]:
+    return [(topic.name, one.id) for topic in topics for one in topic.partitions]
+
+
+def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicFacts:
+    def number(name: str, default: int) -> int:
+        return int(settings[name]) if name in settings else default
+
+    forever = int(_FOREVER)
+    return TopicFacts(
+        name=description.name,
+        topic_id=str(description.topic_id),
+        partitions=len(description.partitions),
+        max_message_bytes=number("max.message.bytes", 1_048_588),
+        retention_ms=number("retention.ms", -1),
+        timestamp_before_max_ms=number("message.timestamp.before.max.ms", forever),
+        timestamp_after_max_ms=number("message.timestamp.after.max.ms", forever),
+        append_time=settings.get("message.timestamp.type") == "LogAppendTime",
+        cleanup_policy=settings.get("cleanup.policy", "unknown"),
+    )

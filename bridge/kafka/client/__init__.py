@@ -1,0 +1,1 @@
+"""Kafka client plumbing: settings, TLS and SASL, time limits, error classification."""

@@ -1,0 +1,86 @@
+"""librdkafka's security properties as arguments of aiokafka, so that both connect alike."""
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any
+
+from aiokafka.abc import AbstractTokenProvider
+from aiokafka.errors import KafkaConnectionError
+
+from bridge.config.security import MSK_IAM, KafkaSecurity
+from bridge.errors import BridgeError, ConfigError
+from bridge.kafka.client.lifecycle import in_background
+from bridge.kafka.client.oauth_tokens import TokenSource, msk_tokens, oidc_tokens
+from bridge.kafka.client.tls import TLS_PROPERTIES, tls_context
+
+__all__ = ["client_options"]
+
+_RENAMED = {
+    "client.id": "client_id",
+    "client.rack": "client_rack",
+    "sasl.kerberos.service.name": "sasl_kerberos_service_name",
+    "sasl.mechanism": "sasl_mechanism",
+    "sasl.password": "sasl_plain_password",
+    "sasl.username": "sasl_plain_username",
+}
+_OIDC = {
+    f"sasl.oauthbearer.{name}"
+    for name in (
+        "client.id",
+        "client.secret",
+        "extensions",
+        "grant.type",
+        "method",
+        "scope",
+        "sub.claim.name",
+        "token.endpoint.url",
+    )
+}
+_SUPPORTED = {*_RENAMED, *_OIDC, *TLS_PROPERTIES}
+
+
+def client_options(properties: Mapping[str, str], bootstrap_servers: str = "") -> dict[str, Any]:
+    """Translate the properties about identity and security; the others do not apply to aiokafka.
+
+    Raises:
+        ConfigError: a property has no counterpart, or a certificate or key cannot be used.
+    """
+    security = KafkaSecurity(properties)
+    given = security.properties
+    if unsupported := sorted(
+        n for n in given.keys() - _SUPPORTED if n.startswith(("ssl.", "sasl."))
+    ):
+        raise ConfigError(
+            f"kafka.properties: projections do not support {', '.join(unsupported)}",
+            "docs/operations/secure.md lists the supported ways to connect",
+        )
+    options: dict[str, Any] = {"client_id": "bridge", "security_protocol": security.protocol}
+    options |= {option: given[name] for name, option in _RENAMED.items() if name in given}
+    if security.uses_tls:
+        options["ssl_context"] = tls_context(security)
+    if security.mechanism is not None:
+        options["sasl_mechanism"] = security.mechanism
+    if security.mechanism in ("OAUTHBEARER", MSK_IAM):
+        msk = security.mechanism == MSK_IAM
+        tokens = msk_tokens(bootstrap_servers) if msk else oidc_tokens(security)
+        extensions = given.get("sasl.oauthbearer.extensions", "")
+        options["sasl_mechanism"] = "OAUTHBEARER"
+        options["sasl_oauth_token_provider"] = _TokenProvider(tokens, extensions)
+    return options
+
+
+class _TokenProvider(AbstractTokenProvider):  # type: ignore[misc]
+    def __init__(self, tokens: TokenSource, extensions: str) -> None:
+        self._tokens = tokens
+        pairs = (pair.strip().partition("=") for pair in extensions.split(",") if pair.strip())
+        self._extensions = {name: value for name, _, value in pairs}
+
+    async def token(self) -> str:
+        try:
+            return (await asyncio.shield(asyncio.wrap_future(in_background(self._tokens)))).value
+        except BridgeError as e:
+            # aiokafka reconnects after its own errors; any other ends its background tasks.
+            raise KafkaConnectionError(e.what) from e
+
+    def extensions(self) -> dict[str, str]:
+        return self._extensions

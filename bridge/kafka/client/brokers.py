@@ -1,0 +1,45 @@
+"""The brokers as everything else reaches them: their settings and their topics."""
+
+from dataclasses import dataclass
+from functools import cache
+
+import structlog
+
+from bridge.config import Config
+from bridge.config.security import SecurityWarning
+from bridge.kafka.admin.topics import KafkaTopics
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.factory import kafka_settings, kafka_topics
+from bridge.kafka.produce.publisher import KafkaPublisher
+
+__all__ = ["Brokers", "brokers_of"]
+
+_log = structlog.get_logger("bridge.kafka")
+
+
+@dataclass(frozen=True, slots=True)
+class Brokers:
+    """One cluster; another kind of cluster is another such object, given in its place.
+
+    Attributes:
+        check_crcs: whether consumers check the checksums of what they fetch.
+        publisher: class of the transactional publisher.
+    """
+
+    settings: KafkaSettings
+    topics: KafkaTopics
+    check_crcs: bool = True
+    publisher: type[KafkaPublisher] = KafkaPublisher
+
+
+def brokers_of(config: Config) -> Brokers:
+    """Return the configured brokers, and log weak security settings once per process."""
+    settings = kafka_settings(config)
+    for warning in settings.security.warnings():
+        _warn_once(warning)
+    return Brokers(settings, kafka_topics(config))
+
+
+@cache
+def _warn_once(warning: SecurityWarning) -> None:
+    _log.warning("kafka_insecure", why=warning.what, hint=warning.hint)

@@ -1,0 +1,149 @@
+"""librdkafka properties that safety rests on; the user's own pass through beside them."""
+
+import logging
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from bridge.config.security import MSK_IAM, KafkaSecurity
+from bridge.kafka.client.oauth_tokens import msk_tokens
+
+__all__ = ["READER_GROUP", "KafkaSettings"]
+
+TRANSACTION_TIMEOUT_MS = 15_000
+"""The broker ends the transaction of a dead owner after this time; it looks every 10 s."""
+
+METADATA_PROPAGATION_MS = 5_000
+"""How long a topic just created may be unknown to a broker before producing to it fails."""
+
+BATCH_SHARE = 0.8
+"""Share of ``max.message.bytes`` that a batch may fill: framing and headers need the rest."""
+
+HEARTBEAT_MS = 100
+
+POLL_INTERVAL_MS = 60_000
+"""A relay that does not look after its membership for this long has to give up its shards."""
+
+READER_GROUP = "bridge-unused"
+"""The client requires a group of readers; they never join it, and commit no offsets."""
+
+_QUEUE_KBYTES = 2_000_000
+_HUGE = 1_000_000_000
+
+
+@dataclass(frozen=True, slots=True)
+class KafkaSettings:
+    """How to reach the brokers.
+
+    Attributes:
+        bootstrap_servers: ``host:port``, several separated by commas.
+        properties: further librdkafka properties, safety-critical ones already refused.
+    """
+
+    bootstrap_servers: str
+    properties: Mapping[str, str]
+
+    @property
+    def security(self) -> KafkaSecurity:
+        """The protocol and the login that the properties select."""
+        return KafkaSecurity(self.properties)
+
+    @property
+    def addresses(self) -> list[str]:
+        """The bootstrap servers as ``host:port``, without librdkafka's ``PROTOCOL://``."""
+        servers = (one.strip().rpartition("://")[2] for one in self.bootstrap_servers.split(","))
+        return [one if re.search(r":\d+$", one) else f"{one}:9092" for one in servers]
+
+    def client(self) -> dict[str, Any]:
+        """Properties of every client."""
+        return {
+            "client.id": "bridge",
+            "log_level": 4,
+            **self._login(),
+            "bootstrap.servers": self.bootstrap_servers,
+            "logger": logging.getLogger("bridge.kafka"),
+            # Else to ask for a deleted topic brings it back, with the brokers' own settings.
+            "allow.auto.create.topics": False,
+            "reconnect.backoff.ms": 50,
+            "reconnect.backoff.max.ms": 1_000,
+        }
+
+    def _login(self) -> Mapping[str, Any]:
+        """Return the user's properties, with Amazon MSK IAM as librdkafka understands it."""
+        security = self.security
+        if security.mechanism != MSK_IAM:
+            return self.properties
+        tokens = msk_tokens(self.bootstrap_servers)
+        return {**security.properties, "sasl.mechanism": "OAUTHBEARER", "oauth_cb": tokens}
+
+    def administrator(self) -> dict[str, Any]:
+        """Properties of an administration client."""
+        return {
+            **self.client(),
+            # Without a connection to each broker, librdkafka's request to one that is down spins:
+            # two threads wake each other without a pause, and the machine has nothing left for the
+            # brokers that are to take over.
+            "enable.sparse.connections": False,
+        }
+
+    def producer(self, transactional_id: str, batch_bytes: int) -> dict[str, Any]:
+        """Properties of a transactional producer whose batches stay below `batch_bytes`."""
+        return {
+            # A transaction is bounded before; a queue smaller than one record would never take it.
+            "queue.buffering.max.kbytes": _QUEUE_KBYTES,
+            **self.client(),
+            "transactional.id": transactional_id,
+            "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS,
+            "enable.idempotence": True,
+            "acks": "all",
+            "linger.ms": 0,
+            "batch.size": int(batch_bytes * BATCH_SHARE),
+            "batch.num.messages": 100_000,
+            "message.max.bytes": _HUGE,  # sizes are checked before, by each topic's own limit
+            "topic.metadata.propagation.max.ms": METADATA_PROPAGATION_MS,
+            "retry.backoff.ms": 1,
+            "retry.backoff.max.ms": 10,
+        }
+
+    def plain_producer(self, timeout_ms: int) -> dict[str, Any]:
+        """Properties of an idempotent producer for single records; it gives up in time."""
+        return {
+            **self.client(),
+            "enable.idempotence": True,
+            "acks": "all",
+            "linger.ms": 0,
+            "delivery.timeout.ms": timeout_ms,
+        }
+
+    def group_member(self, group: str, owner: str, session_timeout_ms: int) -> dict[str, Any]:
+        """Properties of a relay's membership in its group; see `membership`."""
+        return {
+            **self.client(),
+            "client.id": owner,  # how others see this member
+            "group.id": group,
+            # The newer protocol hands over more slowly: see docs/decisions/0014.
+            "group.protocol": "classic",
+            "partition.assignment.strategy": "cooperative-sticky",
+            "session.timeout.ms": session_timeout_ms,
+            # A standby learns of a change by the answer to its heartbeat.
+            "heartbeat.interval.ms": min(HEARTBEAT_MS, session_timeout_ms // 4),
+            "max.poll.interval.ms": max(session_timeout_ms, POLL_INTERVAL_MS),
+            "enable.auto.commit": False,
+            "auto.offset.reset": "latest",
+        }
+
+    def reader(self) -> dict[str, Any]:
+        """Properties of a consumer without a group that sees committed records only."""
+        return {
+            **self.client(),
+            "group.id": READER_GROUP,
+            "isolation.level": "read_committed",
+            "enable.auto.commit": False,
+            "enable.auto.offset.store": False,
+            "auto.offset.reset": "error",
+            "enable.partition.eof": True,
+            "check.crcs": True,
+            # The end of a partition shows only after this time; a hand-over reads to several.
+            "fetch.wait.max.ms": 5,
+        }

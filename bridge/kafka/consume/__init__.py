@@ -1,0 +1,1 @@
+"""Consumers: the relay group, projection consumers and `bridge tail`."""

@@ -1,0 +1,163 @@
+"""The asyncio consumer of projections, with the same settings as all other clients."""
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Protocol
+
+from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
+from aiokafka.errors import (
+    IllegalStateError,
+    NoOffsetForPartitionError,
+)
+
+from bridge.envelope.inbound import InboundRecord
+from bridge.kafka.client.aiokafka_errors import connect, translated_errors
+from bridge.kafka.client.aiokafka_options import client_options
+from bridge.kafka.client.deadline import STOP_GRACE_S
+from bridge.kafka.client.settings import KafkaSettings
+
+__all__ = ["REBALANCE_S", "GroupConsumer", "RebalanceListener", "client_options"]
+
+PartitionId = tuple[str, int]
+
+REBALANCE_S = 20
+"""How long a group waits for its members when partitions move."""
+
+_SESSION_MS = 10_000
+_METADATA_MAX_AGE_MS = 5_000
+"""After this time new partitions of a topic are noticed."""
+
+_FETCH_WAIT_MS = 100
+_POSITION_S = 1.0
+_FETCH_BYTES = 4 * 1024 * 1024
+
+
+class RebalanceListener(Protocol):
+    """Is told that the group moves partitions."""
+
+    async def revoked(self) -> None:
+        """All partitions are to be given up; the group waits for this, not for ever."""
+
+    def assigned(self) -> None:
+        """Partitions were given out; each of them has to be sought."""
+
+
+class GroupConsumer:
+    """A member of a group; it never commits and never resets offsets: it only goes where told.
+
+    Args:
+        check_crcs: False only for librdkafka's test cluster, whose control batches have none.
+
+    Raises:
+        ConfigError: a property about security has no counterpart in this client.
+    """
+
+    def __init__(self, settings: KafkaSettings, group: str, *, check_crcs: bool = True) -> None:
+        self._settings = settings
+        self._group = group
+        self._check_crcs = check_crcs
+        self._properties = client_options(settings.properties, settings.bootstrap_servers)
+        self._consumer: Any = None
+        self._listener: _Rebalances | None = None
+
+    async def start(self, listener: RebalanceListener) -> None:
+        """Connect."""
+        self._listener = _Rebalances(listener)
+        # Made here: the client belongs to the event loop in which it is made.
+        self._consumer = AIOKafkaConsumer(
+            bootstrap_servers=self._settings.addresses,
+            group_id=self._group,
+            isolation_level="read_committed",
+            enable_auto_commit=False,
+            auto_offset_reset="none",
+            check_crcs=self._check_crcs,
+            session_timeout_ms=_SESSION_MS,
+            rebalance_timeout_ms=REBALANCE_S * 1000,
+            metadata_max_age_ms=_METADATA_MAX_AGE_MS,
+            fetch_max_wait_ms=_FETCH_WAIT_MS,
+            max_partition_fetch_bytes=_FETCH_BYTES,
+            **self._properties,
+        )
+        await connect(self._bootstrap(), self._settings)
+
+    async def _bootstrap(self) -> None:
+        await self._consumer.start()
+        # aiokafka overlooks that its OAuth token was rejected, until a later request fails.
+        await self._consumer.topics()
+
+    async def stop(self) -> None:
+        """Leave the group."""
+        if self._consumer is not None:
+            # If no broker responds, the session times out instead.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(STOP_GRACE_S):
+                    await self._consumer.stop()
+
+    def subscribe(self, topics: Collection[str]) -> None:
+        """Read these topics from now on, and no others."""
+        self._consumer.subscribe(list(topics), listener=self._listener)
+
+    def assigned(self) -> Collection[PartitionId]:
+        """The partitions that the group has given to this member."""
+        return [(tp.topic, tp.partition) for tp in self._consumer.assignment()]
+
+    def seek(self, place: PartitionId, offset: int) -> bool:
+        """Read on from there; False: the partition is not assigned any more."""
+        try:
+            self._consumer.seek(TopicPartition(*place), offset)
+        except IllegalStateError:
+            return False
+        return True
+
+    async def fetch(
+        self, places: Collection[PartitionId], max_records: int
+    ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
+        """Committed records of these partitions, in order; nothing after a short wait.
+
+        Without partitions it only shows the group that this member is alive.
+
+        Raises:
+            UnavailableError: nothing can be read; every partition has to be sought again, because
+                records may have been passed over.
+        """
+        wanted = [TopicPartition(*place) for place in places]
+        with translated_errors("fetching"):
+            try:
+                found = await self._consumer.getmany(
+                    *wanted, timeout_ms=_FETCH_WAIT_MS, max_records=max_records
+                )
+            except NoOffsetForPartitionError:
+                # A partition that was not sought yet: nothing of it was read. It comes at once.
+                await asyncio.sleep(_FETCH_WAIT_MS / 1000)
+                return {}
+        return {
+            (tp.topic, tp.partition): [
+                InboundRecord(r.topic, r.partition, r.offset, r.key, r.value, r.headers)
+                for r in records
+            ]
+            for tp, records in found.items()
+        }
+
+    async def position(self, place: PartitionId) -> int | None:
+        """Behind what was fetched, aborted records and transaction markers included.
+
+        None when the partition is not assigned any more, or not sought since.
+        """
+        try:
+            async with asyncio.timeout(_POSITION_S):
+                position = await self._consumer.position(TopicPartition(*place))
+        except (IllegalStateError, TimeoutError):
+            return None
+        return int(position)
+
+
+class _Rebalances(ConsumerRebalanceListener):  # type: ignore[misc]
+    def __init__(self, listener: RebalanceListener) -> None:
+        self._listener = listener
+
+    async def on_partitions_revoked(self, revoked: object) -> None:  # noqa: ARG002 - always all
+        await self._listener.revoked()
+
+    async def on_partitions_assigned(self, assigned: object) -> None:  # noqa: ARG002 - asked for when needed
+        self._listener.assigned()

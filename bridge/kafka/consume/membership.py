@@ -1,0 +1,276 @@
+"""The group in which relays share out a journal's shards: whoever gets partition s runs shard s.
+
+It only says who is to run what, and promptly. What makes two owners of a shard harmless is the
+fence of its transactional id.
+"""
+
+import time
+from collections.abc import Callable, Collection, Sequence
+from concurrent import futures
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+import structlog
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupState,
+    KafkaError,
+    KafkaException,
+    TopicPartition,
+)
+from confluent_kafka.admin import AdminClient
+
+from bridge.core.model.backoff import Backoff
+from bridge.errors import BridgeError
+from bridge.kafka.acl.errors import AclError
+from bridge.kafka.client.admin_calls import (
+    CALL_TIMEOUT_S,
+    COORDINATOR_TIMEOUT_S,
+    BrokerWait,
+    await_result,
+)
+from bridge.kafka.client.deadline import Deadline
+from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.lifecycle import create_client, in_background
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.logs.repeats import LogRateLimiter
+
+__all__ = ["GroupMember", "GroupMembership", "RelayGroup", "relay_group_name"]
+
+_log = structlog.get_logger("bridge.kafka")
+
+
+_SETTLE_S = 10.0
+"""How long a group may take to settle before the question who holds a shard stays unanswered."""
+
+_SETTLE_PAUSE = Backoff(first_ms=10, max_ms=200)
+_JOIN_LIMIT_S = 30.0
+_LEAVE_LIMIT_S = 5.0
+_QUIET_S = 30.0
+
+Revoked = Callable[[Collection[int]], None]
+
+
+def relay_group_name(app: str, journal: str) -> str:
+    """Name of the group of a journal's relays."""
+    return f"{app}--{journal}--relay"
+
+
+@dataclass(frozen=True, slots=True)
+class GroupMember:
+    """A relay in the group.
+
+    Attributes:
+        owner: the relay as cursors name it.
+        shards: what it is to run; none while it stands by.
+    """
+
+    owner: str
+    shards: tuple[int, ...]
+
+
+class RelayGroup:
+    """The group as its coordinator sees it; nothing here joins it."""
+
+    def __init__(self, settings: KafkaSettings, name: str) -> None:
+        self._settings = settings
+        self._admin: AdminClient | None = None
+        self.name = name
+
+    def members(self) -> Sequence[GroupMember] | None:
+        """All members; None while the group, or its coordinator, is changing: nobody knows then.
+
+        Raises:
+            UnavailableError: the brokers cannot be asked.
+        """
+        admin = self._admin = self._admin or create_client(
+            AdminClient, self._settings.administrator()
+        )
+        try:
+            admin.poll(0)
+            request = admin.describe_consumer_groups(
+                [self.name], request_timeout=COORDINATOR_TIMEOUT_S
+            )
+            found: Any = await_result(request[self.name], CALL_TIMEOUT_S, settings=self._settings)
+        except BridgeError:
+            self._admin = None
+            raise
+        except KafkaException as e:
+            self._admin = None  # it would go on asking a former coordinator, or one long gone
+            if e.args[0].code() in _SETTLING:
+                return None
+            raise to_bridge_error(e, f"asking for the members of group {self.name}") from e
+        finally:
+            del admin  # the error holds this frame, and may be kept for long
+        if found.state in _MOVING:
+            return None
+        return [_member(one) for one in found.members]
+
+    def holds(self, owner: str, shard: int) -> bool:
+        """Whether a relay is to run a shard; waits until the group has settled.
+
+        Raises:
+            UnavailableError: it does not settle, or the brokers cannot be asked.
+        """
+        deadline = Deadline(_SETTLE_S)
+        tries = 0
+        while (members := self.members()) is None:
+            tries += 1
+            if deadline.expired:
+                raise outage(
+                    f"group {self.name} has been rebalancing for {deadline.elapsed_s:.0f} s",
+                    "check whether its members keep restarting",
+                )
+            time.sleep(_SETTLE_PAUSE.delay_ms(tries) / 1000)
+        return any(one.owner == owner and shard in one.shards for one in members)
+
+
+class GroupMembership:
+    """Membership of one relay; used by one thread, but for `holds`.
+
+    Args:
+        topic: the cursor topic.
+        owner: this relay as cursors name it.
+        session_timeout_ms: after this time without a sign of life a member's shards go to others.
+    """
+
+    def __init__(
+        self, settings: KafkaSettings, group: str, topic: str, owner: str, session_timeout_ms: int
+    ) -> None:
+        self._properties = settings.group_member(group, owner, session_timeout_ms)
+        self._settings = settings
+        self._owner = owner
+        self._group = RelayGroup(settings, group)
+        self._topic = topic
+        self._consumer: Consumer | None = None
+        self._revoked: Revoked = _nobody
+        self._joined = False
+        self._join_until = 0.0
+        self._rejoining: BrokerWait | None = None
+        self._error: BridgeError | None = None
+        self._seldom = LogRateLimiter(_QUIET_S)
+        self.assigned: frozenset[int] = frozenset()
+
+    def join(self, revoked: Revoked) -> None:
+        """Enter the group.
+
+        Args:
+            revoked: called by `poll` and `close` with the shards that go to others; once it returns
+                they do.
+        """
+        self._revoked = revoked
+        self._join_until = time.monotonic() + _JOIN_LIMIT_S
+        self._consumer = create_client(Consumer, self._properties)
+        self._consumer.subscribe(
+            [self._topic],
+            on_assign=self._on_assign,
+            on_revoke=self._on_revoke,
+            on_lost=self._on_lost,
+        )
+
+    def poll(self, wait_ms: float) -> None:
+        """Show that this relay is alive, and take what the group decides.
+
+        Raises:
+            UnavailableError: the group did not take it in within 30 s.
+            AclError: it may not join the group.
+            SetupError: it has lost its session, and the brokers refuse a new connection.
+        """
+        message = self._live().poll(wait_ms / 1000)
+        if message is not None and message.error() is not None:
+            self._error = to_bridge_error(
+                KafkaException(message.error()), f"joining group {self._group.name}"
+            )
+            if self._seldom.due(self._error.what):
+                error = self._error
+                _log.warning("group_trouble", error=error.what, hint=error.hint, code=error.code)
+        if self._rejoining is not None and self._rejoining.is_over():
+            self._rejoining = BrokerWait(CALL_TIMEOUT_S, self._settings)  # to diagnose it again
+        denied = isinstance(self._error, AclError)
+        if not self._joined and (denied or time.monotonic() > self._join_until):
+            raise self._error or outage(f"group {self._group.name} did not take this relay in")
+
+    def holds(self, shard: int) -> bool:
+        """Ask the group's coordinator whether this relay is to run the shard; from any thread.
+
+        What `assigned` says may be old: a process that was frozen believes it for a while.
+
+        Raises:
+            UnavailableError: nobody can tell now.
+        """
+        return self._group.holds(self._owner, shard)
+
+    def has_others(self) -> bool:
+        """Whether other relays are in the group; False when nobody can tell now."""
+        try:
+            members = self._group.members() or ()
+        except BridgeError:
+            return False
+        return any(member.owner != self._owner for member in members)
+
+    def close(self) -> None:
+        """Leave the group; its shards go to others at once."""
+        consumer, self._consumer = self._consumer, None
+        if consumer is not None:
+            # The client's close() has no limit. If it is abandoned, the session times out instead.
+            closing = in_background(consumer.close)
+            if futures.wait([closing], _LEAVE_LIMIT_S).done:
+                closing.result()
+
+    # Nothing may be raised in these callbacks: the client would run its other callbacks first, and
+    # their errors would hide it.
+
+    def _on_assign(self, consumer: Consumer, added: list[TopicPartition]) -> None:
+        try:
+            consumer.incremental_assign(added)
+        except KafkaException as e:  # the group has moved on meanwhile, and will say so
+            _log.warning("assignment_outdated", error=str(e))
+            return
+        self._joined, self._error, self._rejoining = True, None, None
+        self.assigned |= _numbers(added)
+        with suppress(KafkaException):
+            consumer.pause(added)  # only the membership counts; cursors are read elsewhere
+
+    def _on_lost(self, consumer: Consumer, gone: list[TopicPartition]) -> None:
+        self._rejoining = BrokerWait(CALL_TIMEOUT_S, self._settings)
+        self._on_revoke(consumer, gone)
+
+    def _on_revoke(self, consumer: Consumer, gone: list[TopicPartition]) -> None:
+        """They go to others now, or have gone to them already."""
+        self.assigned -= _numbers(gone)
+        if gone:
+            self._revoked(_numbers(gone))
+        with suppress(KafkaException):  # after a time-out there may be nothing left to give back
+            consumer.incremental_unassign(gone)
+
+    def _live(self) -> Consumer:
+        if self._consumer is None:
+            raise RuntimeError("the group was not joined")
+        return self._consumer
+
+
+_SETTLING = (
+    KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
+    KafkaError.COORDINATOR_NOT_AVAILABLE,
+    KafkaError.NOT_COORDINATOR,
+)
+
+_MOVING = (
+    ConsumerGroupState.PREPARING_REBALANCING,
+    ConsumerGroupState.COMPLETING_REBALANCING,
+    ConsumerGroupState.UNKNOWN,
+)
+
+
+def _member(found: Any) -> GroupMember:
+    shards = sorted(tp.partition for tp in found.assignment.topic_partitions)
+    return GroupMember(found.client_id, tuple(shards))
+
+
+def _numbers(partitions: list[TopicPartition]) -> frozenset[int]:
+    return frozenset(tp.partition for tp in partitions)
+
+
+def _nobody(_gone: Collection[int]) -> None:
+    raise RuntimeError("the group was not joined")

@@ -1,0 +1,172 @@
+"""Configuration → the Kafka side's parts; nothing is connected yet."""
+
+import json
+from collections.abc import Sequence
+from functools import partial
+
+from bridge.config import Config
+from bridge.core.model.cursor import Routing
+from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.records import TopicFacts
+from bridge.envelope.topic_names import TopicNames
+from bridge.errors import OperatorError
+from bridge.kafka.admin.topics import (
+    KafkaTopics,
+    TopicDefaults,
+    cursor_topic_name,
+    heads_topic_name,
+    parked_topic_name,
+)
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.consume.membership import RelayGroup, relay_group_name
+from bridge.kafka.state.cursors import KafkaCursorStore
+from bridge.kafka.state.heads import KafkaHeads
+from bridge.kafka.state.parked import KafkaParkedStore
+from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
+
+__all__ = [
+    "cursor_store",
+    "kafka_settings",
+    "kafka_topics",
+    "parked_store",
+    "published_heads",
+    "read_parked",
+    "relay_group",
+    "routing_of",
+    "topic_names",
+]
+
+
+def kafka_settings(config: Config) -> KafkaSettings:
+    """How to reach the brokers."""
+    return KafkaSettings(config.kafka.bootstrap_servers, config.kafka.properties)
+
+
+def kafka_topics(config: Config) -> KafkaTopics:
+    """Topic administration with the configured defaults."""
+    defaults = TopicDefaults(config.topics.partitions, config.topics.replication_factor)
+    return KafkaTopics(kafka_settings(config), defaults)
+
+
+def cursor_store(
+    config: Config, journal: str, shard: int, settings: KafkaSettings | None = None
+) -> KafkaCursorStore:
+    """The cursors of a shard.
+
+    Args:
+        settings: in place of the configured ones.
+    """
+    topic = cursor_topic_name(config.app, journal)
+    return KafkaCursorStore(settings or kafka_settings(config), topic, shard)
+
+
+def parked_store(
+    config: Config, journal: str, shard: int, settings: KafkaSettings | None = None
+) -> KafkaParkedStore:
+    """What is parked of a shard; the topic has to exist.
+
+    Args:
+        settings: in place of the configured ones.
+    """
+    topic = parked_topic_name(config.app, journal)
+    return KafkaParkedStore(settings or kafka_settings(config), topic, shard)
+
+
+def read_parked(
+    config: Config, journal: str, topics: KafkaTopics, settings: KafkaSettings | None = None
+) -> ParkedLedger:
+    """Everything that is parked of a journal; nothing before a relay has created the topic.
+
+    Args:
+        settings: in place of the configured ones.
+
+    Raises:
+        BridgeError: the brokers cannot be asked, or the topic cannot be read.
+    """
+    whole = ParkedLedger()
+    name = parked_topic_name(config.app, journal)
+    facts = topics.facts([name]).get(name)
+    for shard in range(facts.partitions if facts else 0):
+        whole.add(parked_store(config, journal, shard, settings).read())
+    return whole
+
+
+def published_heads(
+    config: Config,
+    journal: str,
+    topics: KafkaTopics,
+    shard: int = 0,
+    shards: int = 1,
+    settings: KafkaSettings | None = None,
+    *,
+    cached: bool = False,
+) -> KafkaHeads:
+    """What is published of the entities of a shard; of all of them where there is but one.
+
+    Args:
+        settings: in place of the configured ones.
+        cached: what was read is kept in the configured folder.
+    """
+    name = heads_topic_name(config.app, journal)
+    folder = config.relay.cache_dir if cached else None
+    cache = folder and folder / f"{name}-{shard}-of-{shards}"
+    facts = partial(_heads_topic, topics, name)
+    return KafkaHeads(settings or kafka_settings(config), facts, shard, shards, cache)
+
+
+def _heads_topic(topics: KafkaTopics, name: str) -> TopicFacts:
+    found = topics.facts([name]).get(name)
+    if found is None:
+        raise OperatorError(
+            f"topic {name} is gone, and with it what is published of each entity",
+            "restore it; without it every event would be published again",
+            code="state-lost",
+        )
+    return found
+
+
+def relay_group(config: Config, journal: str) -> RelayGroup:
+    """The group of a journal's relays, looked at from outside."""
+    return RelayGroup(kafka_settings(config), relay_group_name(config.app, journal))
+
+
+def topic_names(config: Config, journal: str) -> TopicNames:
+    """Which topics a journal's tags go to."""
+    others = [_own_names(config, name) for name in config.journals if name != journal]
+    return _own_names(config, journal, others)
+
+
+def _own_names(config: Config, journal: str, others: Sequence[TopicNames] = ()) -> TopicNames:
+    topics = config.topics_of(journal)
+    return TopicNames(
+        app=config.app,
+        journal=journal,
+        template=topics.name,
+        include=topics.include,
+        exclude=topics.exclude,
+        mapping=dict(topics.map),
+        everything=topics.all,
+        others=others,
+    )
+
+
+def routing_of(config: Config, journal: str) -> Routing:
+    """Return a journal's routing as cursors store it."""
+    topics = config.topics_of(journal)
+    template = topics.name.replace("{app}", config.app).replace("{journal}", journal)
+    columns = _routing_columns(config.journals[journal].shape)
+    return Routing(template, tuple(sorted(topics.map.items())), topics.all, columns)
+
+
+def _routing_columns(shape: Layout | None) -> str:
+    """Describe the columns that route. Cursors hold this string, so its wording must not change."""
+    if shape is None:
+        return "layout bridge"
+    match shape.tags:
+        case FixedTags(fixed):
+            tags = json.dumps(sorted(fixed))
+        case TagTable(table, column, _):
+            tags = f"{table}.{column}"
+        case TagColumn(column, kind, path):
+            tags = f"{column} {path or kind}"
+    return f"id {'/'.join(shape.persistence_id)}, number {shape.sequence_nr or '-'}, tags {tags}"

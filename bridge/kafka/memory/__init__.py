@@ -1,0 +1,19 @@
+"""An in-memory Kafka for tests, with the failure modes of a real broker."""
+
+from bridge.kafka.memory.adapters import (
+    MemoryCursorStore,
+    MemoryHeads,
+    MemoryParkedStore,
+    MemoryPublisher,
+    MemorySiblings,
+    MemoryTopics,
+)
+
+__all__ = [
+    "MemoryCursorStore",
+    "MemoryHeads",
+    "MemoryParkedStore",
+    "MemoryPublisher",
+    "MemorySiblings",
+    "MemoryTopics",
+]

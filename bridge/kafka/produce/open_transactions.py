@@ -1,0 +1,122 @@
+"""What stands at the ends of partitions, also what no reader of committed records gets."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+from bridge.envelope.headers import encode_nul_values
+from bridge.envelope.records import OutboundRecord
+from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
+from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.lifecycle import create_client
+from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
+from bridge.kafka.client.settings import KafkaSettings
+
+__all__ = ["KafkaTails", "LogEnd", "WrittenRecord"]
+
+_READ_LIMIT_S = 30.0
+
+
+class LogEnd(NamedTuple):
+    """Offsets of a partition.
+
+    Attributes:
+        begin: the first one that is still there.
+        stable: where the first open transaction begins; `end` when none is open.
+        end: behind the last one.
+    """
+
+    begin: int
+    stable: int
+    end: int
+
+
+class WrittenRecord(NamedTuple):
+    """A record as it was written, and its offset."""
+
+    offset: int
+    record: OutboundRecord
+
+
+class KafkaTails:
+    """Looks at many partitions at a time; calls raise errors of :mod:`bridge.errors`."""
+
+    def __init__(self, settings: KafkaSettings) -> None:
+        self._settings = settings
+        self._offsets = KafkaOffsets(settings)
+
+    def ends(self, places: Iterable[PartitionId]) -> dict[PartitionId, LogEnd]:
+        """The ends of partitions; those that do not exist are left out."""
+        try:
+            told = self._offsets.at_once(
+                list(places), OffsetKind.BEGIN, OffsetKind.STABLE, OffsetKind.END
+            )
+        except KafkaException as e:
+            raise to_bridge_error(e, "asking for the ends of partitions") from e
+        return {place: LogEnd(*(one.offset for one in edges)) for place, edges in told.items()}
+
+    def read(
+        self, spans: Mapping[PartitionId, tuple[int, int]], *, committed: bool
+    ) -> dict[PartitionId, list[WrittenRecord]]:
+        """The records of [start, end) of each partition, in order.
+
+        Args:
+            committed: only those that readers of committed records get.
+        """
+        level = "read_committed" if committed else "read_uncommitted"
+        found: dict[PartitionId, list[WrittenRecord]] = {place: [] for place in spans}
+        left = {place: end for place, (start, end) in spans.items() if start < end}
+        if not left:
+            return found
+        consumer = create_client(Consumer, {**self._settings.reader(), "isolation.level": level})
+        try:
+            consumer.assign([TopicPartition(*place, spans[place][0]) for place in left])
+            for message in _messages(consumer, left, BrokerWait(_READ_LIMIT_S, self._settings)):
+                place, offset = _place(message), message.offset() or 0
+                if message.error() is None and offset < spans[place][1]:
+                    found[place].append(WrittenRecord(offset, _record(message)))
+        except KafkaException as e:
+            raise to_bridge_error(e, "reading the ends of partitions") from e
+        finally:
+            consumer.close()
+        return found
+
+
+def _messages(
+    consumer: Consumer, left: dict[PartitionId, int], wait: BrokerWait
+) -> Iterator[Message]:
+    """Messages until each partition has reached its end; `left` is emptied."""
+    while left:
+        message = consumer.poll(POLL_S)
+        if message is not None:
+            error = message.error()
+            if error is not None and error.code() != KafkaError._PARTITION_EOF:
+                raise KafkaException(error)
+            yield message
+            place, offset = _place(message), message.offset() or 0
+            if offset + (error is None) >= left.get(place, 0):
+                left.pop(place, None)
+        elif wait.is_over():
+            (topic, partition), end = next(iter(left.items()))
+            raise outage(f"{topic}[{partition}] could not be read up to offset {end}")
+
+
+def _place(message: Message) -> PartitionId:
+    topic, partition = message.topic(), message.partition()
+    if topic is None or partition is None:
+        raise RuntimeError("a fetched message without a partition")
+    return topic, partition
+
+
+def _record(message: Message) -> OutboundRecord:
+    value: Any = message.value()
+    key: Any = message.key()
+    headers: Any = message.headers() or []
+    return OutboundRecord(
+        *_place(message),
+        key or b"",
+        value,
+        message.timestamp()[1],
+        encode_nul_values((name, (text or b"").decode(errors="replace")) for name, text in headers),
+    )

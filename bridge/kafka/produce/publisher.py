@@ -1,0 +1,329 @@
+"""Transactional publisher: records and the cursor behind them in one Kafka transaction."""
+
+import threading
+import time
+import warnings
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
+
+from bridge.core.relay.effects import Failed, Verdict
+from bridge.envelope.headers import Header
+from bridge.envelope.records import OutboundRecord
+from bridge.errors import BridgeError, UnavailableError
+from bridge.kafka.client.admin_calls import BrokerWait, fetch_metadata
+from bridge.kafka.client.deadline import Deadline
+from bridge.kafka.client.errors import outage, to_bridge_error, to_failure
+from bridge.kafka.client.lifecycle import create_client
+from bridge.kafka.client.offsets import PartitionId
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.produce.delivery_timeout import delivery_timeout_error
+from bridge.kafka.produce.throttling import ThrottleLogger
+
+__all__ = ["KafkaPublisher", "OffsetCheck"]
+
+OffsetCheck = Callable[[Mapping[PartitionId, int]], Failed | None]
+"""Gets the offset of a transaction's first record in each partition; a failure aborts it."""
+
+INIT_TIMEOUT_S = 10.0
+WARM_TIMEOUT_S = 5.0
+FLUSH_TIMEOUT_S = 12.0
+"""Below the broker's transaction time-out: what is not out by then would be aborted anyway."""
+COMMIT_TRY_S = 5.0
+COMMIT_DEADLINE_S = 20.0
+"""How long a commit of unknown outcome is repeated before the cursor topic is asked."""
+ABORT_TIMEOUT_S = 3.0
+SETTLED_S = 3600.0
+"""How long a partition counts as settled; far below the broker's `producer.id.expiration.ms`."""
+CLOSE_LIMIT_S = 2.0
+_FULL_QUEUE_POLL_S = 0.05
+_STEP_S = 1.0
+"""How long one call may block before the deadline, and so a stop request, is checked."""
+_HIDDEN = (AttributeError, SystemError)
+"""What comes of a fatal error that the client raises while it still has lines to log: it looks for
+the logger's method, does not find it with an error pending, and drops that one (2.16)."""
+_UNKNOWN = -1
+_NOW = 0
+"""A timestamp that the client replaces by its clock."""
+
+
+class KafkaPublisher:
+    """One transactional producer at a time.
+
+    A producer lives from `open` to its first failure; after that only `open` is allowed.
+
+    Args:
+        settings: how to reach the brokers.
+        transactional_id: stable name of the shard; the fence.
+        cursor_topic: topic of cursors; the shard's own partition is `cursor_partition`.
+        cursor_key: key of the cursor record, for compaction.
+    """
+
+    def __init__(
+        self,
+        settings: KafkaSettings,
+        transactional_id: str,
+        cursor_topic: str,
+        cursor_partition: int,
+        cursor_key: bytes,
+    ) -> None:
+        self._settings = settings
+        self._id = transactional_id
+        self._cursor_topic = cursor_topic
+        self._cursor_partition = cursor_partition
+        self._cursor_key = cursor_key
+        self._producer: Producer | None = None
+        self._warm: tuple[Producer | None, int] = (None, 0)
+        self._settled: set[tuple[str, int]] = set()
+        self._begun: set[tuple[str, int]] = set()
+        self._first_offsets: dict[PartitionId, int] = {}
+        self._open_for_more: set[PartitionId] = set()
+        self._settled_until = 0.0
+        self._throttled = ThrottleLogger()
+
+    def warm(self, batch_bytes: int) -> None:
+        """Make a producer and connect it; it fences nobody before `open`.
+
+        Raises:
+            BridgeError: it cannot be made, or no broker answers.
+        """
+        producer = create_client(Producer, self._properties(batch_bytes))
+        try:
+            fetch_metadata(producer, self._settings, self._cursor_topic, WARM_TIMEOUT_S)
+        except KafkaException as e:
+            raise to_bridge_error(e, f"connecting the producer {self._id}") from e
+        self._warm = (producer, batch_bytes)
+
+    def open(self, batch_bytes: int) -> Failed | None:
+        """Make a producer and fence every earlier one with this transactional id."""
+        self.close()
+        self._settled_until = 0.0
+        (warm, bytes_), self._warm = self._warm, (None, 0)
+        try:
+            producer = warm if warm is not None and bytes_ == batch_bytes else None
+            if producer is None:
+                producer = create_client(Producer, self._properties(batch_bytes))
+            self._producer = producer
+            self._init_transactions(producer)
+        except KafkaException as e:
+            self.close()
+            return to_failure(e, f"opening the producer {self._id}")
+        except BridgeError as e:
+            self.close()
+            return Failed(
+                Verdict.NEW_PRODUCER if isinstance(e, UnavailableError) else Verdict.STOP, e
+            )
+        return None
+
+    def _init_transactions(self, producer: Producer) -> None:
+        wait = BrokerWait(INIT_TIMEOUT_S, self._settings)
+        while True:
+            try:
+                return producer.init_transactions(_STEP_S)
+            except KafkaException as e:
+                # After a time-out the same call resumes the request.
+                if not e.args[0].retriable() or wait.is_over():
+                    raise wait.explained(e.args[0]) from e
+
+    def begin(self) -> Failed | None:
+        """Begin a transaction."""
+        if (now := time.monotonic()) > self._settled_until:
+            self._settled, self._settled_until = set(), now + SETTLED_S
+        self._begun.clear()
+        self._first_offsets, self._open_for_more = {}, set()
+        try:
+            self._live().begin_transaction()
+        except KafkaException as e:
+            return self._give_up(to_failure(e, "beginning a transaction"))
+        return None
+
+    def send(self, records: Iterable[OutboundRecord]) -> Failed | None:
+        """Queue records, in order; waits while the client's queue is full."""
+        usual, open_for_more = self._live().produce, self._open_for_more
+        deadline = Deadline(FLUSH_TIMEOUT_S)
+        for topic, partition, key, value, timestamp_ms, headers in records:
+            produce: Callable[..., None] = usual
+            if (topic, partition) not in open_for_more:
+                if failure := self._settle(topic, partition):
+                    return failure
+                produce = self._producing_first((topic, partition))
+            while True:
+                try:
+                    produce(topic, value, key, partition, timestamp=timestamp_ms, headers=headers)
+                    break
+                except BufferError:
+                    if deadline.expired:
+                        return self._give_up(_stuck("the client's queue stayed full"))
+                    if failure := self._make_room():
+                        return failure
+                except KafkaException as e:
+                    return self._give_up(to_failure(self._cause_of(e), f"producing to {topic}"))
+        return None
+
+    def commit(
+        self, cursor: bytes, headers: Sequence[Header] = (), check: OffsetCheck | None = None
+    ) -> Failed | None:
+        """Send the cursor, wait for all deliveries, and commit unless `check` fails.
+
+        After a failure it is not known whether the transaction was committed: the next producer
+        learns it from the cursor topic.
+        """
+        where = (self._cursor_topic, self._cursor_partition, self._cursor_key)
+        if failure := self.send([OutboundRecord(*where, cursor, _NOW, list(headers))]):
+            return failure
+        return self._flush() or self._checked(check) or self._commit(self._live())
+
+    def abort_with(
+        self, records: Iterable[OutboundRecord], check: OffsetCheck | None = None
+    ) -> Failed | None:
+        """Write records only to abort them, and drop the producer.
+
+        What earlier transactions have left open in their partitions ends with them.
+        """
+        if failure := self.begin() or self.send(records) or self._flush() or self._checked(check):
+            return failure
+        try:
+            self._live().abort_transaction(COMMIT_TRY_S)
+        except KafkaException as e:
+            return to_failure(e, "aborting a transaction")
+        finally:
+            self.close()
+        return None
+
+    def close(self) -> None:
+        """Drop the producer with everything queued in it; an open transaction is aborted."""
+        producer, self._producer = self._producer, None
+        if producer is not None:
+            producer.purge()
+            # The client's close() aborts and flushes without a limit: with the brokers away it
+            # would keep the relay from ever stopping or trying again. What it leaves open, the
+            # next producer's init ends; a late abort of its own is fenced by then.
+            closing = threading.Thread(target=_close, args=(producer,), daemon=True)
+            closing.start()
+            closing.join(CLOSE_LIMIT_S)
+
+    def _properties(self, batch_bytes: int) -> dict[str, Any]:
+        return self._settings.producer(self._id, batch_bytes) | {"throttle_cb": self._throttled}
+
+    def _settle(self, topic: str, partition: int) -> Failed | None:
+        """See to it that a partition's first record is acknowledged before its second is sent.
+
+        A broker that knows nothing of a producer in a partition takes any sequence number for the
+        first. When it refuses the first batch, because it does not host a new partition yet, and
+        then takes the second, it tells the first one, sent again, to be a repetition: the
+        transaction commits without it and without an error (seen for one topic in ten that was
+        used as soon as its metadata was there).
+        """
+        where = (topic, partition)
+        if where in self._begun and where not in self._settled and (failure := self._flush()):
+            return failure
+        self._begun.add(where)
+        if where in self._settled:
+            self._open_for_more.add(where)
+        return None
+
+    def _producing_first(self, place: PartitionId) -> Callable[..., None]:
+        """Return `produce`; for a partition's first record, one that notes the offset."""
+        offsets, produce = self._first_offsets, self._live().produce
+        if place in offsets:
+            return produce
+        offsets[place] = _UNKNOWN
+
+        def delivered(_: KafkaError | None, message: Message) -> None:
+            offset = message.offset()
+            offsets[place] = _UNKNOWN if offset is None else offset
+
+        return partial(produce, on_delivery=delivered)
+
+    def _checked(self, check: OffsetCheck | None) -> Failed | None:
+        failure = check(self._first_offsets) if check else None
+        return failure and self._give_up(failure)
+
+    def _flush(self) -> Failed | None:
+        deadline = Deadline(FLUSH_TIMEOUT_S)
+        try:
+            while (left := self._live().flush(_STEP_S)) > 0:
+                if deadline.expired:
+                    error = delivery_timeout_error(self._live(), left, self._settled | self._begun)
+                    return self._give_up(Failed(Verdict.NEW_PRODUCER, error))
+        except KafkaException as e:
+            return self._give_up(to_failure(e, "delivering records"))
+        except _HIDDEN:
+            return self._give_up(self._hidden_failure())
+        self._settled |= self._begun
+        return None
+
+    def _cause_of(self, refusal: KafkaException) -> KafkaException:
+        """Return why the transaction has failed, where `produce` only says that it has."""
+        if refusal.args[0].code() == KafkaError._STATE:
+            try:
+                self._live().begin_transaction()  # a failed transaction answers with its error
+            except KafkaException as e:
+                return e
+        return refusal
+
+    def _make_room(self) -> Failed | None:
+        """Wait a moment for the client's queue; a fence shows here as well."""
+        try:
+            self._live().poll(_FULL_QUEUE_POLL_S)
+        except KafkaException as e:
+            return self._give_up(to_failure(e, "delivering records"))
+        except _HIDDEN:
+            return self._give_up(self._hidden_failure())
+        return None
+
+    def _hidden_failure(self) -> Failed:
+        """What the client has raised and hidden; asked for an abort, it tells it again."""
+        try:
+            self._live().abort_transaction(ABORT_TIMEOUT_S)
+        except KafkaException as e:
+            return to_failure(e, "delivering records")
+        return _stuck("the client failed to deliver records and did not say why")
+
+    def _commit(self, producer: Producer) -> Failed | None:
+        deadline = Deadline(COMMIT_DEADLINE_S)
+        while True:
+            try:
+                producer.commit_transaction(COMMIT_TRY_S)
+            except KafkaException as e:
+                error = e.args[0]
+                # Unknown outcome: only the same call again may be made, never an abort.
+                if error.retriable() and not deadline.expired:
+                    continue
+                failure = to_failure(e, "committing a transaction")
+                if error.txn_requires_abort():
+                    return self._give_up(failure)
+                self.close()
+                return failure
+            return None
+
+    def _give_up(self, failure: Failed) -> Failed:
+        """Abort, best effort: whatever it leaves open, the next producer's init ends."""
+        producer = self._producer
+        if producer is not None and failure.verdict is not Verdict.FENCED:
+            producer.purge()
+            try:
+                producer.abort_transaction(ABORT_TIMEOUT_S)
+            except KafkaException as e:
+                failure.error.add_note(f"the abort failed too: {e}")
+        self.close()
+        return failure
+
+    def _live(self) -> Producer:
+        if self._producer is None:
+            raise RuntimeError("the publisher is not open")
+        return self._producer
+
+
+def _close(producer: Producer) -> None:
+    with warnings.catch_warnings(), suppress(KafkaException):
+        # It warns or raises where there is nothing to abort: a fenced producer.
+        warnings.simplefilter("ignore", RuntimeWarning)
+        producer.close()
+
+
+def _stuck(what: str) -> Failed:
+    return Failed(Verdict.NEW_PRODUCER, outage(what))

@@ -1,0 +1,1 @@
+"""Readers of the relay's compacted state topics: cursors, parked entities, published heads."""

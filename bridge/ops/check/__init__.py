@@ -1,0 +1,1 @@
+"""`bridge check`: read-only checks of the configuration, the databases and Kafka."""

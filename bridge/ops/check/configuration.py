@@ -1,0 +1,79 @@
+"""What the configuration says, and where its topic names meet."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import groupby
+
+from bridge.config import Config, Journal, Topics
+from bridge.config.security import KafkaSecurity
+from bridge.envelope.topic_names import TopicNames, collision_key
+from bridge.kafka.factory import topic_names
+from bridge.ops.check.result import CheckResult
+
+__all__ = ["ABOUT", "check_configuration", "colliding_topics"]
+
+ABOUT = "configuration"
+
+
+def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[CheckResult]:
+    """Say what will be used; nothing is connected."""
+    yield CheckResult("ok", ABOUT, f"app {config.app}, brokers {config.kafka.bootstrap_servers}")
+    security = KafkaSecurity(config.kafka.properties)
+    yield CheckResult("ok", ABOUT, f"Kafka protocol {security}")
+    yield from (CheckResult("warning", ABOUT, w.what, w.hint) for w in security.warnings())
+    for name in journals:
+        journal = config.journals[name]
+        install = f", install {journal.install}" if journal.install else ""
+        what = (
+            f"journal {name}: {journal.database}, layout {journal.layout}{install}, "
+            f"ordering {_ordering(journal)}, start {journal.start}"
+        )
+        yield CheckResult("ok", ABOUT, what)
+        if journal.topics is not None:
+            yield CheckResult("ok", ABOUT, f"journal {name}: {_topics(config.topics_of(name))}")
+        yield from _check_map(config.topics_of(name), topic_names(config, name))
+    yield CheckResult("ok", ABOUT, _topics(config.topics))
+
+
+def _topics(topics: Topics) -> str:
+    complete = f", all events to {topics.all}" if topics.all else ""
+    return f"topics {topics.name}, {topics.partitions} partitions{complete}"
+
+
+def colliding_topics(names: Iterable[str]) -> list[tuple[str, str]]:
+    """Pairs of different topic names that a broker cannot hold at once."""
+    ordered = sorted(set(names), key=lambda name: (collision_key(name), name))
+    groups = [list(group) for _, group in groupby(ordered, key=collision_key)]
+    return [(group[0], other) for group in groups for other in group[1:]]
+
+
+def _ordering(journal: Journal) -> str:
+    if journal.ordering != "auto":
+        return journal.ordering
+    if journal.database == "mongodb":
+        return "change_stream if the server has one, else watermark"
+    return journal.strategy
+
+
+def _check_map(topics: Topics, names: TopicNames) -> Iterator[CheckResult]:
+    mapping = topics.map
+    named = [*mapping.values(), *([topics.all] if topics.all else [])]
+    for one, other in colliding_topics(named):
+        what = f"topics {one} and {other} differ only in '.' and '_': brokers refuse that"
+        yield CheckResult("error", ABOUT, what, "rename one of them under topics.map or topics.all")
+    for topic, tags in _by_topic(mapping).items():
+        if len(tags) > 1:
+            what = f"tags {', '.join(map(repr, tags))} share topic {topic}"
+            yield CheckResult(
+                "warning", ABOUT, what, "give each a topic of its own, unless meant so"
+            )
+    for tag in mapping:
+        if names.of_tag(tag) is None:
+            what = f"topics.map names tag {tag!r}, which is not relayed"
+            yield CheckResult("warning", ABOUT, what, "see topics.include and topics.exclude")
+
+
+def _by_topic(mapping: Mapping[str, str]) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for tag, topic in mapping.items():
+        found.setdefault(topic, []).append(tag)
+    return found

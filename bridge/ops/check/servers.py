@@ -1,0 +1,215 @@
+"""The checks that ask the servers. They write nothing and create nothing."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.envelope.routing import require_same_routing
+from bridge.errors import OperatorError
+from bridge.journals.ports.health import JournalHealth
+from bridge.journals.registry import open_installer
+from bridge.journals.shared.witness import REANCHOR
+from bridge.kafka.admin.topic_requirements import uneven_partitions
+from bridge.kafka.admin.topics import (
+    COMPACTED_TOPIC_CONFIG,
+    TAG_TOPIC_CONFIG,
+    KafkaTopics,
+    cursor_topic_name,
+    dead_letter_topic_name,
+    heads_topic_name,
+    parked_topic_name,
+)
+from bridge.kafka.factory import kafka_topics, routing_of, topic_names
+from bridge.kafka.state.cursors import CommittedCursor
+from bridge.ops.check import brokers as broker_checks
+from bridge.ops.check.acls import check_acls
+from bridge.ops.check.configuration import colliding_topics
+from bridge.ops.check.result import CheckResult, catch_errors, result_of_error, result_of_finding
+from bridge.ops.check.topics import (
+    check_compacted_topic,
+    check_dead_letter_topic,
+    check_known_topics,
+    check_tag_topic,
+)
+from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail
+from bridge.ops.status.collect import (
+    BYPASSED_LIMIT,
+    bypassed_problem,
+    open_journal_health,
+    unpublished_rows,
+)
+from bridge.ops.status.id_reuse import id_reuse_problem
+from bridge.ops.status.retained_wal import retained_wal_problems
+
+__all__ = ["check_servers"]
+
+TAG_ROWS = 100_000
+"""Rows whose tags are looked at: all of a large journal's would take too long."""
+
+
+def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[CheckResult]:
+    """Brokers, then each journal's database, then its topics.
+
+    Args:
+        now_ms: the clock that event times are compared with.
+    """
+    topics = kafka_topics(config)
+    brokers = list(catch_errors(broker_checks.ABOUT, broker_checks.check_brokers(topics)))
+    yield from brokers
+    # An error has a code if it ended the check: an outage or a refused connection.
+    reachable = not any(check.level == "error" and check.code for check in brokers)
+    for name in journals:
+        about = f"journal {name}"
+        database = list(catch_errors(about, _check_database(config, name)))
+        yield from database
+        if reachable and not any(check.level == "error" for check in database):
+            yield from catch_errors(about, _JournalTopics(config, name, topics, now_ms).check())
+
+
+def _check_database(config: Config, name: str) -> Iterator[CheckResult]:
+    about = f"journal {name}"
+    installer = open_installer(config, name)
+    inspection = installer.inspect()
+    yield from (result_of_finding(about, finding) for finding in inspection.findings)
+    if inspection.errors:
+        return
+    yield CheckResult("ok", about, "the database is reachable and prepared")
+    bypassed = installer.bypassed(BYPASSED_LIMIT)
+    if bypassed:
+        what, hint = bypassed_problem(name, bypassed)
+        yield CheckResult("error", about, what, hint)
+
+
+class _JournalTopics:
+    """The cursor and the topics of one journal, against its database."""
+
+    def __init__(self, config: Config, name: str, topics: KafkaTopics, now_ms: int) -> None:
+        self._config = config
+        self._name = name
+        self._about = f"journal {name}"
+        self._topics = topics
+        self._names = topic_names(config, name)
+        self._now_ms = now_ms
+
+    def check(self) -> Iterator[CheckResult]:
+        with closing(open_journal_health(self._config, self._name, self._topics)) as health:
+            tags = health.tags(TAG_ROWS, 10 * self._config.topics.max_topics)
+            tag_topics = set(self._names.of_tags(tuple(tags)))
+            acls = list(check_acls(self._config, self._name, tag_topics, self._topics.existing()))
+            yield from acls
+            if any(check.level == "error" for check in acls):
+                return  # the checks below would only fail for the same reason
+            yield from self._check_kept_log(health)
+            yield from self._check_internal_topics()
+            try:
+                found = read_cursors_or_fail(self._config, self._name, self._topics)
+            except OperatorError as e:
+                yield result_of_error(self._about, e)
+                return
+            yield from self._check_cursors(found, health)
+            yield from self._check_routing(found)
+            cursor = furthest_behind(one.cursor for one in found)
+            yield from self._check_tag_topics(cursor, health, tag_topics)
+
+    def _check_kept_log(self, health: JournalHealth) -> Iterator[CheckResult]:
+        kept, limit = health.kept_log(), self._config.journals[self._name].kept_log_max_bytes
+        for what, hint in retained_wal_problems(self._name, kept, limit) if kept else ():
+            yield CheckResult("warning", self._about, what, hint)
+
+    def _check_internal_topics(self) -> Iterator[CheckResult]:
+        app, name = self._config.app, self._name
+        compacted = {
+            cursor_topic_name(app, name): "cursor",
+            parked_topic_name(app, name): "parked entity",
+        }
+        if self._config.journals[name].strategy == "watermark":
+            compacted[heads_topic_name(app, name)] = "published head"
+        dead_letters = dead_letter_topic_name(app, name)
+        found = self._topics.facts_and_settings([*compacted, dead_letters])
+        shards = self._config.relay.shards
+        for topic, kind in compacted.items():
+            if topic in found:
+                yield from check_compacted_topic(self._about, kind, *found[topic], shards)
+            else:
+                yield from self._check_policy(topic, shards, COMPACTED_TOPIC_CONFIG)
+        if dead_letters in found:
+            yield from check_dead_letter_topic(self._about, *found[dead_letters])
+        else:  # it is created as tag topics are
+            partitions = self._config.topics.partitions
+            yield from self._check_policy(dead_letters, partitions, TAG_TOPIC_CONFIG)
+
+    def _check_policy(
+        self, topic: str, partitions: int, settings: Mapping[str, str]
+    ) -> Iterator[CheckResult]:
+        if refused := self._topics.refused_tuning(topic, partitions, settings):
+            what = f"the cluster refuses {', '.join(refused)} for topic {topic}"
+            hint = "the relay will use the cluster's defaults for these; no event is lost"
+            yield CheckResult("warning", self._about, what, hint)
+
+    def _check_cursors(
+        self, found: list[CommittedCursor], health: JournalHealth
+    ) -> Iterator[CheckResult]:
+        if not found:
+            start = self._config.journals[self._name].start
+            yield CheckResult("ok", self._about, f"no cursor: the relay will begin at: {start}")
+            return
+        shards = self._config.relay.shards
+        if any(one.cursor.shards != shards for one in found):
+            what = f"it has {found[0].cursor.shards} shards, the configuration says {shards}"
+            hint = "set relay.shards to that, or change it by `bridge cursors reshard`"
+            yield CheckResult("error", self._about, what, hint)
+        problems = (
+            identity_mismatch(self._config, self._name, health, one.cursor) for one in found
+        )
+        problem = next((one for one in problems if one is not None), None)
+        if problem is not None:
+            yield CheckResult("error", self._about, problem, REANCHOR)
+            return
+        yield CheckResult("ok", self._about, "the database is the one that the cursor names")
+        if refusal := id_reuse_problem(self._config, self._name, health, found[0].cursor):
+            yield result_of_error(self._about, refusal)
+
+    def _check_routing(self, found: list[CommittedCursor]) -> Iterator[CheckResult]:
+        try:
+            for one in found:
+                require_same_routing(one.cursor, routing_of(self._config, self._name))
+        except OperatorError as e:
+            yield result_of_error(self._about, e)
+
+    def _check_tag_topics(
+        self, cursor: Cursor | None, health: JournalHealth, tag_topics: set[str]
+    ) -> Iterator[CheckResult]:
+        stored = cursor.topics if cursor else ()
+        known = {topic.name for topic in stored}
+        limit = self._config.topics.max_topics
+        wanted = known | tag_topics
+        internal = {name for name in known if name.startswith(f"{self._config.app}--")}
+        yield from self._check_names(wanted - internal, limit)
+        found = self._topics.facts_and_settings(sorted(wanted))
+        facts = {name: facts for name, (facts, _) in found.items()}
+        yield from check_known_topics(self._about, stored, facts)
+        waiting = unpublished_rows(self._config, self._name, health, cursor)
+        for topic, settings in (found[name] for name in sorted(found.keys() - internal)):
+            if problem := uneven_partitions(topic, self._config.relay.shards):
+                yield CheckResult(
+                    "error", self._about, problem, "recreate it with other partitions"
+                )
+            yield from check_tag_topic(self._about, topic, settings, waiting, self._now_ms)
+
+    def _check_names(self, wanted: set[str], limit: int) -> Iterator[CheckResult]:
+        for one, other in colliding_topics([*wanted, *self._topics.existing()]):
+            if wanted & {one, other}:
+                what = f"topics {one} and {other} differ only in '.' and '_': brokers refuse that"
+                hint = "give one of the tags another topic name under topics.map"
+                yield CheckResult("error", self._about, what, hint)
+        for name in sorted(wanted):
+            if owner := self._names.other_owner(name):
+                what = f"a tag's topic {name} belongs to journal {owner}"
+                yield CheckResult(
+                    "error", self._about, what, "give the tag another name under topics.map"
+                )
+        if len(wanted) > limit:
+            what = f"its tags need {len(wanted)} topics, topics.max_topics is {limit}"
+            hint = "raise topics.max_topics, or choose tags by topics.include and topics.exclude"
+            yield CheckResult("error", self._about, what, hint)

@@ -1,0 +1,1 @@
+"""`bridge cursors`: show committed cursors, and change them while no relay runs."""

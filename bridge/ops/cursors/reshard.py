@@ -1,0 +1,210 @@
+"""Carries out a change of the number of shards; see `bridge.core.relay.resharding`."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+
+import structlog
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.positions import Position
+from bridge.core.relay.resharding import (
+    ReshardPlan,
+    alignment_position,
+    final_cursor,
+    merged_topics,
+    plan_reshard,
+)
+from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.parked_resharding import copies_for_shard, tombstones_for_moved
+from bridge.envelope.records import OutboundRecord
+from bridge.envelope.routing import require_same_routing
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.registry import open_journal
+from bridge.kafka.admin.topics import cursor_topic_name, dead_letter_topic_name, parked_topic_name
+from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.factory import cursor_store, parked_store, routing_of
+from bridge.kafka.state.cursors import KafkaCursorStore
+from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
+from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.shard.runtime import ThreadRuntime
+from bridge.relay.shard_factory import KafkaShardFactory, ReshardingStep
+
+__all__ = ["Resharder"]
+
+_log = structlog.get_logger("bridge.relay")
+
+
+class Resharder:
+    """Gives a journal another number of shards.
+
+    Args:
+        shards: how many there are to be.
+
+    Attributes:
+        plan: what is left to do.
+
+    Raises:
+        OperatorError: no relay has begun, or another change is not finished.
+        BridgeError: the brokers cannot be reached.
+    """
+
+    def __init__(self, config: Config, journal: str, shards: int) -> None:
+        self._config = config
+        self._journal = journal
+        self._shards = shards
+        self._brokers = brokers_of(config)
+        self._owner = process_name()
+        self._cursor_topic = cursor_topic_name(config.app, journal)
+        self._parked_topic = parked_topic_name(config.app, journal)
+        self.plan = self._read_plan()
+
+    def run(self) -> None:
+        """Do what is left to do; all relays have to be stopped.
+
+        Raises:
+            FencedError: relays are running.
+            BridgeError: it could not be finished; when it is run again, it goes on from there.
+        """
+        require_no_running_relays(self._config, self._journal, self._brokers)
+        self._require_even_topics()
+        for cursor in self.plan.old.values():
+            require_same_routing(cursor, routing_of(self._config, self._journal))
+        if self.plan.is_done:
+            return
+        place = self._aligned_place() if self.plan.finished else self._align()
+        for topic in (self._cursor_topic, self._parked_topic):
+            if self._partitions(topic) < self._shards:
+                self._brokers.topics.grow(topic, self._shards)
+        self._move(place)
+        self._finish(place)
+        self.plan = self._read_plan()
+
+    # --- step by step ----------------------------------------------------------------------
+
+    def _align(self) -> Position:
+        for shard in sorted(self.plan.old.keys() - self.plan.marked):
+            self._commit(shard, self._marked)
+        self.plan = self._read_plan()
+        place, before = alignment_position(self.plan.old.values()), self.plan.change.before
+        maker = KafkaShardFactory(
+            self._config,
+            self._journal,
+            self._owner,
+            self._brokers,
+            before,
+            ThreadRuntime(),
+            until_caught_up=True,
+            step=ReshardingStep(self.plan.change, place),
+        )
+        maker.prepare()
+        for shard in range(before):
+            _log.info("aligning", shard=shard, until=str(place))
+            maker.driver(shard).run()
+            self._commit(shard, lambda cursor: replace(self._marked(cursor), position=place))
+        self.plan = self._read_plan()
+        return place
+
+    def _aligned_place(self) -> Position:
+        """Where all old shards stand: one is finished, so they were aligned."""
+        return next(c.position for n, c in self.plan.old.items() if n in self.plan.marked)
+
+    def _move(self, place: Position) -> None:
+        template, topics = next(iter(self.plan.old.values())), merged_topics(self.plan)
+        ledgers = self._ledgers()
+        for shard in self.plan.unfinished:
+            others = [ledger for number, ledger in ledgers.items() if number != shard]
+            own = self.plan.old.get(shard, replace(template, shard=shard, rows=0))
+            cursor = self._marked(replace(own, position=place, topics=topics))
+            records = list(copies_for_shard(self._parked_topic, shard, self._shards, others))
+            self._commit(shard, _becomes(cursor), records)
+        self.plan = self._read_plan()
+
+    def _finish(self, place: Position) -> None:
+        ledgers = self._ledgers()
+        # Old shards last, number 0 the very last: whoever goes on needs one of them.
+        for shard in sorted(self.plan.unfinished, reverse=True):
+            cursor = final_cursor(self.plan, shard, place, self._identity(shard), self._owner)
+            ledger = ledgers.get(shard, ParkedLedger())
+            records = list(tombstones_for_moved(self._parked_topic, shard, self._shards, ledger))
+            self._commit(shard, partial(self._final, cursor), records)
+            _log.info("resharded", shard=shard, shards=self._shards)
+
+    # --- parts -----------------------------------------------------------------------------
+
+    def _marked(self, cursor: Cursor | None) -> Cursor:
+        if cursor is None:
+            raise self._changed_meanwhile()
+        # The topic of parked entities may get partitions: relays note it anew when they use it.
+        topics = tuple(topic for topic in cursor.topics if topic.name != self._parked_topic)
+        return replace(cursor, owner=self._owner, topics=topics, resharding=self.plan.change)
+
+    def _final(self, final: Cursor, found: Cursor | None) -> Cursor:
+        if found is None or found.resharding != self.plan.change:
+            raise self._changed_meanwhile()
+        return final
+
+    def _commit(
+        self, shard: int, change: CursorUpdate, records: Sequence[OutboundRecord] = ()
+    ) -> None:
+        """Fence the shard; then commit its cursor as changed, and records with it."""
+        commit_fenced(self._config, self._journal, shard, self._brokers, change, records)
+
+    def _read_plan(self) -> ReshardPlan:
+        stores = map(self._store, range(self._partitions(self._cursor_topic)))
+        cursors = [cursor for store in stores if (cursor := store.latest()) is not None]
+        if not cursors:
+            raise OperatorError(
+                f"journal {self._journal}: no relay has begun, there is nothing to change",
+                f"set relay.shards={self._shards}; if topic {self._cursor_topic} is there, delete "
+                "it first",
+                code="command-refused",
+            )
+        return plan_reshard(self._journal, cursors, self._shards)
+
+    def _store(self, shard: int) -> KafkaCursorStore:
+        return cursor_store(self._config, self._journal, shard, self._brokers.settings)
+
+    def _ledgers(self) -> dict[int, ParkedLedger]:
+        """What is parked, by partition."""
+        shards = range(self._partitions(self._parked_topic))
+        stores = (parked_store(self._config, self._journal, shard) for shard in shards)
+        return dict(enumerate(store.read() for store in stores))
+
+    def _partitions(self, topic: str) -> int:
+        facts = self._brokers.topics.facts([topic]).get(topic)
+        return 0 if facts is None else facts.partitions
+
+    def _identity(self, shard: int) -> JournalIdentity:
+        """With a witness of the shard's own."""
+        journal = open_journal(self._config, self._journal, PageLimits(1, 1), shard, claims=False)
+        try:
+            return journal.attach(None).identity
+        finally:
+            journal.close()
+
+    def _require_even_topics(self) -> None:
+        dead_letters = dead_letter_topic_name(self._config.app, self._journal)
+        names = {dead_letters, *(topic.name for topic in merged_topics(self.plan))}
+        found = self._brokers.topics.facts(sorted(names - {self._parked_topic}))
+        for facts in found.values():
+            if facts.partitions % self._shards:
+                raise SetupError(
+                    f"topic {facts.name} has {facts.partitions} partitions, which {self._shards} "
+                    "shards do not divide: two of them would write to one partition",
+                    "choose a number of shards that divides the partitions of every topic",
+                    code="topic-settings",
+                )
+
+    def _changed_meanwhile(self) -> OperatorError:
+        return OperatorError(
+            f"journal {self._journal}: its cursors have changed meanwhile",
+            "see whether somebody else runs this command or a relay; then run it again",
+            code="command-refused",
+        )
+
+
+def _becomes(cursor: Cursor) -> CursorUpdate:
+    return lambda _: cursor

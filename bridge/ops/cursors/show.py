@@ -1,0 +1,129 @@
+"""The last committed cursors of a journal: whether they hold, and how they are shown."""
+
+from collections.abc import Iterator
+from dataclasses import asdict, replace
+from datetime import UTC, datetime
+from typing import Any
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor, Routing, furthest_behind
+from bridge.errors import OperatorError
+from bridge.journals.ports.health import JournalHealth
+from bridge.kafka.admin.topic_identity import require_empty_topics
+from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
+from bridge.kafka.factory import cursor_store, topic_names
+from bridge.kafka.state.cursors import CommittedCursor
+
+__all__ = [
+    "cursor_json",
+    "cursor_lines",
+    "identity_mismatch",
+    "read_cursors",
+    "read_cursors_or_fail",
+    "slowest_cursor",
+]
+
+
+def read_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[CommittedCursor]:
+    """The last committed cursor of each shard that has ever committed one.
+
+    Raises:
+        UnavailableError: the brokers cannot be asked.
+        OperatorError: there were cursors, but none is left, or it cannot be read.
+    """
+    name = cursor_topic_name(config.app, journal)
+    facts = topics.facts([name]).get(name)
+    shards = range(facts.partitions if facts else 0)
+    found = [cursor_store(config, journal, shard).latest_record() for shard in shards]
+    return [one for one in found if one is not None and one.cursor.in_use]
+
+
+def read_cursors_or_fail(
+    config: Config, journal: str, topics: KafkaTopics
+) -> list[CommittedCursor]:
+    """As `read_cursors`; there are none only while nothing is published.
+
+    Raises:
+        OperatorError: topics of the journal hold records, and no cursor says which.
+    """
+    found = read_cursors(config, journal, topics)
+    try:
+        if not found:
+            require_empty_topics(topics, topic_names(config, journal), f"{config.app}--")
+    except OperatorError:
+        found = read_cursors(config, journal, topics)  # the first relay may have begun since
+        if not found:
+            raise
+    return found
+
+
+def identity_mismatch(
+    config: Config, journal: str, health: JournalHealth, cursor: Cursor
+) -> str | None:
+    """Why the database is not the one of a cursor's shard; None when it is."""
+    if health.identity_problem(cursor.identity) is None:
+        return None
+    # The database keeps two witnesses: a relay at work may have renewed both since it was read.
+    latest = cursor_store(config, journal, cursor.shard).latest() or cursor
+    return health.identity_problem(latest.identity)
+
+
+def slowest_cursor(found: list[CommittedCursor]) -> CommittedCursor | None:
+    """Of several shards the one furthest behind, knowing the topics of all."""
+    cursor = furthest_behind(one.cursor for one in found)
+    by_shard = {one.cursor.shard: one for one in found}
+    return replace(by_shard[cursor.shard], cursor=cursor) if cursor else None
+
+
+def cursor_json(found: CommittedCursor) -> dict[str, Any]:
+    """A cursor and its record, without the digests; positions as text."""
+    cursor, identity = found.cursor, found.cursor.identity
+    return {
+        "offset": found.offset,
+        "recorded_at_ms": found.timestamp_ms,
+        "committed_at_ms": cursor.committed_at_ms,
+        "owner": cursor.owner,
+        "shard": cursor.shard,
+        "shards": cursor.shards,
+        "resharding": asdict(cursor.resharding) if cursor.resharding else None,
+        "rows": cursor.rows,
+        "origin": str(cursor.origin),
+        "position": str(cursor.position),
+        "identity": {
+            "system": identity.system,
+            "timeline": identity.timeline,
+            "witness": identity.witness,
+        },
+        "topics": [
+            {"name": t.name, "topic_id": t.topic_id, "partitions": t.partitions}
+            for t in cursor.topics
+        ],
+        "routing": cursor.routing and _routing_json(cursor.routing),
+    }
+
+
+def _routing_json(routing: Routing) -> dict[str, Any]:
+    return {
+        "name": routing.template,
+        "map": dict(routing.mapping),
+        "all": routing.everything,
+        "columns": routing.columns,
+    }
+
+
+def cursor_lines(found: CommittedCursor) -> Iterator[tuple[str, str]]:
+    """Label and value of each part of a cursor."""
+    cursor, identity = found.cursor, found.cursor.identity
+    yield "position", str(cursor.position)
+    yield "origin", str(cursor.origin)
+    yield "rows", f"{cursor.rows} taken from the journal since the origin"
+    yield "committed", f"{_moment(cursor.committed_at_ms)}, offset {found.offset}"
+    yield "owner", cursor.owner
+    yield "database", f"system {identity.system}, timeline {identity.timeline}"
+    for topic in cursor.topics:
+        yield "topic", f"{topic.name} (id {topic.topic_id}, {topic.partitions} partitions)"
+
+
+def _moment(at_ms: int) -> str:
+    moment = datetime.fromtimestamp(at_ms / 1000, UTC)
+    return moment.isoformat(timespec="milliseconds")

@@ -1,0 +1,1 @@
+"""`bridge dlq`: list parked entities, and request their release."""

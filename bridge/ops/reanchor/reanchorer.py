@@ -1,0 +1,177 @@
+"""Carries out the re-anchoring of a journal's cursors; see `bridge.core.relay.reanchoring`."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TextIO
+
+import structlog
+
+from bridge.config import Config
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.sharding import Shard
+from bridge.core.relay.reanchoring import begin_reanchoring, finish_reanchoring, require_reanchoring
+from bridge.envelope.parked_codec import encode_lost, lost_key
+from bridge.envelope.records import OutboundRecord
+from bridge.envelope.routing import require_same_routing
+from bridge.journals.ports.journal import JournalReader, PageLimits
+from bridge.journals.registry import open_journal
+from bridge.kafka.admin.topics import parked_topic_name
+from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.factory import routing_of
+from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
+from bridge.ops.cursors.show import read_cursors
+from bridge.ops.reanchor.diff import TopicDiff
+from bridge.ops.reanchor.report import DiffReport
+from bridge.ops.reanchor.start_point import find_start_point
+from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.shard.internal_topics import ensure_internal_topics
+from bridge.relay.shard.runtime import ThreadRuntime
+from bridge.relay.shard_factory import KafkaShardFactory, ReshardingStep
+
+__all__ = ["Reanchorer"]
+
+_log = structlog.get_logger("bridge.relay")
+
+_NOW = 0
+"""A timestamp that the client replaces by its clock."""
+
+
+class Reanchorer:
+    """Compares a journal with its topics, publishes what they lack, and lets relays go on there.
+
+    Args:
+        by_number: events of one number are the same, whatever they say.
+        report: gets each difference as a line of JSON.
+
+    Raises:
+        FencedError: relays are running.
+        OperatorError: it cannot be known what the topics are meant to hold.
+        BridgeError: database or brokers cannot be read.
+    """
+
+    def __init__(
+        self,
+        config: Config,
+        journal: str,
+        *,
+        by_number: bool = False,
+        report: TextIO | None = None,
+    ) -> None:
+        self._config = config
+        self._journal = journal
+        self._brokers = brokers_of(config)
+        self._owner = process_name()
+        self._by_number = by_number
+        require_no_running_relays(config, journal, self._brokers)
+        cursors = [one.cursor for one in read_cursors(config, journal, self._brokers.topics)]
+        for cursor in cursors:
+            require_same_routing(cursor, routing_of(config, journal))
+        self._found = find_start_point(config, journal, cursors, self._brokers.topics, self._owner)
+        self._beginning = self._found.cursor
+        self._comparison = self._compare(report)
+
+    @property
+    def findings(self) -> DiffReport:
+        """How journal and topics differ."""
+        return self._comparison.findings
+
+    def run(self) -> None:
+        """Publish what the topics lack; then relays may go on.
+
+        Raises:
+            FencedError: relays are running.
+            BridgeError: it could not be finished; when it is run again, it goes on from there.
+        """
+        config, journal, shards = self._config, self._journal, self._beginning.shards
+        require_no_running_relays(config, journal, self._brokers)
+        ensure_internal_topics(self._brokers.topics, config.app, journal, shards)
+        for shard in range(shards):
+            self._commit(shard, self._mark(shard))
+        self._claim_everything()
+        if not self._comparison.is_current():  # by a relay outside of the group, fenced by now
+            self.close()
+            self._comparison = self._compare()
+        for shard in range(shards):
+            if lost := self._lost_records(shard):
+                self._commit(shard, partial(require_reanchoring, owner=self._owner), lost)
+        self._publish(shards)
+        for shard in range(shards):
+            self._commit(shard, partial(finish_reanchoring, owner=self._owner))
+
+    def close(self) -> None:
+        """Remove what was spilled to disk."""
+        self._comparison.close()
+
+    # --- step by step ----------------------------------------------------------------------
+
+    def _compare(self, report: TextIO | None = None) -> TopicDiff:
+        return TopicDiff(
+            self._config,
+            self._journal,
+            self._brokers,
+            self._found,
+            by_number=self._by_number,
+            report=report,
+        )
+
+    def _mark(self, shard: int) -> CursorUpdate:
+        place, identity = self._beginning.position, self._fresh_identity(shard)
+        never_begun = replace(self._beginning, shard=shard, rows=0)
+        ids = self._found.topic_ids
+        return lambda found: begin_reanchoring(
+            found or never_begun, place, identity, self._owner, ids
+        )
+
+    def _fresh_identity(self, shard: int) -> JournalIdentity:
+        """With a witness that older copies of the database do not have."""
+        journal = self._open(shard, claims=False)
+        try:
+            return journal.renew_witness(journal.attach(self._beginning).identity)
+        finally:
+            journal.close()
+
+    def _claim_everything(self) -> None:
+        """Begin anew on an outbox, once no relay goes on from a cursor that needs purged rows."""
+        journal = self._open(claims=True)
+        try:
+            journal.attach(None)
+        finally:
+            journal.close()
+
+    def _open(self, shard: int = 0, *, claims: bool) -> JournalReader:
+        return open_journal(self._config, self._journal, PageLimits(1, 1), shard, claims=claims)
+
+    def _lost_records(self, shard: int) -> Sequence[OutboundRecord]:
+        """What relays have to know of events that only the topics have."""
+        topic, shards = parked_topic_name(self._config.app, self._journal), self._beginning.shards
+        return [
+            OutboundRecord(topic, shard, lost_key(pid), encode_lost(numbers), _NOW, [])
+            for pid, numbers in self.findings.lost.items()
+            if Shard.of(pid, shards) == shard
+        ]
+
+    def _publish(self, shards: int) -> None:
+        change = self._beginning.resharding
+        if change is None:
+            raise ValueError("the beginning is marked")
+        maker = KafkaShardFactory(
+            self._config,
+            self._journal,
+            self._owner,
+            self._brokers,
+            shards,
+            ThreadRuntime(),
+            until_caught_up=True,
+            step=ReshardingStep(change, sieve=self._comparison.sieve),
+        )
+        maker.prepare()
+        for shard in range(shards):
+            driver = maker.driver(shard)
+            driver.run()
+            _log.info("reanchored", shard=shard, published=driver.rows)
+
+    def _commit(
+        self, shard: int, change: CursorUpdate, records: Sequence[OutboundRecord] = ()
+    ) -> None:
+        commit_fenced(self._config, self._journal, shard, self._brokers, change, records)

@@ -1,0 +1,113 @@
+"""Going on where the cursors stand, in a database that has only got another identity."""
+
+from dataclasses import replace
+from functools import partial
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.relay.resharding import unfinished
+from bridge.errors import OperatorError
+from bridge.journals.ports.journal import JournalReader, PageLimits
+from bridge.journals.registry import open_journal
+from bridge.kafka.client.brokers import brokers_of
+from bridge.ops.cursors.fenced_commit import commit_fenced
+from bridge.ops.cursors.show import read_cursors
+from bridge.ops.reanchor.last_records import require_last_records
+from bridge.relay.factory import process_name, require_no_running_relays
+
+__all__ = ["SameHistoryReanchorer"]
+
+
+class SameHistoryReanchorer:
+    """The cursors of a journal whose database was upgraded, or moved without a loss.
+
+    Raises:
+        FencedError: relays are running.
+        OperatorError: it is another history, or that cannot be told.
+        BridgeError: database or brokers cannot be read.
+    """
+
+    def __init__(self, config: Config, journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._brokers = brokers_of(config)
+        require_no_running_relays(config, journal, self._brokers)
+        found = read_cursors(config, journal, self._brokers.topics)
+        if not found:
+            raise OperatorError(
+                f"journal {journal} has no cursors to go on from",
+                "run `bridge cursors reanchor` without --same-history",
+                code="reanchor-refused",
+            )
+        self._cursors = [one.cursor for one in found]
+        self._identity = self._checked()
+
+    @property
+    def summary(self) -> str:
+        """What becomes of the cursors."""
+        before, after = self._cursors[0].identity, self._identity
+        return (
+            f"from system {before.system}, timeline {before.timeline} to system {after.system}, "
+            f"timeline {after.timeline}; the place stays"
+        )
+
+    def run(self) -> None:
+        """Commit the cursors with the new identity; broken off, it can be run again.
+
+        Raises:
+            BridgeError: it could not be finished.
+        """
+        owner = process_name()
+        for cursor in self._cursors:
+            identity = self._fresh_identity(cursor)
+            moved = replace(cursor, owner=owner, identity=identity, last_events=None)
+            change = partial(self._moved, expected=cursor, moved=moved)
+            commit_fenced(self._config, self._journal, cursor.shard, self._brokers, change)
+
+    def _checked(self) -> JournalIdentity:
+        """The new identity, once the database has proved the past of every cursor."""
+        found = self._found_identity()
+        journal = self._open(0)
+        try:
+            for cursor in self._cursors:
+                if cursor.resharding is not None:
+                    raise unfinished(self._journal, cursor.resharding)
+                journal.attach(_renamed(cursor, found))
+                journal.read(cursor.position, settle=False)  # it must not lie before the cursor
+            require_last_records(self._config, self._journal, self._brokers, journal)
+            return found
+        finally:
+            journal.close()
+
+    def _found_identity(self) -> JournalIdentity:
+        journal = self._open(0, claims=False)
+        try:
+            return journal.attach(None).identity
+        finally:
+            journal.close()
+
+    def _fresh_identity(self, cursor: Cursor) -> JournalIdentity:
+        """With a witness that the database's former self does not have: it may still be there."""
+        journal = self._open(cursor.shard)
+        try:
+            return journal.renew_witness(journal.attach(_renamed(cursor, self._identity)).identity)
+        finally:
+            journal.close()
+
+    def _open(self, shard: int, *, claims: bool = True) -> JournalReader:
+        return open_journal(self._config, self._journal, PageLimits(1, 1), shard, claims=claims)
+
+    def _moved(self, found: Cursor | None, expected: Cursor, moved: Cursor) -> Cursor:
+        if found != expected:
+            raise OperatorError(
+                f"journal {self._journal}: its cursors have changed meanwhile",
+                "see whether somebody else runs this command or a relay; then run it again",
+                code="command-refused",
+            )
+        return moved
+
+
+def _renamed(cursor: Cursor, found: JournalIdentity) -> Cursor:
+    """The cursor as of a database that calls itself so; its witness stays."""
+    named = replace(cursor.identity, system=found.system, timeline=found.timeline)
+    return replace(cursor, identity=named)

@@ -1,0 +1,1 @@
+"""`bridge status`: the lag and the problems of each journal's relay."""

@@ -1,0 +1,242 @@
+"""How a journal's relay stands, measured against the journal and the brokers, not told by a relay.
+
+The lag is counted in the journal: a relay that lives and moves nothing shows as what it is.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from bridge.config import Config
+from bridge.core.gaps import MAX_MISSING
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import GapsPosition, Position
+from bridge.core.relay.resharding import unfinished
+from bridge.errors import BridgeError, OperatorError
+from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize, RetainedLog
+from bridge.journals.registry import open_health, open_installer
+from bridge.kafka.admin.topic_identity import require_same_topic
+from bridge.kafka.admin.topics import KafkaTopics
+from bridge.kafka.consume.membership import GroupMember
+from bridge.kafka.factory import kafka_topics, published_heads, read_parked, relay_group
+from bridge.kafka.state.cursors import CommittedCursor
+from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail, slowest_cursor
+from bridge.ops.dlq.listing import ParkedSummary, summary_of
+from bridge.ops.status.discovery import DiscoveryStatus, discovery_of
+from bridge.ops.status.id_reuse import id_reuse_problem
+from bridge.ops.status.retained_wal import retained_wal_problems
+from bridge.ops.text import at_least
+
+__all__ = [
+    "BYPASSED_LIMIT",
+    "JournalStatus",
+    "bypassed_problem",
+    "collect_status",
+    "open_journal_health",
+    "unpublished_rows",
+]
+
+LAG_LIMIT = 100_000
+"""Rows counted at most: a status must not take as long as the catching up itself."""
+
+BYPASSED_LIMIT = 1_000
+
+
+@dataclass(frozen=True)
+class JournalStatus:
+    """The state of one journal.
+
+    Attributes:
+        ordering: the strategy in use.
+        cursor: where the shard stands that is furthest behind; None when none has committed yet, or
+            the cursor is lost.
+        shards: the cursors of all shards.
+        relays: the relays of its group; None while they are sharing out the shards.
+        lag: committed rows that are not published; None when no position says which those are, or
+            the journal cannot be asked.
+        blockers: open transactions that hold back their own rows; None when they may not be seen.
+        identity_ok: whether the database is the cursor's; None when there is no cursor to compare.
+        bypassed: rows that the installation did not see, counted up to `BYPASSED_LIMIT`.
+        outbox: how much is in it; None where there is none.
+        kept_log: what the server keeps of its log for relays; None where they do not read it.
+        discovery: how events were found; None where the journal has an order of its own.
+        parked: what waits for its release; None when that cannot be told.
+        problems: what a human must decide; the relay will not go on by itself.
+        failure: why the journal's side could not be looked at completely.
+    """
+
+    journal: str
+    database: str
+    layout: str
+    ordering: str
+    cursor: CommittedCursor | None
+    shards: Sequence[CommittedCursor] = ()
+    relays: Sequence[GroupMember] | None = ()
+    lag: Lag | None = None
+    blockers: Sequence[Blocker] | None = ()
+    identity_ok: bool | None = None
+    bypassed: int | None = None
+    outbox: OutboxSize | None = None
+    kept_log: RetainedLog | None = None
+    discovery: DiscoveryStatus | None = None
+    parked: ParkedSummary | None = None
+    problems: tuple[str, ...] = ()
+    failure: BridgeError | None = None
+
+    @property
+    def exit_code(self) -> int:
+        """0; 6 when a human must decide; else that of the failure."""
+        if self.problems:
+            return OperatorError.exit_code
+        return self.failure.exit_code if self.failure else 0
+
+
+def collect_status(config: Config, journal: str) -> JournalStatus:
+    """Look at one journal, its cursor and its topics.
+
+    Raises:
+        BridgeError: the brokers cannot be asked.
+    """
+    return _Collector(config, journal).collect()
+
+
+def unpublished_rows(
+    config: Config, journal: str, health: JournalHealth, cursor: Cursor | None
+) -> Lag | None:
+    """Committed rows that a relay has to publish; None before a start from now on."""
+    if cursor is not None:
+        return health.lag(cursor.position, LAG_LIMIT)
+    wants_all = config.journals[journal].start == "beginning"
+    return health.lag(None, LAG_LIMIT) if wants_all else None
+
+
+def open_journal_health(config: Config, journal: str, topics: KafkaTopics) -> JournalHealth:
+    """The view on a journal, knowing what is published where its position does not say it."""
+    unordered = config.journals[journal].strategy == "watermark"
+    heads = published_heads(config, journal, topics) if unordered else None
+    return open_health(config, journal, heads)
+
+
+def bypassed_problem(journal: str, rows: int) -> tuple[str, str]:
+    """What to say of rows that the installation did not see, and what to do about them."""
+    return (
+        f"journal {journal}: {at_least(rows, rows >= BYPASSED_LIMIT)} rows were written past the "
+        "installation and will not be relayed",
+        "see whether a trigger is or was disabled; `bridge init` repairs it, the rows themselves "
+        "have to be written again unless the relay then asks for `bridge cursors reanchor`",
+    )
+
+
+class _Collector:
+    def __init__(self, config: Config, journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._problems: list[str] = []
+
+    def collect(self) -> JournalStatus:
+        settings = self._config.journals[self._journal]
+        topics = kafka_topics(self._config)
+        cursors = self._cursors(topics)
+        found = slowest_cursor(cursors)
+        parked = self._parked(topics)
+        seen = _JournalSide()
+        failure = None
+        health = open_journal_health(self._config, self._journal, topics)
+        try:
+            self._look(health, found.cursor if found else None, seen)
+        except BridgeError as e:
+            failure = e
+        finally:
+            health.close()
+        discovery = discovery_of((one.cursor.position for one in cursors), settings.watermark)
+        return JournalStatus(
+            journal=self._journal,
+            database=settings.database,
+            layout=settings.layout,
+            ordering=discovery.ordering if discovery else settings.strategy,
+            cursor=found,
+            shards=cursors,
+            relays=relay_group(self._config, self._journal).members(),
+            lag=seen.lag,
+            blockers=seen.blockers,
+            identity_ok=seen.identity_ok,
+            bypassed=seen.bypassed,
+            outbox=seen.outbox,
+            kept_log=seen.kept_log,
+            discovery=discovery,
+            parked=parked,
+            problems=tuple(self._problems),
+            failure=failure,
+        )
+
+    def _cursors(self, topics: KafkaTopics) -> list[CommittedCursor]:
+        try:
+            found = read_cursors_or_fail(self._config, self._journal, topics)
+        except OperatorError as e:
+            self._problems.append(e.what)
+            return []
+        changes = {one.cursor.resharding for one in found if one.cursor.resharding}
+        self._problems += [unfinished(self._journal, change).what for change in changes]
+        if slow := slowest_cursor(found):
+            self._problems += _changed_topics(slow.cursor, topics)
+        return found
+
+    def _parked(self, topics: KafkaTopics) -> ParkedSummary | None:
+        try:
+            return summary_of(read_parked(self._config, self._journal, topics))
+        except OperatorError as e:
+            self._problems.append(e.what)
+            return None
+
+    def _look(self, health: JournalHealth, cursor: Cursor | None, seen: "_JournalSide") -> None:
+        if cursor is not None:
+            problem = identity_mismatch(self._config, self._journal, health, cursor)
+            seen.identity_ok = problem is None
+            self._problems += [problem] if problem else []
+        seen.kept_log = health.kept_log()
+        if seen.kept_log is not None:
+            limit = self._config.journals[self._journal].kept_log_max_bytes
+            found = retained_wal_problems(self._journal, seen.kept_log, limit)
+            self._problems += [what for what, _ in found]
+        if cursor is not None or not self._problems:
+            seen.lag = unpublished_rows(self._config, self._journal, health, cursor)
+        if cursor is not None and seen.lag is not None and seen.lag.rows:
+            self._problems += _too_many_missing(self._journal, cursor.position)
+        seen.blockers = health.blockers()
+        seen.outbox = health.outbox(LAG_LIMIT)
+        installer = open_installer(self._config, self._journal)
+        seen.bypassed = installer.bypassed(BYPASSED_LIMIT)
+        if seen.bypassed:
+            self._problems.append(bypassed_problem(self._journal, seen.bypassed)[0])
+        if cursor is not None and not self._problems:
+            refusal = id_reuse_problem(self._config, self._journal, health, cursor)
+            self._problems += [refusal.what] if refusal else []
+
+
+@dataclass
+class _JournalSide:
+    """What was seen before anything failed."""
+
+    lag: Lag | None = None
+    blockers: Sequence[Blocker] | None = ()
+    identity_ok: bool | None = None
+    bypassed: int | None = None
+    outbox: OutboxSize | None = None
+    kept_log: RetainedLog | None = None
+
+
+def _too_many_missing(journal: str, position: Position) -> Iterator[str]:
+    """What to say when so many ids are missing that the relay reads nothing more."""
+    if isinstance(position, GapsPosition) and len(position.missing.ranges) >= MAX_MISSING:
+        yield (
+            f"journal {journal}: {MAX_MISSING} ranges of ids are missing, and no row is read that "
+            "would leave another one: end the open transactions that are named here"
+        )
+
+
+def _changed_topics(cursor: Cursor, topics: KafkaTopics) -> Iterator[str]:
+    facts = topics.facts([t.name for t in cursor.topics])
+    for topic in cursor.topics:
+        try:
+            require_same_topic(topic, facts.get(topic.name))
+        except OperatorError as e:
+            yield e.what

@@ -1,0 +1,40 @@
+"""Detect reused ids and a restore by a few seconds, of which the lag shows nothing."""
+
+from contextlib import closing
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import GapsPosition, SequencePosition, WindowPosition
+from bridge.core.model.restore_digests import is_witnessed
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.health import JournalHealth
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.registry import open_journal
+from bridge.journals.shared.restore_digests import require_last_events
+from bridge.kafka.factory import parked_store
+
+__all__ = ["id_reuse_problem"]
+
+
+def id_reuse_problem(
+    config: Config, journal: str, health: JournalHealth, cursor: Cursor
+) -> OperatorError | None:
+    """Why a relay would refuse to go on behind a cursor of this database; nothing is written.
+
+    It attaches as a relay does. So it cannot tell where a relay could not attach at all, for want
+    of rights, say: the inspection of the database names that.
+    """
+    by_id = isinstance(cursor.position, GapsPosition | SequencePosition)
+    # Attaching to a log would open a replication connection: there only the relay compares.
+    if not (by_id or (isinstance(cursor.position, WindowPosition) and not is_witnessed(cursor))):
+        return None
+    parked = parked_store(config, journal, cursor.shard)
+    with closing(open_journal(config, journal, PageLimits(1, 1), claims=False)) as reader:
+        try:
+            require_last_events(reader, cursor, reader.attach(cursor), parked.follow)
+        except SetupError:
+            return None
+        except OperatorError as e:
+            # A running relay may have replaced the cursor's witness since that was looked at.
+            return e if health.identity_problem(cursor.identity) is None else None
+    return None

@@ -1,0 +1,185 @@
+"""A journal's status as JSON and as text."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+from typing import Any
+
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.positions import GapsPosition
+from bridge.journals.ports.health import Blocker, Lag, OutboxSize
+from bridge.kafka.consume.membership import GroupMember
+from bridge.ops.cursors.show import cursor_json, cursor_lines
+from bridge.ops.dlq.listing import ParkedSummary
+from bridge.ops.status.collect import BYPASSED_LIMIT, JournalStatus
+from bridge.ops.status.discovery import discovery_json, discovery_lines
+from bridge.ops.status.retained_wal import retained_wal_text
+from bridge.ops.text import age, at_least, printable
+
+__all__ = ["status_json", "status_text"]
+
+_LABEL_WIDTH = 12
+_SHOWN_RANGES = 5
+
+
+def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
+    """The status with stable keys; `now_ms` is what ages are counted from."""
+    failure, bypassed = status.failure, status.bypassed
+    position = status.cursor.cursor.position if status.cursor else None
+    return {
+        "journal": status.journal,
+        "database": status.database,
+        "layout": status.layout,
+        "ordering": status.ordering,
+        "cursor": cursor_json(status.cursor) if status.cursor else None,
+        "shards": [cursor_json(one) for one in status.shards],
+        "relays": None
+        if status.relays is None
+        else [{"owner": one.owner, "shards": list(one.shards)} for one in status.relays],
+        "lag": _lag_json(status.lag, now_ms) if status.lag else None,
+        "missing": _missing_json(position) if isinstance(position, GapsPosition) else None,
+        "blockers": None
+        if status.blockers is None
+        else [asdict(blocker) for blocker in status.blockers],
+        "identity_ok": status.identity_ok,
+        "bypassed": None
+        if bypassed is None
+        else {"rows": bypassed, "at_least": bypassed >= BYPASSED_LIMIT},
+        "outbox": asdict(status.outbox) if status.outbox else None,
+        "kept_log": asdict(status.kept_log) if status.kept_log else None,
+        "discovery": discovery_json(status.discovery) if status.discovery else None,
+        "parked": _parked_json(status.parked, now_ms) if status.parked else None,
+        "problems": list(status.problems),
+        "failure": {"what": failure.what, "hint": failure.hint} if failure else None,
+    }
+
+
+def status_text(status: JournalStatus, now_ms: int) -> str:
+    """The status, one fact a line."""
+    head = f"journal {status.journal} ({status.database}, layout {status.layout})"
+    lines = [
+        f"  {label:{_LABEL_WIDTH}}{printable(value)}" for label, value in _facts(status, now_ms)
+    ]
+    return "\n".join([head, *lines])
+
+
+def _facts(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
+    yield "ordering", status.ordering
+    if status.cursor is None:
+        yield "cursor", "none: no relay has committed yet" if not status.problems else "none"
+    else:
+        yield from cursor_lines(status.cursor)
+        since_s = (now_ms - status.cursor.cursor.committed_at_ms) / 1000
+        yield "cursor age", age(since_s)
+    for one in status.shards if len(status.shards) > 1 else ():
+        yield f"shard {one.cursor.shard}", f"{one.cursor.owner}, {one.cursor.position}"
+    yield from _relay_facts(status.relays)
+    if status.lag is not None:
+        yield "lag", _lag_text(status.lag, now_ms)
+    if status.cursor and isinstance(position := status.cursor.cursor.position, GapsPosition):
+        yield "missing", _missing_text(position.missing)
+    yield from discovery_lines(status.discovery) if status.discovery else ()
+    yield from _open_facts(status.blockers)
+    if status.identity_ok is not None:
+        yield "identity", "ok" if status.identity_ok else "MISMATCH"
+    if status.bypassed is not None:
+        yield "bypassed", at_least(status.bypassed, status.bypassed >= BYPASSED_LIMIT)
+    if status.outbox is not None:
+        yield "outbox", _outbox_text(status.outbox)
+    if status.kept_log is not None:
+        yield "log", retained_wal_text(status.kept_log)
+    if status.parked is not None:
+        yield "parked", _parked_text(status.parked, now_ms)
+    for problem in status.problems:
+        yield "PROBLEM", problem
+    if status.failure is not None:
+        yield "FAILED", " → ".join(filter(None, (status.failure.what, status.failure.hint)))
+
+
+def _open_facts(blockers: Sequence[Blocker] | None) -> Iterator[tuple[str, str]]:
+    if blockers is None:
+        hidden = "transactions may not be seen: missing ids are kept; see `bridge check --connect`"
+        yield "open", hidden
+    for blocker in blockers or ():
+        yield "open", _blocker_text(blocker)
+
+
+def _relay_facts(relays: Sequence[GroupMember] | None) -> Iterator[tuple[str, str]]:
+    if relays is None:
+        yield "relays", "sharing out the shards just now"
+    elif not relays:
+        yield "relays", "none is running"
+    for relay in relays or ():
+        shards = ", ".join(str(shard) for shard in relay.shards)
+        yield "relay", f"{relay.owner}: {f'runs shard {shards}' if shards else 'stands by'}"
+
+
+def _missing_json(position: GapsPosition) -> dict[str, Any]:
+    ranges = position.missing.ranges
+    shown = [list(one) for one in ranges[:_SHOWN_RANGES]]
+    return {"ids": position.missing.size, "ranges": len(ranges), "first": shown}
+
+
+def _missing_text(missing: IdRanges) -> str:
+    ranges = missing.ranges[:_SHOWN_RANGES]
+    if not ranges:
+        return "no id"
+    shown = [str(first) if first == last else f"{first} to {last}" for first, last in ranges]
+    more = len(missing.ranges) - len(ranges)
+    listed = ", ".join(shown) + (f" and {more} more ranges" if more else "")
+    return f"{missing.size} ids ({listed}): awaited as long as a transaction may hold them"
+
+
+def _lag_json(lag: Lag, now_ms: int) -> dict[str, Any]:
+    oldest_s = None if lag.oldest_ms is None else (now_ms - lag.oldest_ms) / 1000
+    return {"rows": lag.rows, "at_least": lag.at_least, "oldest_age_s": oldest_s}
+
+
+def _lag_text(lag: Lag, now_ms: int) -> str:
+    rows = f"{at_least(lag.rows, lag.at_least)} rows"
+    if lag.oldest_ms is None:
+        return rows
+    return f"{rows}, the oldest event is {age((now_ms - lag.oldest_ms) / 1000)} old"
+
+
+def _outbox_text(outbox: OutboxSize) -> str:
+    """Its size; readers only when a second one may keep rows from being purged."""
+    parts = [f"{at_least(outbox.rows, outbox.at_least)} rows"]
+    if outbox.bytes is not None:
+        parts.append(f"{outbox.bytes / 1_000_000:,.1f} MB")
+    if len(outbox.readers) > 1:
+        parts.append(f"read by {' and '.join(outbox.readers)}")
+    return ", ".join(parts)
+
+
+def _parked_json(parked: ParkedSummary, now_ms: int) -> dict[str, Any]:
+    oldest_s = None if parked.oldest_ms is None else (now_ms - parked.oldest_ms) / 1000
+    return {
+        "entities": parked.entities,
+        "events": parked.events,
+        "oldest_age_s": oldest_s,
+        "requested": parked.requested,
+    }
+
+
+def _parked_text(parked: ParkedSummary, now_ms: int) -> str:
+    if parked.oldest_ms is None:
+        return "nothing"
+    since = age((now_ms - parked.oldest_ms) / 1000)
+    return (
+        f"{parked.entities} entities, {parked.events} events, the oldest for {since}: see "
+        "`bridge dlq list`"
+    )
+
+
+def _blocker_text(blocker: Blocker) -> str:
+    if blocker.prepared is not None:
+        whose = f"prepared as {blocker.prepared!r}"
+    else:
+        whose = f"session {blocker.pid} of {blocker.application or 'an unnamed application'}"
+    known = [
+        f"user {blocker.user}" if blocker.user else None,
+        blocker.state,
+        "age unknown: grant pg_monitor" if blocker.age_s is None else f"for {age(blocker.age_s)}",
+    ]
+    details = ", ".join(part for part in known if part)
+    return f"transaction {blocker.transaction}, {whose} ({details}): its own rows wait for its end"

@@ -1,0 +1,304 @@
+"""One comparison: records and rows go in, findings come out."""
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import lru_cache
+from typing import NamedTuple, cast
+
+from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.murmur2 import partition_of
+from bridge.envelope.topic_names import TopicNames
+from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
+from bridge.ops.verify.captured_offsets import CapturedOffsets
+from bridge.ops.verify.merge import (
+    ANY_TOPIC,
+    WRONG_PARTITION,
+    ExpectedRecord,
+    FoundRecord,
+    MatchOutcome,
+    differing_parts,
+    flag_out_of_order,
+    match,
+    out_of_order_records,
+)
+from bridge.ops.verify.progress import ProgressCallback, no_progress, with_progress
+from bridge.ops.verify.report import Example, FindingKind, Report
+from bridge.ops.verify.selected_rows import entity_batches
+from bridge.ops.verify.selection import Selection
+from bridge.ops.verify.spill import Spill
+from bridge.ops.verify.topics import TopicRecord
+
+__all__ = ["Comparison", "TopicInterner", "VerifyFinding"]
+
+_KEYS_CACHED = 50_000
+_STAND_IN = STAND_IN_PREFIX.encode()
+_NO_CONTENT = (None, None, None, None)
+_NOT_COPIED = "the trigger has not copied this row, or its id or payload was changed since"
+
+_KINDS = {
+    MatchOutcome.MISSING: FindingKind.MISSING,
+    MatchOutcome.NOT_PUBLISHED_YET: FindingKind.NOT_PUBLISHED_YET,
+    MatchOutcome.BEFORE_START: FindingKind.BEFORE_START,
+    MatchOutcome.GONE: FindingKind.COMPACTED,
+    MatchOutcome.DUPLICATED: FindingKind.DUPLICATED,
+    MatchOutcome.UNREADABLE: FindingKind.UNREADABLE,
+}
+
+
+class VerifyFinding(NamedTuple):
+    """What is to be said about an event or a record."""
+
+    kind: FindingKind
+    entry: ExpectedRecord | FoundRecord
+    detail: str | None = None
+
+
+class TopicInterner:
+    """Topics as numbers: their names would be stored with every record."""
+
+    def __init__(self) -> None:
+        self.names: list[str] = []
+        self._numbers: dict[str, int] = {}
+
+    def of(self, name: str) -> int:
+        """The topic's number, the same whenever it is asked for."""
+        number = self._numbers.get(name)
+        if number is None:
+            number = self._numbers[name] = len(self.names)
+            self.names.append(name)
+        return number
+
+
+class Comparison:
+    """Compares the records and rows that it is given; counts them in the report.
+
+    What needs no row to be judged is told to the report at once.
+
+    Args:
+        moment: what was looked at before; decides what parked events need.
+        numbers: those of an earlier comparison, if its records are given again.
+        only_new: not all rows of the entities are given: purged ones are missing among them.
+        on_ahead: called with each record that was published ahead of the moment's cursor.
+    """
+
+    def __init__(
+        self,
+        report: Report,
+        spill: Spill,
+        moment: CapturedOffsets,
+        selection: Selection,
+        numbers: TopicInterner | None = None,
+        on_ahead: Callable[[FoundRecord], None] = lambda _: None,
+        *,
+        only_new: bool = False,
+    ) -> None:
+        self._only_new = only_new
+        self.numbers = numbers or TopicInterner()
+        self._report = report
+        self._spill = spill
+        self._moment = moment
+        self._on_ahead = on_ahead
+        self._home: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(partition_of)
+        self._holds: Callable[[bytes], bool] = lru_cache(_KEYS_CACHED)(selection.holds)
+        self._everything = selection.everything
+
+    def wants(self, topic: str, partition: int, key: bytes | None) -> bool:
+        """Whether a record matters: one that is not where it belongs always does."""
+        if key is None or self._holds(key):
+            return True
+        return self._home(key, self._moment.partitions[topic]) != partition
+
+    def found(self, records: Iterable[TopicRecord]) -> Iterator[FoundRecord]:
+        """Records as they are compared."""
+        report, number_of = self._report, self.numbers.of
+        for record in records:
+            report.records += 1
+            topic, partition, offset, key, number, late, problem, _, parts = record
+            if key is None or number is None:
+                report.add(FindingKind.UNEXPECTED, _foreign(record, problem))
+                continue
+            found = FoundRecord(
+                number_of(topic), key, number, partition, offset, late, *parts or ()
+            )
+            if late:
+                report.add(FindingKind.LATE, self.example(VerifyFinding(FindingKind.LATE, found)))
+            if self._everything or self._holds(key):
+                yield found
+            else:
+                report.add(
+                    FindingKind.INVERTED,
+                    self.example(VerifyFinding(FindingKind.INVERTED, found, WRONG_PARTITION)),
+                )
+
+    def expected(
+        self, rows: Iterable[SourceEvent], names: TopicNames, max_tags: int
+    ) -> Iterator[ExpectedRecord]:
+        """Return the records that rows should have.
+
+        Args:
+            max_tags: a row with more is parked, and counts once.
+        """
+        report, number_of = self._report, self.numbers.of
+        for row in rows:
+            pid, seq, tags, state, gone = row
+            report.rows += not gone
+            routed = row.tags_known and len(tags) <= max_tags
+            if state >= RowState.NOT_COPIED:
+                self._add_unnumbered(row, names.of_tags(tags) if routed else (None,))
+            elif pid.startswith(_STAND_IN):
+                if self._moment.withheld_as(pid, seq) is None:  # `stand_ins` has the others
+                    yield ExpectedRecord(ANY_TOPIC, pid, seq, state, gone, rows=0)
+            elif not routed:
+                yield ExpectedRecord(ANY_TOPIC, pid, seq, state, gone, rows=not gone)
+            else:
+                rest = (pid, seq, state, gone, *(row.content or _NO_CONTENT), not gone)
+                for name in names.of_tags(tags):
+                    yield ExpectedRecord._make((number_of(name), *rest))
+
+    def stand_ins(self) -> Iterator[VerifyFinding]:
+        """Return the events parked or discarded under a stand-in id, which their rows may lack."""
+        for kind, pid, number in self._moment.stand_ins():
+            if self._holds(key := pid.encode("utf-8", "surrogatepass")):
+                yield VerifyFinding(
+                    kind, ExpectedRecord(ANY_TOPIC, key, number, RowState.EXPECTED, 0)
+                )
+
+    def findings(
+        self, source: VerifySource, meter: ProgressCallback = no_progress
+    ) -> Iterator[VerifyFinding]:
+        """Compare all that is in the spill.
+
+        Args:
+            source: tells which events their owner has deleted.
+        """
+        spill, report = self._spill, self._report
+        found = with_progress(spill.found(), meter, "comparing", report.records)
+        records = flag_out_of_order(found, self._place, spill.add_disordered)
+        for outcome, entry, row in match(spill.expected(), records, contents=not report.keys_only):
+            if outcome is MatchOutcome.SAME:
+                report.compared += 1
+            elif isinstance(entry, ExpectedRecord):
+                yield from self._of_row(outcome, entry)
+            elif row is None:
+                spill.add_unexplained(entry)
+            elif outcome is MatchOutcome.AHEAD:
+                self._on_ahead(entry)
+            else:
+                yield self._of_record(outcome, entry, row)
+                if outcome is MatchOutcome.DUPLICATED:
+                    spill.set_aside(entry)
+        yield from self._unexplained(source)
+        for record, how in out_of_order_records(spill.disordered(), self._place):
+            yield VerifyFinding(FindingKind.INVERTED, record, how)
+
+    def missing(self, later: Callable[[], Iterable[TopicRecord]]) -> Iterator[VerifyFinding]:
+        """Compare the purged events without a record with the records that came since.
+
+        Args:
+            later: reads what has come to the topics since they were compared.
+        """
+        if next(self._spill.doubtful(), None) is None:
+            return
+        number_of, contents = self.numbers.of, not self._report.keys_only
+        with Spill() as spill:
+            spill.add_expected(
+                entry._replace(state=RowState.EXPECTED) for entry in self._spill.doubtful()
+            )
+            spill.add_found(
+                FoundRecord(number_of(topic), key, number, partition, offset, late, *parts or ())
+                for topic, partition, offset, key, number, late, _, _, parts in later()
+                if key is not None and number is not None
+            )
+            for outcome, entry, row in match(spill.expected(), spill.found(), contents=contents):
+                self._report.compared += outcome is MatchOutcome.SAME
+                if outcome is MatchOutcome.MISSING:
+                    yield VerifyFinding(FindingKind.MISSING, entry)
+                elif outcome in (MatchOutcome.CHANGED, MatchOutcome.UNREADABLE):
+                    yield self._of_record(
+                        outcome, cast("FoundRecord", entry), cast("ExpectedRecord", row)
+                    )
+
+    def example(self, finding: VerifyFinding) -> Example:
+        """A finding as it is reported."""
+        entry = finding.entry
+        record = entry if isinstance(entry, FoundRecord) else None
+        return Example(
+            topic=None if entry.topic == ANY_TOPIC else self.numbers.names[entry.topic],
+            partition=record and record.partition,
+            offset=record and record.offset,
+            persistence_id=entry.persistence_id.decode("utf-8", "backslashreplace"),
+            sequence_nr=entry.sequence_nr,
+            detail=finding.detail,
+        )
+
+    def _place(self, topic: int, persistence_id: bytes) -> int:
+        return partition_of(persistence_id, self._moment.partitions[self.numbers.names[topic]])
+
+    def _add_unnumbered(self, row: SourceEvent, topics: Iterable[str | None]) -> None:
+        """Report a row that has no sequence number to find its records by."""
+        # Its identity includes the payload: by keys alone, a rewritten row looks like a missed one.
+        missed = row.state == RowState.NOT_COPIED and not self._report.keys_only
+        kind, detail = (
+            (FindingKind.MISSING, _NOT_COPIED) if missed else (FindingKind.UNIDENTIFIED, None)
+        )
+        pid = row.persistence_id.decode("utf-8", "backslashreplace")
+        for topic in topics:
+            self._report.add(kind, Example(topic, None, None, pid, None, detail))
+
+    def _of_row(self, outcome: MatchOutcome, entry: ExpectedRecord) -> Iterator[VerifyFinding]:
+        if outcome is MatchOutcome.REPEATED_KEY:
+            yield VerifyFinding(FindingKind.REPEATED_KEY, entry, f"{entry.rows} rows")
+            return
+        if entry.topic == ANY_TOPIC:
+            self._spill.add_unrouted(entry)
+        withheld_as = self._moment.withheld_as(entry.persistence_id, entry.sequence_nr)
+        if withheld_as is not None and outcome is not MatchOutcome.BEFORE_START:
+            yield VerifyFinding(withheld_as, entry)
+        elif entry.topic == ANY_TOPIC and outcome in (MatchOutcome.MISSING, MatchOutcome.PURGED):
+            yield VerifyFinding(FindingKind.UNREADABLE, entry, "its key or its tags cannot be read")
+        elif outcome is MatchOutcome.PURGED:
+            self._spill.add_unconfirmed(entry)
+        else:
+            yield VerifyFinding(_KINDS[outcome], entry)
+
+    def _of_record(
+        self, outcome: MatchOutcome, record: FoundRecord, row: ExpectedRecord
+    ) -> VerifyFinding:
+        if outcome is not MatchOutcome.CHANGED:
+            lost = outcome is MatchOutcome.DUPLICATED and self._is_lost(record)
+            return VerifyFinding(FindingKind.LOST if lost else _KINDS[outcome], record)
+        waits = row.state != RowState.EXPECTED or self._moment.withheld_as(*row[1:3]) is not None
+        if waits and self._is_lost(record):  # the row is a new event, which is not there yet
+            return VerifyFinding(FindingKind.LOST, record)
+        return VerifyFinding(
+            FindingKind.CHANGED, record, f"another {', '.join(differing_parts(row, record))}"
+        )
+
+    def _is_lost(self, record: FoundRecord) -> bool:
+        return self._moment.is_lost(record.persistence_id, record.sequence_nr)
+
+    def _unexplained(self, source: VerifySource) -> Iterator[VerifyFinding]:
+        for entities in entity_batches(self._spill.unexplained_entities()):
+            self._spill.add_kept(source.kept_from(entities))
+            self._spill.add_purged(source.purged(entities, with_rows=self._only_new))
+        before = None
+        for record, compacted, unrouted in self._spill.unexplained():
+            if unrouted and record[:3] != before:  # counted with its row
+                before = record[:3]
+                continue
+            if not compacted and self._is_lost(record):
+                yield VerifyFinding(FindingKind.LOST, record)
+            elif not compacted and not unrouted:
+                said = "the journal holds no such event for this topic"
+                yield VerifyFinding(FindingKind.UNEXPECTED, record, said)
+            elif record[:3] == before:
+                yield VerifyFinding(FindingKind.DUPLICATED, record)
+            else:
+                yield VerifyFinding(FindingKind.COMPACTED, record)
+                before = record[:3]
+                continue
+            self._spill.set_aside(record)
+
+
+def _foreign(record: TopicRecord, problem: str | None) -> Example:
+    key = None if record.key is None else record.key.decode("utf-8", "backslashreplace")
+    return Example(record.topic, record.partition, record.offset, key, None, problem)

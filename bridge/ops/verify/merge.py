@@ -1,0 +1,209 @@
+"""Comparing sorted streams: what is expected, what was found, and in which order. Pure.
+
+Streams of tuples, since there may be hundreds of millions; their first three fields are the key
+(topic, persistence id, sequence number).
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from enum import Enum, auto
+from typing import NamedTuple
+
+from bridge.journals.ports.verify import RowState
+
+__all__ = [
+    "ANY_TOPIC",
+    "WRONG_PARTITION",
+    "ExpectedRecord",
+    "FoundRecord",
+    "MatchOutcome",
+    "PartitionFor",
+    "differing_parts",
+    "flag_out_of_order",
+    "match",
+    "out_of_order_records",
+]
+
+
+WRONG_PARTITION = "its entity belongs in another partition"
+
+ANY_TOPIC = -1
+"""The topic of a row whose tags are unknown; no record has it."""
+
+
+PartitionFor = Callable[[int, bytes], int]
+"""The partition of a topic in which an entity belongs."""
+
+
+class ExpectedRecord(NamedTuple):
+    """A record that a journal row should have in a topic.
+
+    Attributes:
+        payload, event_type, time_ms, rounded: see `RowContent`; all None if it is unknown.
+        rows: how many rows of the journal have this key.
+    """
+
+    topic: int
+    persistence_id: bytes
+    sequence_nr: int
+    state: int
+    gone: int
+    payload: int | None = None
+    event_type: int | None = None
+    time_ms: int | None = None
+    rounded: int | None = None
+    rows: int = 1
+
+
+class FoundRecord(NamedTuple):
+    """A record that is in a topic.
+
+    Attributes:
+        late: 1 when the record is marked as breaking its entity's order.
+        payload, event_type, time_ms: see `RecordContent`.
+    """
+
+    topic: int
+    persistence_id: bytes
+    sequence_nr: int
+    partition: int
+    offset: int
+    late: int
+    payload: int | None = None
+    event_type: int | None = None
+    time_ms: int | None = None
+
+
+class MatchOutcome(Enum):
+    """What is to be said about an expectation or a record; nothing about a plain match.
+
+    `AHEAD` is no difference: the relay has published the row after its cursor was looked at.
+    `PURGED` may be none: such a row's record is there, if only behind the ends that were read.
+    Where content is compared, a match is `SAME`, `CHANGED` or `UNREADABLE`.
+    """
+
+    AHEAD = auto()
+    MISSING = auto()
+    NOT_PUBLISHED_YET = auto()
+    BEFORE_START = auto()
+    PURGED = auto()
+    GONE = auto()
+    DUPLICATED = auto()
+    UNEXPLAINED = auto()
+    REPEATED_KEY = auto()
+    SAME = auto()
+    CHANGED = auto()
+    UNREADABLE = auto()
+
+
+_ABSENT = {
+    RowState.EXPECTED: MatchOutcome.MISSING,
+    RowState.PENDING: MatchOutcome.NOT_PUBLISHED_YET,
+    RowState.BEFORE_START: MatchOutcome.BEFORE_START,
+    RowState.PURGED: MatchOutcome.PURGED,
+}
+
+
+def match(
+    expected: Iterable[ExpectedRecord], found: Iterable[FoundRecord], *, contents: bool = False
+) -> Iterator[tuple[MatchOutcome, ExpectedRecord | FoundRecord, ExpectedRecord | None]]:
+    """Compare two streams, both sorted by key; `expected` holds each key once.
+
+    Each outcome comes with its subject, and with the row for that subject if there is one.
+
+    Args:
+        contents: compare the content too. It is the same if any record of the key has it.
+    """
+    records = iter(found)
+    record = next(records, None)
+    for entry in expected:
+        key = entry[:3]
+        while record is not None and record[:3] < key:
+            yield MatchOutcome.UNEXPLAINED, record, None
+            record = next(records, None)
+        if entry.rows > 1 and entry.state != RowState.BEFORE_START:
+            yield MatchOutcome.REPEATED_KEY, entry, entry
+        if record is None or record[:3] != key:
+            yield _ABSENT[RowState(entry[3])], entry, entry
+            continue
+        if entry[3] == RowState.PENDING:
+            yield MatchOutcome.AHEAD, record, entry
+        if entry[4]:
+            yield MatchOutcome.GONE, record, entry
+        first, same = record, not differing_parts(entry, record)
+        record = next(records, None)
+        while record is not None and record[:3] == key:
+            yield MatchOutcome.DUPLICATED, record, entry
+            same = same or not differing_parts(entry, record)
+            record = next(records, None)
+        if contents and entry.rows == 1 and not entry[4]:
+            verdict = MatchOutcome.SAME if same else MatchOutcome.CHANGED
+            yield MatchOutcome.UNREADABLE if entry.payload is None else verdict, first, entry
+    while record is not None:
+        yield MatchOutcome.UNEXPLAINED, record, None
+        record = next(records, None)
+
+
+def differing_parts(row: ExpectedRecord, record: FoundRecord) -> tuple[str, ...]:
+    """Name the parts of the content in which a record differs from its row."""
+    if row[5:8] == record[6:9]:
+        return ()
+    _, _, _, _, _, payload, event_type, time_ms, rounded, _ = row
+    parts: tuple[str, ...] = () if payload == record.payload else ("payload",)
+    if event_type not in (None, record.event_type):
+        parts += ("type",)
+    if time_ms is not None and record.time_ms not in (time_ms, time_ms + (rounded or 0)):
+        parts += ("time",)
+    return parts
+
+
+def flag_out_of_order(
+    found: Iterable[FoundRecord], home: PartitionFor, note: Callable[[int, bytes], None]
+) -> Iterator[FoundRecord]:
+    """The same records; of those with equal keys the ones in the right partition come first.
+
+    Calls `note` for each (topic, entity) that `out_of_order_records` must look at. Offsets that
+    rise with the
+    numbers, in the right partition, need no second look: so the whole is sorted once only.
+
+    Args:
+        found: sorted by key.
+    """
+    topic, entity, place, last, noted = -1, b"", -1, -1, False
+    astray: list[FoundRecord] = []
+    for record in found:
+        if astray and record[:3] != astray[0][:3]:
+            yield from astray
+            astray = []
+        if record[1] != entity or record[0] != topic:
+            topic, entity, last, noted = record[0], record[1], -1, False
+            place = home(topic, entity)
+        if (record[4] < last or record[3] != place) and not noted:
+            noted = True
+            note(topic, entity)
+        if record[3] != place:
+            astray.append(record)
+            continue
+        last = record[4]
+        yield record
+    yield from astray
+
+
+def out_of_order_records(
+    found: Iterable[FoundRecord], home: PartitionFor
+) -> Iterator[tuple[FoundRecord, str]]:
+    """Records that break the order of their entity, and how; those marked late are no surprise.
+
+    Args:
+        found: sorted by (topic, persistence id, partition, offset).
+    """
+    entity: tuple[int, bytes] | None = None
+    place = head = 0
+    for record in found:
+        if record[:2] != entity:
+            entity, place, head = record[:2], home(*record[:2]), -(2**63)
+        if record[3] != place:
+            yield record, WRONG_PARTITION
+        elif record[2] < head and not record[5]:
+            yield record, f"behind number {head}"
+        else:
+            head = max(head, record[2])

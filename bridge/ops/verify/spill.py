@@ -1,0 +1,215 @@
+"""Sorting on disk: a temporary SQLite database, since journals do not fit into memory."""
+
+import sqlite3
+from collections.abc import Iterable, Iterator
+from typing import Any, Self
+
+from bridge.errors import UnavailableError
+from bridge.journals.ports.verify import Numbers
+from bridge.ops.verify.merge import ExpectedRecord, FoundRecord
+
+__all__ = ["SeenEntities", "Spill", "TempDatabase"]
+
+CACHE_KIB = 16_384
+"""Memory for pages, and for each sort before it goes to disk."""
+
+_PRAGMAS = """
+PRAGMA journal_mode = OFF;
+PRAGMA synchronous = OFF;
+PRAGMA locking_mode = EXCLUSIVE;
+PRAGMA temp_store = FILE;
+"""
+_TABLES = """
+CREATE TABLE expected (
+  topic INTEGER, pid BLOB, seq INTEGER, state INTEGER, gone INTEGER,
+  payload INTEGER, type INTEGER, time INTEGER, rounded INTEGER, rows INTEGER);
+CREATE TABLE found (
+  topic INTEGER, pid BLOB, seq INTEGER, part INTEGER, off INTEGER, late INTEGER,
+  payload INTEGER, type INTEGER, time INTEGER);
+CREATE TABLE unrouted (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
+CREATE TABLE unexplained AS SELECT * FROM found;
+CREATE TABLE set_aside (
+  topic INTEGER, part INTEGER, off INTEGER, PRIMARY KEY (topic, part, off)) WITHOUT ROWID;
+CREATE TABLE disordered (topic INTEGER, pid BLOB, PRIMARY KEY (topic, pid)) WITHOUT ROWID;
+CREATE TABLE doubtful AS SELECT * FROM expected;
+CREATE TABLE purged (
+  pid BLOB, first INTEGER, last INTEGER, PRIMARY KEY (pid, first, last)) WITHOUT ROWID;
+CREATE TABLE kept (pid BLOB PRIMARY KEY, kept_from INTEGER) WITHOUT ROWID;
+"""
+
+_EXPECTED = """
+SELECT topic, pid, seq, min(state), min(gone), max(payload), max(type), max(time), max(rounded),
+       sum(rows)
+FROM expected GROUP BY topic, pid, seq ORDER BY topic, pid, seq
+"""
+_FOUND = "SELECT * FROM found ORDER BY topic, pid, seq, part, off"
+_DISORDERED = """
+SELECT f.* FROM found AS f CROSS JOIN disordered USING (topic, pid)
+WHERE NOT EXISTS (
+  SELECT 1 FROM set_aside AS s WHERE s.topic = f.topic AND s.part = f.part AND s.off = f.off)
+ORDER BY topic, pid, part, off
+"""
+_UNEXPLAINED = """
+SELECT u.*, coalesce(u.seq < kept.kept_from, 0) OR EXISTS (
+  SELECT 1 FROM purged WHERE purged.pid = u.pid AND u.seq BETWEEN purged.first AND purged.last),
+  EXISTS (SELECT 1 FROM unrouted WHERE unrouted.pid = u.pid AND unrouted.seq = u.seq)
+FROM unexplained AS u LEFT JOIN kept USING (pid)
+ORDER BY u.topic, u.pid, u.seq, u.part, u.off
+"""
+_EXPECTED_VALUES = ", ".join("?" * len(ExpectedRecord._fields))
+_FOUND_VALUES = ", ".join("?" * len(FoundRecord._fields))
+
+
+class TempDatabase:
+    """A temporary SQLite database, used by one thread at a time.
+
+    Args:
+        tables: the statements that make its tables.
+
+    Raises:
+        UnavailableError: the folder for temporary files cannot take it.
+    """
+
+    def __init__(self, tables: str) -> None:
+        # Without a name: SQLite takes a file that nobody else sees, and that a crash removes, too.
+        self._db = sqlite3.connect(
+            "", isolation_level=None, cached_statements=16, check_same_thread=False
+        )
+        self._db.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
+        self._db.executescript(_PRAGMAS + tables)
+        self._db.execute("BEGIN")
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Remove it."""
+        self._db.close()
+
+    def _rows(self, statement: str, values: tuple[object, ...] = ()) -> list[tuple[Any, ...]]:
+        """All rows of a statement that gives few."""
+        try:
+            return self._db.execute(statement, values).fetchall()
+        except sqlite3.OperationalError as e:
+            raise self._full(e) from e
+
+    def _insert(self, statement: str, rows: Iterable[tuple[object, ...]]) -> None:
+        try:
+            self._db.executemany(statement, rows)
+        except sqlite3.OperationalError as e:
+            raise self._full(e) from e
+
+    def _select(self, statement: str) -> Iterator[tuple[Any, ...]]:
+        try:
+            yield from self._db.execute(statement)
+        except sqlite3.OperationalError as e:
+            raise self._full(e) from e
+
+    def _full(self, error: sqlite3.OperationalError) -> UnavailableError:
+        return UnavailableError(
+            f"cannot write temporary files: {error}",
+            "make room, or set TMPDIR to a folder with about 150 bytes of room for each record and "
+            "for each row",
+            code="local-disk",
+        )
+
+
+class Spill(TempDatabase):
+    """Everything that is compared, on disk until it is closed."""
+
+    def __init__(self) -> None:
+        super().__init__(_TABLES)
+
+    def add_expected(self, entries: Iterable[ExpectedRecord]) -> None:
+        """Store what should be in the topics."""
+        self._insert(f"INSERT INTO expected VALUES ({_EXPECTED_VALUES})", entries)
+
+    def add_found(self, records: Iterable[FoundRecord]) -> None:
+        """Store what is in the topics."""
+        self._insert(f"INSERT INTO found VALUES ({_FOUND_VALUES})", records)
+
+    def add_record(self, record: FoundRecord) -> None:
+        """Store one record that is in the topics."""
+        self.add_found([record])
+
+    def add_unexplained(self, record: FoundRecord) -> None:
+        """Store a record that no row explains."""
+        self._insert(f"INSERT INTO unexplained VALUES ({_FOUND_VALUES})", [record])
+
+    def add_unrouted(self, entry: ExpectedRecord) -> None:
+        """Store an event whose tags are unknown: it explains a record in any topic."""
+        self._insert("INSERT OR IGNORE INTO unrouted VALUES (?, ?)", [entry[1:3]])
+
+    def has_record(self, persistence_id: bytes, sequence_nr: int) -> bool:
+        """Return whether any topic has a record of the event; the first call builds an index."""
+        self._rows("CREATE INDEX IF NOT EXISTS found_by_event ON found (pid, seq)")
+        key = (persistence_id, sequence_nr)
+        return bool(self._rows("SELECT 1 FROM found WHERE pid = ? AND seq = ? LIMIT 1", key))
+
+    def add_kept(self, kept: Iterable[tuple[bytes, int]]) -> None:
+        """Store from which number on entities have kept their events."""
+        self._insert("INSERT OR REPLACE INTO kept VALUES (?, ?)", kept)
+
+    def add_purged(self, events: Iterable[Numbers]) -> None:
+        """Store events that explain a record although there is no row for it."""
+        self._insert("INSERT OR IGNORE INTO purged VALUES (?, ?, ?)", events)
+
+    def add_unconfirmed(self, entry: ExpectedRecord) -> None:
+        """Store what should be in a topic, if only behind the end that was read."""
+        self._insert(f"INSERT INTO doubtful VALUES ({_EXPECTED_VALUES})", [entry])
+
+    def add_disordered(self, topic: int, persistence_id: bytes) -> None:
+        """Store that an entity's records in a topic may not be in order."""
+        self._insert("INSERT INTO disordered VALUES (?, ?)", [(topic, persistence_id)])
+
+    def set_aside(self, record: FoundRecord) -> None:
+        """Leave a record out of `disordered`: it is wrong in another way already."""
+        key = (record.topic, record.partition, record.offset)
+        self._insert("INSERT OR IGNORE INTO set_aside VALUES (?, ?, ?)", [key])
+
+    def unexplained_entities(self) -> Iterator[bytes]:
+        """The entities of records that no row explains."""
+        for (pid,) in self._select("SELECT DISTINCT pid FROM unexplained"):
+            yield pid
+
+    def doubtful(self) -> Iterator[ExpectedRecord]:
+        """What `add_unconfirmed` has stored."""
+        return map(ExpectedRecord._make, self._select("SELECT * FROM doubtful"))
+
+    def expected(self) -> Iterator[ExpectedRecord]:
+        """What should be in the topics, sorted by key, each key once."""
+        return map(ExpectedRecord._make, self._select(_EXPECTED))
+
+    def found(self) -> Iterator[FoundRecord]:
+        """What is in the topics, sorted by key."""
+        return map(FoundRecord._make, self._select(_FOUND))
+
+    def disordered(self) -> Iterator[FoundRecord]:
+        """Records of the entities that may not be in order, as they stand in their partition.
+
+        Without those that were set aside.
+        """
+        return map(FoundRecord._make, self._select(_DISORDERED))
+
+    def unexplained(self) -> Iterator[tuple[FoundRecord, bool, bool]]:
+        """Return records without a row for their topic, and two possible reasons for each.
+
+        The entity's owner has deleted up to there; the row's tags are unknown.
+        """
+        for *record, compacted, unrouted in self._select(_UNEXPLAINED):
+            yield FoundRecord._make(record), bool(compacted), bool(unrouted)
+
+
+class SeenEntities(TempDatabase):
+    """A set of persistence ids on disk."""
+
+    def __init__(self) -> None:
+        super().__init__("CREATE TABLE seen (pid BLOB PRIMARY KEY) WITHOUT ROWID;")
+
+    def distinct(self, entities: Iterable[bytes]) -> Iterator[bytes]:
+        """Return each of the ids once."""
+        self._insert("INSERT OR IGNORE INTO seen VALUES (?)", ((pid,) for pid in entities))
+        return (pid for (pid,) in self._select("SELECT pid FROM seen"))

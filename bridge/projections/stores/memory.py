@@ -1,0 +1,156 @@
+"""A read model in memory, for tests of handlers; a full member of the contract."""
+
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from copy import copy
+from dataclasses import replace
+from typing import Any
+
+from bridge.core.projection.offsets import (
+    AppliedEvents,
+    EntityKey,
+    IncomingEvent,
+    PartitionKey,
+    PartitionOwnership,
+    StoredOffset,
+    eviction_offset,
+)
+from bridge.projections.stores.base import ClaimLostError
+
+__all__ = ["MemoryStore"]
+
+_CONTAINERS = (dict, list, set)
+
+_Sightings = dict[tuple[str, str, EntityKey, int], tuple[int, int]]
+
+
+class MemoryStore:
+    """Offsets and a read model that live as long as this object.
+
+    A handler's transaction is a dictionary: a copy of `rows`, and of the dictionaries, lists and
+    sets in it. Its changes reach `rows` at the commit; other partitions may commit meanwhile.
+
+    Attributes:
+        rows: the read model as committed.
+    """
+
+    def __init__(self) -> None:
+        self.rows: dict[Any, Any] = {}
+        self._offsets: dict[PartitionKey, StoredOffset] = {}
+        self._late: _Sightings = {}
+        self._heads: dict[tuple[str, str, EntityKey], tuple[int, int, int]] = {}
+
+    async def open(self) -> None:
+        """Nothing is to be done."""
+
+    async def close(self) -> None:
+        """Everything is kept."""
+
+    async def stored(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
+        """All offsets of a projection by topic and partition."""
+        return {
+            (key.topic, key.partition): stored
+            for key, stored in self._offsets.items()
+            if key.projection == projection
+        }
+
+    async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
+        """Take a partition over."""
+        found = self._offsets.get(key) or StoredOffset(0, initial, topic_id, None)
+        stored = self._offsets[key] = replace(found, epoch=found.epoch + 1)
+        return PartitionOwnership(
+            key, stored.epoch, stored.next_offset, stored.topic_id, stored.leader_epoch
+        )
+
+    async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
+        """What was applied of these entities from the partition's topic."""
+        wanted = set(entities)
+        heads = {
+            entity: self._heads[key.projection, key.topic, entity][0]
+            for entity in wanted
+            if (key.projection, key.topic, entity) in self._heads
+        }
+        late = [
+            (entity, number)
+            for projection, topic, entity, number in self._late
+            if (projection, topic) == key[:2] and entity in wanted
+        ]
+        return AppliedEvents(heads, late)
+
+    @asynccontextmanager
+    async def advance(
+        self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
+    ) -> AsyncIterator[dict[Any, Any]]:
+        """A transaction that moves the offset to `to`."""
+        self._require(claim)
+        before = dict(self.rows)
+        rows = _copied(before)
+        yield rows
+        self._require(claim)  # there is no lock that would have kept others away
+        stored = self._offsets[claim.key]
+        self._offsets[claim.key] = replace(stored, next_offset=to, leader_epoch=claim.leader_epoch)
+        self._write(before, rows)
+        self._remember(claim, to, seen)
+
+    async def call_plain(
+        self, tx: dict[Any, Any], function: Callable[[dict[Any, Any]], object]
+    ) -> None:
+        """Call a plain function with the same dictionary."""
+        function(tx)
+
+    def is_gone(self, error: BaseException) -> bool:  # noqa: ARG002 - there is no connection
+        """Memory is never gone."""
+        return False
+
+    def _require(self, claim: PartitionOwnership) -> None:
+        stored = self._offsets.get(claim.key)
+        if stored is None or (stored.epoch, stored.next_offset, stored.topic_id) != (
+            claim.epoch,
+            claim.next_offset,
+            claim.topic_id,
+        ):
+            raise ClaimLostError
+
+    def _write(self, before: Mapping[Any, Any], after: Mapping[Any, Any]) -> None:
+        for key in before.keys() - after.keys():
+            self.rows.pop(key, None)
+        changed = {k: v for k, v in after.items() if k not in before or _differs(before[k], v)}
+        self.rows.update(changed)
+
+    def _remember(self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]) -> None:
+        projection, topic, partition = claim.key
+        for event in seen:
+            place = (partition, event.offset)
+            if event.late:
+                self._late[projection, topic, event.key, event.sequence_nr] = place
+            else:
+                self._heads[projection, topic, event.key] = (event.sequence_nr, *place)
+        limit = eviction_offset(claim.next_offset, to)
+        if limit is None:
+            return
+        kept = {
+            k: v
+            for k, v in self._late.items()
+            if k[:2] != claim.key[:2] or v[0] != partition or v[1] >= limit
+        }
+        self._late = kept
+        self._heads = {
+            k: v
+            for k, v in self._heads.items()
+            if k[:2] != claim.key[:2] or v[1] != partition or v[2] >= limit
+        }
+
+
+def _copied(value: Any) -> Any:
+    """Copy nested containers, so that a rollback also undoes changes inside them."""
+    if not isinstance(value, _CONTAINERS):
+        return value
+    duplicate = copy(value)
+    if not isinstance(duplicate, set):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            duplicate[key] = _copied(item)
+    return duplicate
+
+
+def _differs(before: object, after: object) -> bool:
+    return before != after if isinstance(before, _CONTAINERS) else before is not after

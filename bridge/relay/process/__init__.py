@@ -1,0 +1,1 @@
+"""One relay process: group membership, shard tasks, standby state and outbox purging."""

@@ -1,0 +1,108 @@
+"""A journal that ends somewhere: what became visible later is not there."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from bridge.core.gaps import late_rows
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.positions import (
+    BinlogPosition,
+    GapsPosition,
+    Position,
+    SequencePosition,
+    WalPosition,
+    WatermarkPosition,
+    WindowPosition,
+    progress_key,
+)
+from bridge.core.model.rows import JournalRow, Page
+from bridge.core.relay.effects import Attached
+from bridge.errors import OperatorError
+from bridge.journals.ports.journal import JournalReader
+
+__all__ = ["BoundedJournal"]
+
+
+class BoundedJournal:
+    """See :class:`bridge.journals.ports.journal.JournalReader`; its pages end at `until`, a place
+    between windows.
+
+    It brings the shards of a journal, which stand at different places, to the same one.
+    """
+
+    def __init__(self, journal: JournalReader, until: Position) -> None:
+        self._journal = journal
+        self._until = until
+
+    def attach(self, cursor: Cursor | None) -> Attached:
+        """See the protocol."""
+        return self._journal.attach(cursor)
+
+    def read(self, position: Position, *, settle: bool) -> Page:
+        """See the protocol."""
+        if position == self._until:
+            return Page((), position, position, drained=True)
+        match position, self._until:
+            case WindowPosition(), WindowPosition(old=end):
+                window = position if position.new else WindowPosition(position.old, end)
+                return self._without_end(self._journal.read(window, settle=settle))
+            case SequencePosition(), SequencePosition(after=last):
+                return _up_to(self._journal.read(position, settle=settle), last)
+            case ((BinlogPosition() | WalPosition()), (BinlogPosition() | WalPosition()) as until):
+                return _taken_at(self._journal.read(position, settle=settle), until)
+            case GapsPosition(), GapsPosition() as until:
+                return self._read_taken(position, until, settle)
+            case WatermarkPosition(), WatermarkPosition() as until:
+                return Page((), until, until, drained=True)  # heads say what is published
+        raise OperatorError(
+            f"the shard stands at {position}, and is to go up to {self._until}",
+            "let the relays finish the history first: see `bridge status`",
+            code="command-refused",
+        )
+
+    def read_entity(
+        self, persistence_id: str, first: int, last: int
+    ) -> tuple[Sequence[JournalRow], bool]:
+        """See the protocol."""
+        return self._journal.read_entity(persistence_id, first, last)
+
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
+        """See the protocol."""
+        return self._journal.renew_witness(committed)
+
+    def interrupt(self) -> None:
+        """See the protocol."""
+        self._journal.interrupt()
+
+    def close(self) -> None:
+        """See the protocol."""
+        self._journal.close()
+
+    def _without_end(self, page: Page) -> Page:
+        return replace(page, drained=page.end == self._until)
+
+    def _read_taken(self, position: GapsPosition, until: GapsPosition, settle: bool) -> Page:
+        """Rows that are taken at `until` and are not yet at `position`, and no others."""
+        highest = until.highest
+        wanted = position.left_out(highest) - until.left_out(highest)
+        page = self._journal.read(GapsPosition(highest, wanted), settle=settle)
+        rows = [row for row in page.rows if int(row.place[0]) <= highest]
+        here = GapsPosition(highest, wanted | until.missing, until.retired)
+        done = page.drained or len(rows) < len(page.rows)
+        end = until if done else here.having_taken([int(row.place[0]) for row in rows])
+        late = late_rows(position, rows)
+        return Page(rows, replace(here, page_end=end), end, done, late, page.stalled)
+
+
+def _taken_at(page: Page, until: BinlogPosition | WalPosition) -> Page:
+    if progress_key(page.end) < progress_key(until):
+        return replace(page, drained=False)
+    rows = [row for row in page.rows if until.took(row.place)]
+    return replace(page, rows=rows, end=until, drained=True)
+
+
+def _up_to(page: Page, last: int) -> Page:
+    rows = [row for row in page.rows if int(row.place[0]) <= last]
+    if len(rows) == len(page.rows) and not page.drained:
+        return page
+    return replace(page, rows=rows, end=SequencePosition(last), drained=True)

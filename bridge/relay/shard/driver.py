@@ -1,0 +1,293 @@
+"""Effect → adapter → outcome: the loop around the machine."""
+
+from collections import deque
+from dataclasses import replace
+from functools import partial
+
+import structlog
+
+from bridge.core.model.positions import BackfillPosition, BinlogPosition
+from bridge.core.relay.effects import (
+    Attached,
+    AttachJournal,
+    CheckTopics,
+    Effect,
+    Failed,
+    Outcome,
+    PageRead,
+    Publish,
+    Published,
+    ReaderEffect,
+    ReadPage,
+    ReadParked,
+    RenewWitness,
+    Stop,
+    Verdict,
+    WaitUntil,
+)
+from bridge.core.relay.machine import Phase, RelayMachine
+from bridge.envelope.records import OutboundRecord
+from bridge.errors import BridgeError, UnavailableError
+from bridge.kafka.acl.errors import is_acl_missing_at_start
+from bridge.relay.shard.observer import CommitReport, ShardObserver, ShardReport
+from bridge.relay.shard.publisher import ShardPublisher
+from bridge.relay.shard.reader import ShardReader
+from bridge.relay.shard.reader_thread import ReaderThread
+from bridge.relay.shard.runtime import Inbox, Runtime
+
+__all__ = ["RelayDriver"]
+
+_log = structlog.get_logger("bridge.relay")
+
+FENCED_ALARM = 3
+"""Fencings within a minute that are worth an alarm: two relays are probably at it."""
+
+MINUTE_MS = 60_000
+
+_WORKING = ShardReport(claimed=True, proven=True)
+
+Worker = ReaderThread[ReaderEffect, Outcome[OutboundRecord]]
+Message = tuple[ReaderEffect, Outcome[OutboundRecord] | BaseException] | tuple[()]
+"""An effect and its outcome; nothing: look whether to stop."""
+
+
+class RelayDriver:
+    """Runs one shard: the machine and the publisher lane here, the journal lane on a thread.
+
+    Args:
+        runtime: its clock is the machine's clock.
+        shard: its number, for logs and the observer.
+
+    Attributes:
+        report: its state; replaced as a whole, so any thread may read it.
+        released: whether its producer is gone, at its end.
+        detached_at_ms: since when the journal cannot be reached; None: it can be.
+    """
+
+    def __init__(
+        self,
+        machine: RelayMachine[OutboundRecord],
+        journal_lane: ShardReader,
+        publisher_lane: ShardPublisher,
+        runtime: Runtime,
+        shard: int = 0,
+        observer: ShardObserver | None = None,
+    ) -> None:
+        self._shard = shard
+        self._observer = observer or ShardObserver()
+        self._log = _log.bind(shard=shard)
+        self.report = ShardReport()
+        self._read_rows = False
+        self._machine = machine
+        self._journal = journal_lane
+        self._publisher = publisher_lane
+        self._runtime = runtime
+        self._clock_ms = runtime.clock_ms
+        self._inbox: Inbox[Message] = runtime.inbox()
+        self._stopping = False
+        self.released = False
+        self._began_ms = self._turn_ms = self._clock_ms()
+        self._worker: Worker | None = None
+        self.detached_at_ms: float | None = None
+        self._reported = self._reported_parkings = (0, 0)
+        self._reported_stall: str | None = None
+        self._fenced_ms: deque[float] = deque(maxlen=FENCED_ALARM)
+
+    def stop(self) -> None:
+        """Ask for a clean end; safe in a signal handler and from any thread."""
+        self._stopping = True
+        self._publisher.hurry()
+        self._inbox.put(())
+
+    @property
+    def progress_ms(self) -> float:
+        """When the slower of its two lanes last got something done, on the machine's clock."""
+        running = self._worker.running if self._worker else None
+        if running is None or _takes_its_time(running[0]):
+            return self._turn_ms
+        return min(self._turn_ms, running[1])
+
+    @property
+    def topics(self) -> list[str]:
+        """Names of the tag topics used so far."""
+        cursor = self._machine.cursor
+        return [topic.name for topic in cursor.topics] if cursor else []
+
+    @property
+    def rows(self) -> int:
+        """Rows committed so far."""
+        return self._machine.stats.rows
+
+    def run(self) -> None:
+        """Relay until stopped, caught up or failed.
+
+        Raises:
+            BridgeError: why it cannot go on.
+        """
+        self._worker = worker = ReaderThread(
+            self._runtime, self._journal.perform, self._deliver, self._journal.interrupt
+        )
+        try:
+            self._loop(worker)
+        finally:
+            # The producer first: it holds the open transaction that readers may be waiting for.
+            self._publisher.publisher.close()
+            self.released = True
+            if worker.end():
+                self._journal.close()
+
+    def _loop(self, worker: Worker) -> None:
+        while True:
+            self._take_outcomes(wait_ms=0)
+            if self._stopping:
+                self._machine.stop()
+            self._turn_ms = self._clock_ms()
+            effect = self._machine.next_effect(self._turn_ms)
+            match effect:
+                case Stop():
+                    if effect.error is not None:
+                        raise effect.error
+                    return
+                case WaitUntil():
+                    self._turn_ms = max(self._turn_ms, effect.at_ms)  # a pause is no stall
+                    self._take_outcomes(wait_ms=effect.at_ms - self._clock_ms())
+                case AttachJournal() | CheckTopics() | ReadPage() | ReadParked() | RenewWitness():
+                    worker.submit(effect)
+                case _:
+                    began_ms = self._clock_ms()
+                    outcome = self._publisher.perform(effect, partial(self._meanwhile, worker))
+                    self._receive(effect, outcome, self._clock_ms() - began_ms)
+
+    def _meanwhile(self, worker: Worker) -> None:
+        self._take_outcomes(wait_ms=0)
+        effect = self._machine.beside(self._clock_ms())
+        if effect is not None:
+            worker.submit(effect)
+
+    def _deliver(
+        self, effect: ReaderEffect, outcome: Outcome[OutboundRecord] | BaseException
+    ) -> None:
+        self._inbox.put((effect, outcome))
+
+    def _take_outcomes(self, wait_ms: float) -> None:
+        """Hand waiting outcomes to the machine; the first may take `wait_ms` to come."""
+        message = self._inbox.get(wait_ms)
+        while message is not None:
+            if message:
+                effect, outcome = message
+                if isinstance(outcome, BaseException):
+                    raise outcome
+                self._receive(effect, outcome)
+            message = self._inbox.get(0)
+
+    def _receive(
+        self, effect: Effect[OutboundRecord], outcome: Outcome[OutboundRecord], took_ms: float = 0.0
+    ) -> None:
+        was_running = self._machine.phase is Phase.RUNNING
+        if isinstance(outcome, Failed):
+            running_s = (self._clock_ms() - self._began_ms) / 1000
+            if is_acl_missing_at_start(outcome.error, running_s, has_worked=self.rows > 0):
+                outcome = Failed(Verdict.STOP, outcome.error)
+        self._machine.receive(effect, outcome, self._clock_ms())
+        if isinstance(effect, AttachJournal):
+            self._note_attachment(isinstance(outcome, Attached))
+        match effect, outcome:
+            case _, Failed():
+                self._log.warning(
+                    "failed", during=type(effect).__name__, verdict=outcome.verdict.name,
+                    code=outcome.error.code, error=outcome.error.what,
+                )  # fmt: skip
+                self._alarm_if_fenced_often(outcome)
+                self._note_failure(outcome.error.detached())
+                publishing = isinstance(effect, Publish)
+                self._observer.failed(self._shard, outcome, in_transaction=publishing)
+            case _, PageRead():
+                self._report_stall()
+                self._read_rows = self._read_rows or bool(outcome.rows)
+                if was_running and not self._read_rows:
+                    self._note_success()
+            case _, Attached():
+                self._log.info("attached", position=str(outcome.position))
+            case Publish(), Published():
+                self._observer.committed(self._commit_of(effect, outcome, took_ms))
+                self._report_dropped()
+                self._report_parked()
+                if was_running:
+                    self._note_success()
+                else:  # the claim succeeds even where every tag topic refuses
+                    self.report = replace(self.report, claimed=True)
+            case _:
+                pass
+
+    def _commit_of(
+        self, effect: Publish[OutboundRecord], outcome: Published, took_ms: float
+    ) -> CommitReport:
+        intake = self._machine.intake
+        return CommitReport(
+            effect.cursor,
+            outcome.cursor,
+            effect.batch.steps[: outcome.steps],
+            took_ms,
+            duplicates=intake.duplicates_dropped - self._reported[0],
+            dead_letters=intake.parkings[0] - self._reported_parkings[0],
+            parked=intake.parked,
+            may_be_late=bool(intake.late or intake.parkings[1]),  # a released event can be late
+        )
+
+    def _note_failure(self, error: BridgeError) -> None:
+        self._read_rows = False
+        self.report = replace(self.report, error=error)
+
+    def _note_success(self) -> None:
+        """The whole path works: rows were committed, or a poll found nothing to commit."""
+        if self._reported_stall is not None:
+            return
+        if self.report.error is not None:
+            self._log.info("recovered")
+        self.report = _WORKING
+
+    def _note_attachment(self, attached: bool) -> None:
+        if attached:
+            self.detached_at_ms = None
+        elif self.detached_at_ms is None:
+            self.detached_at_ms = self._clock_ms()
+
+    def _report_dropped(self) -> None:
+        dropped, late = self._machine.intake.duplicates_dropped, self._machine.intake.late
+        if (dropped, late) != self._reported:
+            self._log.warning("rows_out_of_the_ordinary", duplicates_dropped=dropped, late=late)
+            self._reported = (dropped, late)
+
+    def _report_stall(self) -> None:
+        stalled = self._machine.stats.stalled
+        if stalled != self._reported_stall:
+            self._reported_stall = stalled
+            if stalled is None:
+                self._log.info("journal_read_again")
+            else:
+                self._log.error("journal_stalled", why=stalled)
+                hint = "end the open transactions that `bridge status` names"
+                self._note_failure(UnavailableError(stalled, hint, code="journal-stalled"))
+
+    def _report_parked(self) -> None:
+        intake = self._machine.intake
+        if intake.parkings != self._reported_parkings:
+            parked, released = self._reported_parkings = intake.parkings
+            self._log.warning(
+                "parked", events=parked, releases=released, entities_waiting=len(intake.parked)
+            )
+
+    def _alarm_if_fenced_often(self, failure: Failed) -> None:
+        if failure.verdict is not Verdict.FENCED:
+            return
+        now_ms = self._clock_ms()
+        self._fenced_ms.append(now_ms)
+        if len(self._fenced_ms) == FENCED_ALARM and now_ms - self._fenced_ms[0] <= MINUTE_MS:
+            self._log.error("fenced_repeatedly", times=FENCED_ALARM, within_s=MINUTE_MS // 1000)
+
+
+def _takes_its_time(effect: ReaderEffect) -> bool:
+    """No limit fits a history's sorting, the recall of all heads, a binary log's transactions."""
+    if isinstance(effect, ReadPage):
+        return isinstance(effect.position, BackfillPosition | BinlogPosition)
+    return isinstance(effect, AttachJournal)

@@ -1,0 +1,199 @@
+"""The journal lane of the relay's machine: reads, keeps what belongs to the shard, encodes."""
+
+from collections.abc import Sequence
+
+from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
+from bridge.core.model.parking import ReleaseRequest
+from bridge.core.model.rows import JournalRow
+from bridge.core.model.sharding import Shard
+from bridge.core.relay.batching import EncodedRow
+from bridge.core.relay.effects import (
+    Attached,
+    AttachJournal,
+    CheckTopics,
+    Failed,
+    Outcome,
+    PageRead,
+    ParkedRead,
+    ReaderEffect,
+    ReadPage,
+    ReadParked,
+    RenewWitness,
+    TopicsMatch,
+    Verdict,
+    WitnessRenewed,
+)
+from bridge.envelope.dead_letters import ParkingRecords
+from bridge.envelope.records import OutboundRecord, RowEncoder
+from bridge.envelope.routing import require_same_routing
+from bridge.errors import BridgeError, OperatorError, UnavailableError
+from bridge.journals.ports.journal import JournalReader
+from bridge.journals.shared.restore_digests import require_last_events
+from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
+from bridge.relay.shard.ports import ParkedStore, RowFilter, SiblingCursors, failed
+from bridge.relay.shard.runtime import Runtime
+from bridge.relay.shard.topic_catalog import TopicCatalog
+
+__all__ = ["ShardReader"]
+
+
+class ShardReader:
+    """Reads and encodes; used by one thread at a time.
+
+    Args:
+        sieve: holds back what the topics have already; None: the cursor says what that is.
+        heads: the topic of published heads, where the journal's ordering needs one.
+        routing: as configured; None: it is not compared with the cursor's.
+    """
+
+    def __init__(
+        self,
+        journal: JournalReader,
+        encoder: RowEncoder,
+        catalog: TopicCatalog,
+        parking: ParkingRecords,
+        parked: ParkedStore,
+        siblings: SiblingCursors,
+        shard: Shard,
+        left_open: HangingTransactionDetector,
+        batch_bytes: int,
+        runtime: Runtime,
+        sieve: RowFilter | None = None,
+        heads: TopicIdentity | None = None,
+        routing: Routing | None = None,
+    ) -> None:
+        self._routing = routing
+        self._journal = journal
+        self._encoder = encoder
+        self._catalog = catalog
+        self._parking = parking
+        self._parked = parked
+        self._siblings = siblings
+        self._shard = shard
+        self._left_open = left_open
+        self._batch_bytes = batch_bytes
+        self._wall_ms = runtime.wall_ms
+        self._sieve = sieve
+        self._heads = [] if heads is None else [heads]
+
+    def perform(self, effect: ReaderEffect) -> Outcome[OutboundRecord]:
+        """Carry out one effect of the journal lane."""
+        try:
+            match effect:
+                case AttachJournal():
+                    return self._attach(effect.cursor)
+                case CheckTopics():
+                    return self._check_topics(effect)
+                case ReadPage():
+                    return self._read(effect)
+                case ReadParked():
+                    return self._read_parked(effect)
+                case RenewWitness():
+                    return WitnessRenewed(self._journal.renew_witness(effect.committed))
+        except BridgeError as e:
+            return failed(e)
+
+    def interrupt(self) -> None:
+        """Make the effect that is being performed fail soon."""
+        self._journal.interrupt()
+
+    def close(self) -> None:
+        """Release the journal."""
+        self._journal.close()
+
+    def _attach(self, cursor: Cursor | None) -> Attached:
+        self._catalog.forget()
+        if cursor is None:
+            self._require_past_of_siblings()
+            return self._journal.attach(None)
+        if self._routing is not None:
+            require_same_routing(cursor, self._routing)
+        attached = self._journal.attach(cursor)
+        require_last_events(self._journal, cursor, attached, self._parked.follow)
+        return attached
+
+    def _require_past_of_siblings(self) -> None:
+        """A database that the other shards refuse, as it was restored, is not begun on either."""
+        sibling = self._siblings.any()
+        while sibling is not None:
+            try:
+                self._journal.attach(sibling)
+                return
+            except OperatorError:
+                # Its relay may have renewed its witness twice since its cursor was read.
+                before, sibling = sibling, self._siblings.any()
+                if sibling is None or sibling.identity == before.identity:
+                    raise
+
+    def _check_topics(self, effect: CheckTopics) -> TopicsMatch | Failed:
+        try:
+            self._parking.learn(self._catalog.check(effect.stored, fresh=effect.fresh))
+        except OperatorError:  # perhaps for records of a shard that has begun since
+            if not self._is_overtaken(effect):
+                raise
+        else:
+            if not self._is_overtaken(effect):
+                if (open_ := self._left_open.found(self._written_to(effect))) is not None:
+                    return Failed(Verdict.NEW_PRODUCER, open_)
+                return TopicsMatch(self._requests(effect))
+        begun = UnavailableError("another shard of the journal has just begun")
+        return Failed(Verdict.NEW_PRODUCER, begun)
+
+    def _written_to(self, effect: CheckTopics) -> tuple[TopicIdentity, ...]:
+        """The cursor's topics and that of parked entities, which every producer writes to once."""
+        return tuple(dict.fromkeys((*effect.stored, self._parking.state_topic)))
+
+    def _requests(self, effect: CheckTopics) -> tuple[ReleaseRequest, ...]:
+        requests = tuple(self._parked.follow().requests.values())
+        if requests:  # who asks for a release has raised a limit, perhaps since they were learnt
+            self._parking.learn(self._catalog.check(effect.stored, fresh=False))
+        return requests
+
+    def _is_overtaken(self, effect: CheckTopics) -> bool:
+        """Whether another shard has begun since this one looked: it has to begin with that one.
+
+        With `start: now` it would leave out what became visible between the two beginnings.
+        """
+        return effect.fresh and self._siblings.any() is not None
+
+    def _read(self, effect: ReadPage) -> PageRead[OutboundRecord]:
+        page = self._journal.read(effect.position, settle=effect.settle)
+        read_at_ms = self._wall_ms()
+        found = page.rows
+        if self._shard.count > 1:
+            owns = self._shard.owns
+            found = [row for row in found if owns(row[0])]
+        rows, topics, batch_bytes = self._encode(found, read_at_ms)
+        if self._sieve is not None:
+            rows = self._sieve.sift(rows)
+        return PageRead(
+            rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
+            passed=len(page.rows) - len(rows), late=page.late, stalled=page.stalled,
+            rests=page.rests, checkpoint=page.checkpoint, pending=page.pending,
+            blocked=page.blocked,
+        )  # fmt: skip
+
+    def _read_parked(self, effect: ReadParked) -> ParkedRead[OutboundRecord]:
+        entity = effect.entity
+        found: Sequence[JournalRow] = ()
+        more, problem = False, None
+        try:
+            found, more = self._journal.read_entity(
+                entity.persistence_id, entity.first, entity.last
+            )
+        except OperatorError as e:  # it stays parked: that is no reason to stop everybody else
+            problem = e.what
+        rows, topics, batch_bytes = self._encode(found, self._wall_ms())
+        return ParkedRead(rows, more, problem, topics, batch_bytes)
+
+    def _encode(
+        self, found: Sequence[JournalRow], now_ms: int
+    ) -> tuple[list[EncodedRow[OutboundRecord]], list[TopicIdentity], int]:
+        """Rows encoded, identities of their topics, most bytes of a batch that all topics take."""
+        lists = self._encoder.topic_lists(found)
+        topics = self._catalog.usable_together(lists)
+        names = {name for names in lists for name in names}
+        limits = [f.max_message_bytes for n in names if not isinstance(f := topics[n], str)]
+        rows = self._encoder.encode(found, topics, now_ms)
+        smallest = min([self._batch_bytes, self._parking.batch_bytes, *limits])
+        return rows, [*self._catalog.identities(names), *self._heads], smallest

@@ -1,0 +1,140 @@
+"""What the relay knows of its tag topics: created when first needed, compared ever after."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Protocol
+
+from bridge.core.model.cursor import TopicIdentity
+from bridge.envelope.records import TopicFacts
+from bridge.envelope.topic_names import TopicNames
+from bridge.errors import OperatorError, SetupError
+from bridge.kafka.admin.topic_identity import require_empty_topics, require_same_topic
+from bridge.kafka.admin.topic_requirements import (
+    require_compacted,
+    require_not_compacted,
+    uneven_partitions,
+)
+
+__all__ = ["TopicAdmin", "TopicCatalog"]
+
+_CONNECTION_REFUSED = ("kafka-login", "kafka-tls", "kafka-host", "kafka-protocol")
+
+
+class TopicAdmin(Protocol):
+    """The port to the brokers' topics; raises errors of :mod:`bridge.errors`."""
+
+    def ensure(self, names: Iterable[str]) -> Mapping[str, TopicFacts]:
+        """Facts of the topics; missing ones are created first."""
+
+    def facts(self, names: Iterable[str]) -> Mapping[str, TopicFacts]:
+        """Facts of those topics that exist."""
+
+    def existing(self) -> Sequence[str]:
+        """Names of all topics."""
+
+    def first_with_records(self, names: Iterable[str]) -> str | None:
+        """A topic among these that holds, or once held, a record."""
+
+
+class TopicCatalog:
+    """Facts of the tag topics of one journal.
+
+    Args:
+        names: which topics the journal's tags go to.
+        internal_prefix: what names of internal topics begin with.
+        shards: of the journal; they have to divide the partitions of every topic, or two of them
+            would write to one partition.
+        max_topics: how many tag topics there may be; events of a tag beyond it cannot be sent.
+        compacted: internal topics whose cleanup policy is watched.
+    """
+
+    def __init__(
+        self,
+        admin: TopicAdmin,
+        names: TopicNames,
+        internal_prefix: str,
+        max_topics: int,
+        shards: int = 1,
+        compacted: Sequence[str] = (),
+    ) -> None:
+        self._compacted = compacted
+        self._admin = admin
+        self._names = names
+        self._internal_prefix = internal_prefix
+        self._max_topics = max_topics
+        self._shards = shards
+        self._facts: dict[str, TopicFacts] = {}
+
+    def usable_together(self, lists: Iterable[Sequence[str]]) -> Mapping[str, TopicFacts | str]:
+        """Like `usable`, but create no topic of a list unless `max_topics` leaves room for all.
+
+        An event is sent to all its topics or to none, so it must not use up the others' room.
+        """
+        refused: dict[str, TopicFacts | str] = {}
+        for names in lists:
+            missing = {name for name in names if name not in self._facts}
+            if len(missing) > self._max_topics - len(self._facts):
+                refused |= {name: self._over_limit(name) for name in missing}
+            elif missing:
+                found = self.usable(missing)
+                refused |= {name: found[name] for name in missing if name not in self._facts}
+        return {**refused, **self._facts} if refused else self._facts
+
+    def _over_limit(self, name: str) -> str:
+        return f"topic {name} would exceed topics.max_topics={self._max_topics}"
+
+    def usable(self, wanted: Iterable[str]) -> Mapping[str, TopicFacts | str]:
+        """Facts of each topic, or why it cannot be used; a compacted one is a `SetupError`."""
+        missing = sorted(set(wanted) - self._facts.keys())
+        if not missing:
+            return self._facts
+        room = max(0, self._max_topics - len(self._facts))
+        refused: dict[str, TopicFacts | str] = {n: self._over_limit(n) for n in missing[room:]}
+        for name in missing[:room]:
+            if other := self._names.other_owner(name):
+                refused[name] = f"topic {name} belongs to journal {other}"
+                continue
+            try:
+                facts = self._admin.ensure([name])[name]
+            except (SetupError, OperatorError) as e:
+                if e.code in _CONNECTION_REFUSED:
+                    raise  # no fault of this topic, so its entities must not be parked
+                refused[name] = f"topic {name} cannot be made: {e.what}"
+            else:
+                require_not_compacted(facts)
+                if problem := uneven_partitions(facts, self._shards):
+                    refused[name] = problem
+                else:
+                    self._facts[name] = facts
+        return {**self._facts, **refused} if refused else self._facts
+
+    def forget(self) -> None:
+        """Learn all facts anew: a topic may have vanished before a cursor ever named it."""
+        self._facts.clear()
+
+    def identities(self, names: Iterable[str]) -> list[TopicIdentity]:
+        """Identities of known topics."""
+        found = (self._facts.get(name) for name in names)
+        return [TopicIdentity(f.name, f.topic_id, f.partitions) for f in found if f is not None]
+
+    def check(self, stored: Sequence[TopicIdentity], *, fresh: bool) -> Mapping[str, TopicFacts]:
+        """Compare topics with what they were at first use, and learn their limits anew.
+
+        The result holds the facts of those topics, internal ones included.
+
+        Raises:
+            OperatorError: a topic was deleted, made anew or got partitions; or, for a relay without
+                a cursor, a tag topic holds records already.
+            SetupError: a topic's cleanup policy would lose records.
+        """
+        found = self._admin.facts(dict.fromkeys([*(t.name for t in stored), *self._compacted]))
+        for topic in stored:
+            require_same_topic(topic, found.get(topic.name))
+        for name, facts in found.items():
+            if name in self._compacted:
+                require_compacted(facts)
+            elif not name.startswith(self._internal_prefix) and self._names.routes_to(name):
+                require_not_compacted(facts)
+                self._facts[name] = facts
+        if fresh:
+            require_empty_topics(self._admin, self._names, self._internal_prefix)
+        return found

@@ -1,0 +1,305 @@
+"""The relays of a journal's shards, wired from the configuration."""
+
+from contextlib import closing
+from dataclasses import dataclass, replace
+
+from bridge.config import Config, Journal
+from bridge.core.model.cursor import Resharding
+from bridge.core.model.positions import Position
+from bridge.core.model.sharding import Shard
+from bridge.core.relay.batching import BatchLimits
+from bridge.core.relay.machine import RelayMachine, RelaySettings
+from bridge.envelope.dead_letters import ParkingRecords
+from bridge.envelope.published_heads import HeadRecords
+from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
+from bridge.journals.registry import open_health, open_journal
+from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
+from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.consume.membership import GroupMembership
+from bridge.kafka.factory import (
+    cursor_store,
+    parked_store,
+    published_heads,
+    routing_of,
+    topic_names,
+)
+from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.kafka.state.cursors import KafkaSiblings
+from bridge.kafka.state.heads import KafkaHeads
+from bridge.relay.process.standby import ShardClients, Standby
+from bridge.relay.shard.bounded_journal import BoundedJournal
+from bridge.relay.shard.driver import RelayDriver
+from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
+from bridge.relay.shard.internal_topics import ensure_heads_topic, ensure_internal_topics
+from bridge.relay.shard.observer import ShardObserver
+from bridge.relay.shard.ports import RowFilter
+from bridge.relay.shard.publisher import ShardPublisher
+from bridge.relay.shard.reader import ShardReader
+from bridge.relay.shard.runtime import Inbox, Runtime
+from bridge.relay.shard.topic_catalog import TopicCatalog
+from bridge.relay.shard.transaction_recovery import TransactionRecovery
+
+__all__ = ["BATCH_BYTES", "KafkaShardFactory", "ReshardingStep", "publisher_of"]
+
+BATCH_BYTES = 1_048_588
+"""Kafka's default ``max.message.bytes``; smaller limits of topics are learned as they are used."""
+
+_PROBE_WAIT_MS = 1_000.0
+
+_LOG_COMMIT_MS = 10_000.0
+"""How often a relay commits how far it is in a log that has nothing for it: the log is purged."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReshardingStep:
+    """What a relay does while all cursors are being changed; then it ends.
+
+    Attributes:
+        until: where the journal ends for it; None: where it does.
+        sieve: holds back what the topics have already; None: the cursor says what that is.
+    """
+
+    change: Resharding
+    until: Position | None = None
+    sieve: RowFilter | None = None
+
+
+def publisher_of(config: Config, journal: str, shard: int, brokers: Brokers) -> KafkaPublisher:
+    """The publisher of a shard, not connected: its `open` fences all earlier ones."""
+    name = f"{config.app}--{journal}--{shard}"
+    topic = cursor_topic_name(config.app, journal)
+    return brokers.publisher(brokers.settings, name, topic, shard, name.encode())
+
+
+class KafkaShardFactory:
+    """Makes the relays of shards; see :class:`bridge.relay.process.instance.ShardFactory`.
+
+    Args:
+        owner: this process, as cursors name it.
+        membership: of the group that shares out the shards; None: nobody does.
+        shards: how many there are.
+    """
+
+    def __init__(
+        self,
+        config: Config,
+        journal: str,
+        owner: str,
+        brokers: Brokers,
+        shards: int,
+        runtime: Runtime,
+        *,
+        until_caught_up: bool,
+        membership: GroupMembership | None = None,
+        step: ReshardingStep | None = None,
+        observer: ShardObserver | None = None,
+    ) -> None:
+        self._observer = observer
+        self._config = config
+        self._journal = journal
+        self._owner = owner
+        self._until_caught_up = until_caught_up
+        self._brokers = brokers
+        self._internal: tuple[TopicFacts, TopicFacts] | None = None
+        self._heads: HeadRecords | None = None
+        self._membership = membership
+        self._runtime = runtime
+        self._standbys: dict[int, Standby] = {}
+        self._step = step
+        self._shards = shards
+        self._probed: Inbox[tuple[Exception] | tuple[()]] = runtime.inbox()
+
+    def prepare(self) -> None:
+        """See the protocol; internal topics that are missing are created."""
+        if self._membership is not None:
+            self._require_journal()
+        self._internal = ensure_internal_topics(
+            self._brokers.topics, self._config.app, self._journal, self._shards
+        )
+        if self._config.journals[self._journal].strategy == "watermark":
+            partitions = self._config.topics.partitions
+            self._heads = HeadRecords(
+                ensure_heads_topic(
+                    self._brokers.topics,
+                    self._config.app,
+                    self._journal,
+                    partitions,
+                    self._shards,
+                )
+            )
+
+    def interrupt(self) -> None:
+        """See the protocol."""
+        self._probed.put(())
+
+    def _require_journal(self) -> None:
+        """A relay that cannot reach the database must not take shards from others that can.
+
+        The probe has its own thread: a silent database must not delay `interrupt`.
+        """
+        self._runtime.spawn("bridge-probe", self._probe_journal)
+        while (errors := self._probed.get(_PROBE_WAIT_MS)) is None:
+            pass
+        if errors:
+            raise errors[0]
+
+    def _probe_journal(self) -> None:
+        try:
+            with closing(open_health(self._config, self._journal)) as health:
+                health.ping()
+        except Exception as error:  # noqa: BLE001 - raised by `_require_journal`
+            self._probed.put((error,))
+        else:
+            self._probed.put(())
+
+    def warm(self, shard: int) -> None:
+        """See the protocol."""
+        if shard not in self._standbys:
+            clients = self._clients(shard)
+            self._standbys[shard] = Standby(shard, clients, self._batch_bytes(), self._runtime)
+
+    def close(self) -> None:
+        """See the protocol."""
+        while self._standbys:
+            self._standbys.popitem()[1].close()
+
+    def driver(self, shard: int) -> RelayDriver:
+        """See the protocol."""
+        config, journal, runtime = self._config, self._journal, self._runtime
+        settings = self._brokers.settings
+        names = topic_names(config, journal)
+        source = config.journals[journal].source.format(app=config.app, journal=journal)
+        prefix = f"{config.app}--"
+        parking = ParkingRecords(source, *self._internal_topics(), shard)
+        machine: RelayMachine[OutboundRecord] = RelayMachine(
+            self._settings(shard), parking, self._batch_bytes(), runtime.clock_ms()
+        )
+        cursor_topic = cursor_topic_name(config.app, journal)
+        limits = config.relay.page_limits
+        clients = self._clients(shard)
+        rows = open_journal(config, journal, limits, shard, heads=clients.heads)
+        until = self._step.until if self._step else None
+        publisher, cursors = clients.publisher, clients.cursors
+        internal = (cursor_topic, shard), (parked_topic_name(config.app, journal), shard)
+        owned = Shard(shard, self._shards)
+        heads = None if self._heads is None else self._heads.identity
+        return RelayDriver(
+            machine,
+            ShardReader(
+                rows if until is None else BoundedJournal(rows, until),
+                RowEncoder(
+                    names,
+                    source,
+                    late=True,
+                    limits=limits.event,
+                    stored_in=_stored_in(config.journals[journal]),
+                ),
+                TopicCatalog(
+                    self._brokers.topics,
+                    names,
+                    prefix,
+                    config.topics.max_topics,
+                    self._shards,
+                    compacted=[topic for topic, _ in internal] + ([heads.name] if heads else []),
+                ),
+                parking,
+                parked_store(config, journal, shard, settings),
+                KafkaSiblings(settings, cursor_topic, shard, self._shards),
+                owned,
+                HangingTransactionDetector(KafkaTails(settings), owned, runtime),
+                BATCH_BYTES,
+                runtime,
+                self._step.sieve if self._step else None,
+                heads=heads,
+                routing=routing_of(config, journal),
+            ),
+            ShardPublisher(
+                publisher,
+                TransactionRecovery(
+                    publisher, cursors, KafkaTails(settings), internal, owned, runtime, heads
+                ),
+                cursors,
+                KafkaSiblings(settings, cursor_topic, shard, self._shards),
+                parked_store(config, journal, shard, settings),
+                None if self._membership is None else _Held(self._membership, shard),
+                config.relay.transaction_max_ms,
+                runtime,
+                heads=self._heads,
+                recalled_heads=clients.heads.take_recalled_ends if clients.heads else dict,
+            ),
+            runtime,
+            shard,
+            self._observer,
+        )
+
+    def _published(self, shard: int) -> KafkaHeads | None:
+        """What is published of the shard's entities, where its cursor does not say it."""
+        if self._heads is None:
+            return None
+        topics, settings = self._brokers.topics, self._brokers.settings
+        return published_heads(
+            self._config, self._journal, topics, shard, self._shards, settings, cached=True
+        )
+
+    def _clients(self, shard: int) -> ShardClients:
+        """Those that were kept ready, else new ones."""
+        standby = self._standbys.pop(shard, None)
+        if standby is not None and (ready := standby.take_over()):
+            return ready
+        return ShardClients(
+            publisher_of(self._config, self._journal, shard, self._brokers),
+            cursor_store(self._config, self._journal, shard, self._brokers.settings),
+            self._published(shard),
+        )
+
+    def _batch_bytes(self) -> int:
+        return min(BATCH_BYTES, *(topic.max_message_bytes for topic in self._internal_topics()))
+
+    def _internal_topics(self) -> tuple[TopicFacts, TopicFacts]:
+        if self._internal is None:
+            raise RuntimeError("the shards were not prepared")
+        return self._internal
+
+    def _settings(self, shard: int) -> RelaySettings:
+        relay = self._config.relay
+        settings = RelaySettings(
+            app=self._config.app,
+            journal=self._journal,
+            owner=self._owner,
+            limits=BatchLimits(
+                relay.batch_max_records, relay.batch_max_bytes, relay.transaction_max_partitions
+            ),
+            poll_interval_ms=relay.poll_interval_ms,
+            on_inversion=self._config.journals[self._journal].on_inversion,
+            on_poison=relay.on_poison,
+            until_caught_up=self._until_caught_up,
+            shard=shard,
+            shards=self._shards,
+            resharding=None if self._step is None else self._step.change,
+            routing=routing_of(self._config, self._journal),
+        )
+        # The end of what a sieve holds back has to be committed like an idle relay's place.
+        if self._step is not None and self._step.sieve is not None:
+            return replace(settings, idle_commit_ms=0)
+        if self._config.journals[self._journal].strategy in ("wal", "binlog"):
+            return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)
+        return settings
+
+
+def _stored_in(journal: Journal) -> str | None:
+    """Name the copy to correct, where a release does not read the application's own row."""
+    if journal.install != "outbox":
+        return None
+    return "its copy in table bridge_outbox, or from the journal if it has no copy"
+
+
+@dataclass(frozen=True, slots=True)
+class _Held:
+    """Whether the group wants this relay to run a shard."""
+
+    membership: GroupMembership
+    shard: int
+
+    def is_held(self) -> bool:
+        return self.membership.holds(self.shard)

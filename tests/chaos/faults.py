@@ -1,0 +1,143 @@
+"""What may happen to the processes and servers: a new kind joins by a function and a line below.
+
+A blow is struck and undone; the run then waits until events flow again.
+"""
+
+import random
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+
+import psycopg
+import pymysql
+
+from tests.chaos.cluster import Cluster
+from tests.chaos.journals import ChaosTarget, Database
+from tests.hostile.relays import Relay
+from tests.integration.administration import Administrator
+from tests.integration.cassandra_load import CASSANDRA
+from tests.integration.stage import Stage, let_pass
+from tests.services import KafkaBroker, MysqlServer, PostgresServer
+
+__all__ = ["FAULTS", "FaultTargets", "kinds_for"]
+
+_OUTLIVES_SESSIONS_S = 8.0
+_OUTLIVES_EVERYTHING_S = 20.0
+"""Longer than a transaction may be open: the broker has ended it by then."""
+
+
+@dataclass(frozen=True)
+class FaultTargets:
+    """Everything that can be struck.
+
+    Attributes:
+        rng: source of every choice.
+    """
+
+    stage: Stage
+    crew: Cluster
+    database: Database
+    brokers: KafkaBroker
+    rng: random.Random
+
+    def leader(self) -> tuple[str, Relay]:
+        """One of the relays that run a shard."""
+        name = self.rng.choice(self.crew.leaders())
+        return name, self.crew.process(name)
+
+    def broker(self) -> int:
+        """A broker: the leader of the topic more often than the others."""
+        leading = Administrator(self.brokers.bootstrap_servers).leader(self.stage.topic())
+        return self.rng.choice((leading, 1, 2, 3))
+
+
+def _hand_over(field: FaultTargets) -> None:
+    name, relay = field.leader()
+    code = relay.terminate()
+    assert code == 0, f"{name} ended with {code}:\n{relay.printed()[-4000:]}"
+    field.crew.start(name)
+
+
+def _crash(field: FaultTargets) -> None:
+    name, relay = field.leader()
+    relay.kill()
+    field.crew.start(name)
+
+
+def _freeze(field: FaultTargets) -> None:
+    _freeze_for(field, _OUTLIVES_SESSIONS_S)
+
+
+def _long_freeze(field: FaultTargets) -> None:
+    _freeze_for(field, _OUTLIVES_EVERYTHING_S)
+
+
+def _freeze_for(field: FaultTargets, seconds: float) -> None:
+    _, relay = field.leader()
+    relay.pause()
+    let_pass(seconds)
+    relay.resume()
+
+
+def _broker_loss(field: FaultTargets) -> None:
+    node = field.broker()
+    field.brokers.kill(node)
+    let_pass(field.rng.uniform(0, 5))
+    field.brokers.start(node)
+
+
+def _broker_freeze(field: FaultTargets) -> None:
+    node = field.broker()
+    field.brokers.pause(node)
+    let_pass(field.rng.uniform(1, 6))
+    field.brokers.resume(node)
+
+
+def _database_crash(field: FaultTargets) -> None:
+    field.database.kill()
+    field.database.start()
+
+
+def _database_restart(field: FaultTargets) -> None:
+    field.database.stop()
+    field.database.start()
+
+
+def _dropped_connections(field: FaultTargets) -> None:
+    if isinstance(field.database, MysqlServer):
+        for session, *_ in field.database.run("SHOW PROCESSLIST"):
+            with suppress(pymysql.OperationalError):  # it has ended by itself, or is this one
+                field.database.run("KILL %s", session)
+        return
+    assert isinstance(field.database, PostgresServer), "this server cannot drop connections"
+    with psycopg.connect(field.database.url(), autocommit=True) as connection:
+        connection.execute(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
+            "WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()"
+        )
+
+
+def _projection_crash(field: FaultTargets) -> None:
+    name = field.rng.choice(field.crew.projections())
+    field.crew.process(name).kill()
+    field.crew.start(name)
+
+
+FAULTS: Mapping[str, Callable[[FaultTargets], None]] = {
+    "planned hand-over": _hand_over,
+    "relay crash": _crash,
+    "relay freeze": _freeze,
+    "relay long freeze": _long_freeze,
+    "broker loss": _broker_loss,
+    "broker freeze": _broker_freeze,
+    "database crash": _database_crash,
+    "database restart": _database_restart,
+    "dropped connections": _dropped_connections,
+    "projection crash": _projection_crash,
+}
+"""Each kind by its name in the report."""
+
+
+def kinds_for(target: ChaosTarget) -> list[str]:
+    """The kinds that a journal can meet: no statement makes Cassandra drop its connections."""
+    return [kind for kind in FAULTS if (kind, target) != ("dropped connections", CASSANDRA)]

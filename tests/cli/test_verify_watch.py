@@ -1,0 +1,35 @@
+"""`verify --watch` ends when it is told to, wherever the signal strikes."""
+
+import signal
+from collections.abc import Iterator
+from contextlib import suppress
+from unittest.mock import MagicMock
+
+import pytest
+
+from bridge.cli import verify_watch as watching
+
+
+@pytest.fixture(autouse=True)
+def _own_signals() -> Iterator[None]:
+    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
+    yield
+    for number, handler in before.items():
+        signal.signal(number, handler)
+
+
+def test_an_interrupt_that_is_swallowed_ends_it_behind_the_round(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def signalled() -> MagicMock:
+        with suppress(KeyboardInterrupt):  # as in a finalizer
+            signal.raise_signal(signal.SIGTERM)
+        watch.round.side_effect = AssertionError("it went on")
+        return MagicMock()
+
+    watch = MagicMock()
+    watch.__enter__.return_value = watch
+    watch.round.side_effect = signalled
+    monkeypatch.setattr("bridge.ops.verify.watch.VerifyWatcher", lambda *_, **__: watch)
+    monkeypatch.setattr(watching, "json_lines", lambda _: [])
+    assert watching.watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)

@@ -1,0 +1,67 @@
+"""Which transactions of a binary log were taken."""
+
+import pytest
+
+from bridge.core.model.gtids import NO_GTIDS, Gtid, GtidState, SourceGtid
+
+
+def _state(text: str) -> GtidState:
+    return GtidState.parse(text)
+
+
+def test_a_state_is_written_as_the_server_does() -> None:
+    assert str(_state("1-2-9,0-1-17")) == "0-1-17,1-2-9"
+    assert str(NO_GTIDS) == ""
+    assert _state("") == NO_GTIDS
+    with pytest.raises(ValueError, match="not enough values"):
+        _state("0-1")
+
+
+@pytest.mark.parametrize(
+    ("state", "other", "covers"),
+    [
+        ("0-1-17", "", True),
+        ("", "0-1-1", False),
+        ("0-1-17", "0-1-17", True),
+        ("0-1-17", "0-2-16", True),
+        ("0-1-17", "0-1-18", False),
+        ("0-1-17", "0-1-3,1-1-1", False),
+        ("0-1-17,1-1-4", "1-1-4", True),
+        ("a:1-9,b:1", "a:2-4:9", True),
+        ("a:1-3:5-9", "a:4", False),
+        ("a:1-9", "a:1,b:1", False),
+        ("a:1-9", "0-1-1", False),
+        ("0-1-9", "a:1", False),
+    ],
+)
+def test_a_state_covers_what_it_has_of_each_domain(state: str, other: str, covers: bool) -> None:
+    assert _state(state).covers(_state(other)) is covers
+
+
+def test_a_further_transaction_takes_the_place_of_the_last_one_of_its_domain() -> None:
+    state = _state("0-1-17,2-1-4")
+    assert str(state.having(Gtid(0, 3, 18))) == "0-3-18,2-1-4"
+    assert str(state.having(Gtid(1, 1, 1))) == "0-1-17,1-1-1,2-1-4"
+    assert state.size == 21
+
+
+def test_a_set_is_written_as_mysql_does() -> None:
+    state = _state("b:1-3:7,\na:5")
+    assert (str(state), state.size) == ("a:5,b:1-3:7", 5)
+    assert str(state.having(SourceGtid("b", 4)).having(SourceGtid("c", 2))) == "a:5,b:1-4:7,c:2"
+    with pytest.raises(ValueError, match="tag"):
+        _state("a:1:tag:1")
+
+
+@pytest.mark.parametrize(
+    ("state", "floor", "earlier"),
+    [
+        ("0-1-17,2-1-4", "", "0-1-7"),
+        ("0-1-17,2-1-4", "0-1-2,2-1-4", "0-1-7,2-1-4"),
+        ("0-1-17", "0-1-9", "0-1-9"),
+        ("a:1-17,b:1-4", "", "a:1-7"),
+        ("a:1-17,b:1-40", "a:1-2,b:1-40", "a:1-7,b:1-40"),
+    ],
+)
+def test_going_back_ends_at_the_floor_of_each_origin(state: str, floor: str, earlier: str) -> None:
+    assert _state(state).earlier(10, _state(floor)) == _state(earlier)

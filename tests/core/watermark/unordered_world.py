@@ -1,0 +1,225 @@
+"""A model of a store without an order, and of a relay that reads it with `WatermarkPlanner`."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from bridge.core.model.paging import PageLimits, cut_page
+from bridge.core.model.positions import WatermarkPosition
+from bridge.core.model.published_head import PublishedHead
+from bridge.core.model.rows import JournalRow, Page
+from bridge.core.watermark.pending_holes import PendingHoles
+from bridge.core.watermark.planner import WatermarkPlanner, WatermarkSettings
+from bridge.core.watermark.requests import (
+    EntitiesListed,
+    EventRange,
+    EventsRead,
+    FeedLost,
+    FeedRead,
+    GetFeedEnd,
+    GetStoreTime,
+    GetTime,
+    IndexRead,
+    ListEntities,
+    ReadEvents,
+    ReadFeed,
+    ReadHeads,
+    ReadIndex,
+    StoreRequest,
+)
+
+__all__ = ["SETTINGS", "Event", "UnorderedWorld"]
+
+SETTINGS = WatermarkSettings(
+    delay_ms=100,
+    backtrack_window_ms=1_000,
+    backtrack_period_ms=200,
+    reconcile_period_ms=5_000,
+    hole_timeout_ms=3_000,
+    sweep_share=0.5,
+    index_period_ms=20,
+)
+_LIMITS = PageLimits(max_rows=4, max_bytes=1_000)
+_LISTED = 2
+
+Key = tuple[str, int]
+
+
+@dataclass(slots=True)
+class Event:
+    """An event that a writer has taken a number for.
+
+    Attributes:
+        seen_at_ms: since when it can be read; None: not yet, perhaps never.
+        indexed: the index shows it.
+    """
+
+    key: Key
+    time_ms: int
+    seen_at_ms: int | None = None
+    indexed: bool = False
+
+
+@dataclass
+class UnorderedWorld:
+    """Events, what is published of them, and the relay that does it.
+
+    Attributes:
+        published: in order, with whether they were marked late.
+        feed: events in the order in which they were shown; None for a write to something else.
+        feed_kept_from: the oldest place of the feed that can be read on from.
+        read_ms: how long the next read of events takes.
+        list_ms, listing_ms: how long a listing of entities takes; all of them so far.
+        deleted_to: by entity, up to which number the application has noted a deletion.
+    """
+
+    has_index: bool = True
+    has_feed: bool = False
+    settings: WatermarkSettings = SETTINGS
+    feed: list[Key | None] = field(default_factory=list)
+    feed_kept_from: int = 0
+    read_ms: int = 0
+    list_ms: int = 0
+    listing_ms: int = 0
+    deleted_to: dict[str, int] = field(default_factory=dict)
+    now_ms: int = 1_000_000
+    events: dict[Key, Event] = field(default_factory=dict)
+    published: list[tuple[Key, bool]] = field(default_factory=list)
+    heads: dict[str, PublishedHead] = field(default_factory=dict)
+    position: WatermarkPosition = field(default_factory=WatermarkPosition)
+    thorough: int = 0
+
+    def __post_init__(self) -> None:
+        """Start the relay."""
+        self.restart()
+
+    def claim(self, pid: str, count: int, skew_ms: int = 0) -> list[Event]:
+        """A writer takes the next numbers of an entity; nothing can be seen of them yet."""
+        first = 1 + max((nr for known, nr in self.events if known == pid), default=0)
+        made = {
+            (pid, first + n): Event((pid, first + n), self.now_ms + skew_ms) for n in range(count)
+        }
+        self.events |= made
+        return list(made.values())
+
+    def write(self, pid: str, count: int = 1, skew_ms: int = 0) -> None:
+        """An append as it should be: seen, and in the index."""
+        for event in self.claim(pid, count, skew_ms):
+            self.show(event)
+
+    def show(self, event: Event, *, indexed: bool = True) -> None:
+        """From now on the event can be read."""
+        event.seen_at_ms, event.indexed = self.now_ms, indexed
+        self.feed.append(event.key)
+
+    def trim_feed(self) -> None:
+        """No place that anybody knows can be read on from."""
+        self.feed.append(None)
+        self.feed_kept_from = len(self.feed)
+
+    def restart(self) -> None:
+        """A new process: it knows what is committed."""
+        self._pending_holes = PendingHoles(self.settings.hole_timeout_ms)
+        self.fail()
+
+    def fail(self) -> None:
+        """What was read is lost; the process lives on."""
+        self._watermark = WatermarkPlanner(
+            self.settings,
+            _LIMITS,
+            lambda _: True,
+            self._pending_holes,
+            indexed=self.has_index,
+            fed=self.has_feed,
+        )
+        self._read_to = self.position
+
+    def read(self) -> Page:
+        """Read a page, and commit nothing of it."""
+        finding = self._watermark.page(self._read_to)
+        answer: Any = None
+        while True:
+            try:
+                question = finding.send(answer)
+            except StopIteration as end:
+                page: Page = end.value
+                assert isinstance(page.end, WatermarkPosition)
+                self._read_to = page.end
+                return page
+            answer = self._answer(question)
+
+    def commit(self, page: Page, count: int | None = None) -> None:
+        """Commit the first rows of a page, or all, each with its entity's head."""
+        rows = page.rows if count is None else page.rows[:count]
+        for row in rows:
+            key = (row.persistence_id, row.sequence_nr)
+            self.published.append((key, key in page.late))
+            self.heads[row.persistence_id] = PublishedHead.at(row.place)
+        if not rows and not page.checkpoint:
+            return
+        position = page.end if len(rows) == len(page.rows) else page.window.behind(rows[-1].place)
+        assert isinstance(position, WatermarkPosition)
+        self.position = position
+
+    def settle(self, passing_ms: int, pause_ms: int = 150) -> None:
+        """Let time pass while the relay reads and commits all there is."""
+        until_ms = self.now_ms + passing_ms
+        while self.now_ms < until_ms:
+            page = self.read()
+            self.commit(page)
+            if not page.rows:
+                self.now_ms += pause_ms if page.rests else 1
+
+    def _answer(self, question: StoreRequest) -> object:
+        match question:
+            case GetTime() | GetStoreTime():
+                return self.now_ms
+            case GetFeedEnd() | ReadFeed():
+                return self._ask_feed(question)
+            case ReadHeads(persistence_ids):
+                return {pid: self.heads[pid] for pid in persistence_ids if pid in self.heads}
+            case ListEntities(after):
+                self.now_ms += self.list_ms
+                self.listing_ms += self.list_ms
+                return self._list(after)
+            case ReadEvents(ranges, thorough):
+                self.thorough += thorough
+                self.now_ms, self.read_ms = self.now_ms + self.read_ms, 0
+                return self._read(ranges)
+            case ReadIndex(after, until_ms, limit):
+                keys = sorted(
+                    (event.time_ms, *key) for key, event in self.events.items() if event.indexed
+                )
+                found = [k for k in keys if k[0] <= until_ms and (after is None or k > after)]
+                return IndexRead(found[:limit], found[limit - 1] if len(found) > limit else None)
+
+    def _ask_feed(self, question: GetFeedEnd | ReadFeed) -> object:
+        if isinstance(question, GetFeedEnd):
+            return f"{len(self.feed):06}"
+        if int(question.after) < self.feed_kept_from:
+            return FeedLost("trimmed")
+        told = self.feed[int(question.after) :][: _LIMITS.max_rows + 2]  # more than a page
+        end = int(question.after) + len(told)
+        return FeedRead([self._row(key) for key in told if key], f"{end:06}", end == len(self.feed))
+
+    def _row(self, key: Key) -> JournalRow:
+        return JournalRow(*key, b"{}", (), self.events[key].time_ms, None, None, (), ())
+
+    def _list(self, after: str) -> EntitiesListed:
+        last = dict(sorted(self.events))
+        found = [(pid, number) for pid, number in last.items() if pid > after]
+        more = len(found) > _LISTED
+        return EntitiesListed(found[:_LISTED], found[_LISTED - 1][0] if more else "")
+
+    def _read(self, ranges: Sequence[EventRange]) -> list[EventsRead]:
+        answers: list[EventsRead] = []
+        for pid, first, last in ranges:
+            rows = [
+                self._row(event.key)
+                for (known, number), event in sorted(self.events.items())
+                if known == pid and first <= number <= last and event.seen_at_ms is not None
+            ]
+            answers.append(EventsRead(*cut_page(rows, _LIMITS), self.deleted_to.get(pid, 0)))
+            if sum(len(answer.rows) for answer in answers) >= _LIMITS.max_rows:
+                break
+        return answers

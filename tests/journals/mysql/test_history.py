@@ -1,7 +1,0 @@
-"""Rows from before the installation on MariaDB or MySQL."""
-
-from tests.contracts.journal_history import HistoryContract
-
-
-class TestMysqlHistory(HistoryContract):
-    """The journal is the fixture `foreign`."""

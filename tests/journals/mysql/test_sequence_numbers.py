@@ -1,0 +1,210 @@
+"""Ids that begin anew, and rows that a crash could take back: never passed over in silence."""
+
+from collections.abc import Callable
+from contextlib import closing
+
+import pytest
+
+from bridge.core.model.id_ranges import IdRanges
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.mysql.polling.gaps import WRITTEN_OUT
+from tests.contracts.journal_subject import WIDE, Reading, keys
+from tests.journals.mysql.subject import BRIDGE, ON_MARIADB, ON_MYSQL, MysqlSubject
+from tests.services import MysqlFactory, MysqlServer
+from tests.services.mysql import numbers
+from tests.services.ports import reserve_port
+from tests.waiting import wait_until
+
+_FIVE = [("p", nr) for nr in range(1, 6)]
+
+
+def _empty(subject: MysqlSubject) -> None:
+    subject.run("TRUNCATE bridge_events")
+
+
+def _renumber(subject: MysqlSubject) -> None:
+    subject.run("DELETE FROM bridge_events")
+    subject.run("ALTER TABLE bridge_events AUTO_INCREMENT = 1")
+
+
+@pytest.mark.parametrize("reset", [_empty, _renumber])
+@pytest.mark.parametrize("rows", [3, 9])
+def test_ids_that_are_handed_out_again_stop_the_relay(
+    ours: MysqlSubject, reset: Callable[[MysqlSubject], None], rows: int
+) -> None:
+    """Three rows are below the cursor, and could never be read; of nine only four would be."""
+    reading = Reading(ours)
+    ours.commit(*_FIVE)
+    assert keys(reading.poll()) == _FIVE
+    if rows > len(_FIVE):
+        reading.renew_witness()  # from here on it knows which events had the newest ids
+    reset(ours)
+    ours.commit(*(("q", nr) for nr in range(1, rows + 1)))
+    expected = "handed out again" if rows > len(_FIVE) else "ids go up to 3"
+    with pytest.raises(OperatorError, match=expected):
+        reading.restart()
+    anew = Reading(ours)
+    anew.restart()
+    assert len(anew.poll()) == rows
+
+
+def test_rows_that_were_deleted_are_no_reason_to_stop(ours: MysqlSubject) -> None:
+    reading = Reading(ours)
+    ours.commit(*_FIVE)
+    reading.poll()
+    reading.renew_witness()
+    ours.run("DELETE FROM bridge_events")
+    reading.restart()
+    ours.commit(("q", 1))
+    assert keys(reading.poll()) == [("q", 1)]
+
+
+@pytest.mark.parametrize("ranges", [0, 5, WRITTEN_OUT, 5 * WRITTEN_OUT])
+def test_a_poll_looks_at_few_rows_however_long_the_journal_is(
+    ours: MysqlSubject, ranges: int
+) -> None:
+    rows = 20_000
+    ours.run(
+        "INSERT INTO bridge_events (ordering, persistence_id, sequence_nr, event_type, payload,"
+        " timestamp_ms) SELECT 2 * seq, 'p', seq, 'Done', '{}', 1 FROM " + numbers(rows)
+    )
+    missing = IdRanges.of([2 * (1 + n * rows // (ranges + 1)) + 1 for n in range(ranges)])
+    with closing(ours.database()) as database:
+        database.connect()
+
+        def looks_at_few() -> bool:
+            before = ours.rows_looked_at()
+            assert database.read(2 * rows - 2, missing, WIDE)[0][0].sequence_nr == rows
+            return ours.rows_looked_at() - before < rows // 4
+
+        wait_until(looks_at_few, what="a poll while nobody else reads much")
+
+
+@pytest.fixture
+def careless(shared_mysql: Callable[..., MysqlServer], mysql_product: str) -> MysqlServer:
+    """A server of these tests alone that flushes as seldom as a relay can bear it."""
+    settings = {
+        "innodb-flush-log-at-trx-commit": "0" if mysql_product == "mariadb" else "1",
+        "sync-binlog": "0",
+        "loose-gtid-mode": "OFF",  # as MySQL comes
+        "innodb-flush-log-at-timeout": "3",
+        "binlog-format": "STATEMENT",
+    }
+    return shared_mysql(mysql_product, **settings)
+
+
+def test_what_was_delivered_survives_a_crash_of_a_server_that_does_not_flush_commits(
+    careless: MysqlServer,
+) -> None:
+    subject = MysqlSubject(careless.create_database(), BRIDGE)
+    subject.installer().install(None)
+    reading = Reading(subject)
+    subject.commit(*_FIVE)
+    assert keys(reading.poll()) == _FIVE
+    careless.kill()
+    careless.start()
+    assert subject.run("SELECT COUNT(*) FROM bridge_events") == ((5,),)
+    reading.restart()
+    subject.commit(("q", 1))
+    assert keys(reading.poll()) == [("q", 1)]
+    subject.close()
+
+
+@ON_MYSQL
+@pytest.mark.slow
+def test_mysql_that_does_not_flush_commits_is_refused(careless: MysqlServer) -> None:
+    subject = MysqlSubject(careless.create_database(), BRIDGE)
+    subject.installer().install(None)
+    careless.run("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
+    try:
+        with pytest.raises(SetupError, match="does not tell what is on the disk"):
+            Reading(subject)
+    finally:
+        careless.run("SET GLOBAL innodb_flush_log_at_trx_commit = 1")
+
+
+def test_a_relay_that_began_now_survives_a_restart_of_the_server(careless: MysqlServer) -> None:
+    """The statement takes seven ids for five rows; a restart goes on behind the fifth."""
+    subject = MysqlSubject(careless.create_database(), BRIDGE)
+    subject.installer().install(None)
+    subject.run(
+        "INSERT INTO bridge_events (persistence_id, sequence_nr, event_type, payload, timestamp_ms)"
+        " SELECT 'p', seq, 'Done', '{}', 1 FROM " + numbers(5)
+    )
+    reading = Reading(subject, start="now")
+    careless.stop()
+    careless.start()
+    reading.restart()
+    subject.commit(("q", 1))
+    page = reading.page()
+    assert (keys(page.rows), page.late) == ([("q", 1)], ())
+    subject.close()
+
+
+def test_a_server_that_applies_what_another_one_commits_is_refused(careless: MysqlServer) -> None:
+    subject = MysqlSubject(careless.create_database(), BRIDGE)
+    subject.installer().install(None)
+    careless.follow(port=1)
+    try:
+        with pytest.raises(SetupError, match="is a replica"):
+            Reading(subject)
+    finally:  # other tests use the server, too
+        careless.promote()
+
+
+def test_ids_in_steps_are_read_and_warned_of(careless: MysqlServer) -> None:
+    subject = MysqlSubject(careless.create_database(), BRIDGE)
+    subject.installer().install(None)
+    careless.run("SET GLOBAL auto_increment_increment = 3")
+    try:
+        reading = Reading(subject)
+        subject.commit(*_FIVE)
+        assert keys(reading.poll()) == _FIVE
+        warnings = subject.installer().inspect().warnings
+        assert any("auto_increment_increment is 3" in finding.what for finding in warnings)
+    finally:
+        careless.run("SET GLOBAL auto_increment_increment = 1")
+        subject.close()
+
+
+@ON_MYSQL
+@pytest.mark.slow
+def test_a_member_of_a_replication_group_is_refused(private_mysql: MysqlFactory) -> None:
+    server = private_mysql({"plugin-load-add": "group_replication.so"})
+    subject = MysqlSubject(server.create_database(), BRIDGE)
+    subject.installer().install(None)
+    for setting in (
+        "group_name = UUID()",
+        "communication_stack = MYSQL",
+        f"local_address = '127.0.0.1:{server.port}'",
+        "single_primary_mode = OFF",
+        "bootstrap_group = ON",
+    ):
+        server.run(f"SET GLOBAL group_replication_{setting}")
+    server.run("START GROUP_REPLICATION USER = 'root'")
+    with pytest.raises(SetupError, match="is a replica"):
+        Reading(subject)
+
+
+@ON_MARIADB
+def test_a_node_of_a_galera_cluster_is_refused(private_mysql: MysqlFactory) -> None:
+    port = reserve_port()
+    try:
+        cluster = {
+            "wsrep-on": "ON",
+            "wsrep-provider": "/usr/lib/galera/libgalera_smm.so",
+            "wsrep-cluster-address": "gcomm://",
+            "wsrep-provider-options": f"gmcast.listen_addr=tcp://127.0.0.1:{port.number}",
+            "wsrep-node-address": "127.0.0.1",
+            "innodb-autoinc-lock-mode": "2",
+        }
+        server = private_mysql(cluster)
+        ready = "SHOW STATUS LIKE 'wsrep_ready'"
+        wait_until(lambda: server.run(ready) == (("wsrep_ready", "ON"),), what="a ready node")
+        subject = MysqlSubject(server.create_database(), BRIDGE)
+        subject.installer().install(None)
+        with pytest.raises(SetupError, match="Galera"):
+            Reading(subject)
+        subject.close()
+    finally:
+        port.release()

@@ -1,0 +1,78 @@
+"""Which readers of the write-ahead log count as standbys."""
+
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from bridge.errors import SetupError, UnavailableError
+from bridge.journals.postgres.db.durability import DurabilityBarrier, lsn
+from bridge.journals.postgres.db.session import connect
+from bridge.journals.postgres.wal.stream import WalStream
+from tests.services import PostgresServer
+from tests.services.postgres import find_postgres_binaries
+from tests.waiting import wait_until
+
+_FLUSHED = "SELECT max(flush_lsn)::text FROM pg_stat_replication"
+
+
+@pytest.fixture(autouse=True)
+def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("bridge.journals.postgres.db.durability.STANDBY_LIMIT_S", 0.0)
+
+
+@contextmanager
+def _running(tool: str, *arguments: str) -> Iterator[None]:
+    binaries = find_postgres_binaries()
+    assert binaries is not None
+    with subprocess.Popen([binaries / tool, *arguments], stderr=subprocess.DEVNULL) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def test_a_logical_reader_is_no_standby(database_url: str) -> None:
+    slot = database_url.rpartition("/")[2]
+    with closing(connect(database_url, "test")) as conn:
+        conn.execute(f"CREATE PUBLICATION {slot}")
+        conn.execute("SELECT pg_create_logical_replication_slot(%s, 'pgoutput')", [slot])
+        [(now,)] = conn.execute("SELECT pg_current_wal_flush_lsn()::text")
+        with closing(WalStream(database_url, "test", slot, 0)) as stream:
+            stream.ask(lsn(now))
+            wait_until(lambda: conn.execute(_FLUSHED).fetchone() == (now,), 60, "it has flushed")
+            with pytest.raises(UnavailableError, match="0 physical standbys are connected"):
+                DurabilityBarrier(1).pass_(conn, lsn(now))
+
+
+def test_an_archiver_is_no_standby(postgres: PostgresServer, tmp_path: Path) -> None:
+    with (
+        _running("pg_receivewal", "--synchronous", "-d", postgres.url(), "-D", str(tmp_path)),
+        closing(connect(postgres.url(), "test")) as conn,
+    ):
+        flushed = wait_until(lambda: conn.execute(_FLUSHED).fetchall()[0][0], 60, "it has flushed")
+        with pytest.raises(UnavailableError, match="0 of 1 standbys"):
+            DurabilityBarrier(1).pass_(conn, lsn(flushed))
+
+
+def test_a_clone_is_waited_for(postgres: PostgresServer, tmp_path: Path) -> None:
+    cloning = "SELECT FROM pg_stat_replication WHERE state = 'backup'"
+    options = ["--max-rate=32k", "--checkpoint=fast", "--wal-method=none", "-D", str(tmp_path)]
+    role = "hidden_from_standbys"
+    with (
+        _running("pg_basebackup", "-d", postgres.url(), *options),
+        psycopg.connect(postgres.url(), autocommit=True) as conn,
+    ):
+        wait_until(lambda: conn.execute(cloning).fetchall(), 60, "the backup runs")
+        with pytest.raises(UnavailableError, match="a base backup is running"):
+            DurabilityBarrier(1).pass_now(conn)
+        with conn.transaction(force_rollback=True):
+            conn.execute(f"CREATE ROLE {role}; SET LOCAL ROLE {role}")
+            with pytest.raises(SetupError, match="pg_monitor"):
+                DurabilityBarrier(1).pass_(conn, 1)
+        conn.execute(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE state = 'backup'"
+        )

@@ -1,0 +1,88 @@
+"""Installing while somebody holds the journal: writers are not held up, and the error names him."""
+
+from functools import partial
+from random import Random
+
+import pytest
+
+from bridge.errors import SetupError
+from bridge.journals.postgres.db.table import Install
+from bridge.journals.postgres.setup.plan import install
+from bridge.journals.shared.lock_retry import LockRetry, random_pause
+from tests.journals.dumps import schema_dump
+from tests.journals.postgres.foreign import ForeignJournal, Writers
+from tests.waiting import wait_until
+
+INSTALLS: list[Install] = ["outbox", "columns"]
+
+
+@pytest.mark.parametrize("how", INSTALLS)
+def test_gives_up_naming_the_blocker_and_lets_writers_through(
+    foreign: ForeignJournal, how: Install, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    before = schema_dump(foreign.url)
+    blocker = foreign.connect(foreign.writer, application="slow importer")
+    writers = Writers(foreign, count=2)
+    written: list[int] = []
+
+    def pause() -> None:
+        written.append(writers.total())
+        wait_until(lambda: writers.total() > written[-1] + 4, what="writers get through")
+
+    a_second_a_pause = partial(LockRetry, clock=lambda: len(written))
+    monkeypatch.setattr("bridge.journals.postgres.setup.plan.LockRetry", a_second_a_pause)
+    with blocker.transaction():
+        foreign.append(blocker, "slow", 1)
+        writers.start()
+        try:
+            wait_until(lambda: writers.total() > 20, what="writers run")
+            with pytest.raises(SetupError) as caught:
+                install(
+                    foreign.connect(foreign.owner), foreign.table(how), pause=pause, limit_s=2.5
+                )
+        finally:
+            writers.stop()
+    pid = blocker.info.backend_pid
+    assert f"pid {pid} (" in caught.value.what
+    assert "application slow importer, RowExclusiveLock)" in caught.value.what
+    assert writers.errors == []
+    assert len(written) == 3, "it gave way until its limit was over"
+    assert schema_dump(foreign.url) == before
+    foreign.install(how)
+
+
+def test_names_a_prepared_transaction(foreign: ForeignJournal) -> None:
+    writer = foreign.connect(foreign.writer)
+    writer.execute("BEGIN")
+    foreign.append(writer, "p", 1)
+    writer.execute("PREPARE TRANSACTION 'forgotten'")
+    with pytest.raises(SetupError, match="held up by prepared transaction 'forgotten' "):
+        foreign.install("outbox", limit_s=0.3)
+
+
+def test_pauses_between_tries_are_random_and_short(foreign: ForeignJournal) -> None:
+    pauses: set[float] = set()
+
+    def sleep(pause: float) -> None:
+        pauses.add(pause)
+        if len(pauses) == 3:
+            raise InterruptedError
+
+    blocker = foreign.connect(foreign.writer)
+    with blocker.transaction():
+        foreign.append(blocker, "p", 1)
+        with pytest.raises(InterruptedError):
+            install(
+                foreign.connect(foreign.owner),
+                foreign.table("outbox"),
+                pause=random_pause(sleep, Random(1)),
+                limit_s=60.0,
+            )
+    assert all(0.05 <= pause <= 0.5 for pause in pauses)
+
+
+def test_refuses_a_connection_without_autocommit(foreign: ForeignJournal) -> None:
+    conn = foreign.connect(foreign.owner)
+    conn.autocommit = False
+    with pytest.raises(ValueError, match="autocommit"):
+        install(conn, foreign.table("outbox"), pause=lambda: None, limit_s=1.0)

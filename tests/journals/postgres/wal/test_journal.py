@@ -1,0 +1,383 @@
+"""What is read from PostgreSQL's write-ahead log, and what is never passed over in silence."""
+
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from typing import Any
+
+import psycopg
+import pytest
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import WalPosition
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.journal import PageLimits
+from bridge.journals.ports.outbox import PurgeCheckpoint
+from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.setup.installer import PostgresInstaller
+from bridge.journals.postgres.wal import slot_creation as creation
+from bridge.journals.postgres.wal.installer import WalInstaller
+from bridge.journals.postgres.wal.journal import WalJournal
+from bridge.journals.postgres.wal.retention import WalRetention
+from tests.contracts.journal_subject import APP, NAME, Reading, keys
+from tests.journals.postgres.subject import PostgresSubject
+from tests.services import PostgresFactory
+from tests.waiting import wait_until
+
+TABLE = JournalTable("actor-ts", None, "public", "events", reader=(APP, NAME))
+NARROW = PageLimits(max_rows=50, max_bytes=100_000)
+
+_WAITS_FOR_A_STANDBY = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+_PAUSES = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+
+
+class Shop(PostgresSubject):
+    """A journal that nothing was added to."""
+
+    def fill(self, pid: str, first: int, last: int, size: int = 10) -> None:
+        """Commit events of one entity in one transaction."""
+        self.run(
+            "INSERT INTO events SELECT %s, n, repeat('x', %s), 'a', n"
+            " FROM generate_series(%s::bigint, %s::bigint) AS n",
+            pid,
+            size,
+            first,
+            last,
+        )
+
+    def slots(self) -> list[tuple[object, ...]]:
+        """Names of the slots that stay."""
+        return self.run(
+            "SELECT slot_name FROM pg_replication_slots"
+            " WHERE database = current_database() AND NOT temporary"
+        )
+
+    def drop_slot(self) -> None:
+        """As somebody may who is afraid for the server's disk."""
+        self.run("SELECT pg_drop_replication_slot(%s)", self.slots()[0][0])
+
+    def retention(self, kept: int = 0) -> WalRetention:
+        """What moves the slot."""
+        made = WalRetention(app=APP, name=NAME, url=self.url, table=TABLE, kept=kept)
+        return self.closed_later(made)
+
+    def release(self, cursor: Cursor) -> None:
+        """Move the slot to a committed cursor."""
+        retention = self.retention()
+        retention.claim()
+        retention.release(PurgeCheckpoint("", ""), cursor, [])
+        retention.purge()
+
+
+@pytest.fixture
+def shop(database_url: str) -> Iterator[Shop]:
+    shop = Shop(database_url, TABLE)
+    yield shop
+    shop.close()
+
+
+def caught_up(shop: Shop) -> Reading:
+    """A reader that has read one event."""
+    shop.fill("p", 1, 1)
+    reading = Reading(shop)
+    assert keys(reading.poll()) == [("p", 1)]
+    return reading
+
+
+def test_a_dropped_slot_is_named_and_not_gone_on_without(shop: Shop) -> None:
+    reading = caught_up(shop)
+    shop.drop_slot()
+    with pytest.raises(OperatorError, match=r"slot bridge_contract_orders_.* is gone"):
+        reading.poll()
+    with pytest.raises(OperatorError, match="is gone"):
+        reading.restart()
+
+
+def test_a_slot_that_somebody_made_anew_has_a_hole_before_it(shop: Shop) -> None:
+    reading = caught_up(shop)
+    reading.journal.close()
+    [[name]] = shop.slots()
+    shop.drop_slot()
+    shop.fill("p", 2, 2)
+    shop.run("SELECT pg_create_logical_replication_slot(%s, 'pgoutput')", name)
+    shop.fill("p", 3, 3)
+    with pytest.raises(OperatorError, match="made anew or moved by somebody else"):
+        reading.restart()
+
+
+def test_init_makes_a_lost_slot_anew_and_earlier_cursors_worthless(shop: Shop) -> None:
+    reading = caught_up(shop)
+    shop.drop_slot()
+    shop.fill("p", 2, 2)
+    assert any("CREATE_REPLICATION_SLOT" in text for text in shop.installer().plan(None))
+    shop.installer().install(None)
+    assert not any("CREATE_REPLICATION_SLOT" in text for text in shop.installer().plan(None))
+    with pytest.raises(OperatorError, match="witness"):
+        reading.restart()
+    shop.fill("p", 3, 3)
+    assert keys(Reading(shop).poll()) == [("p", 1), ("p", 2), ("p", 3)]
+
+
+def test_a_publication_that_was_changed_for_a_while_is_noticed(shop: Shop) -> None:
+    reading = caught_up(shop)
+    [[name]] = shop.slots()
+    shop.run(f"ALTER PUBLICATION {name} DROP TABLE events")
+    shop.fill("p", 2, 2)
+    shop.run(f"ALTER PUBLICATION {name} ADD TABLE events")
+    shop.fill("p", 3, 3)
+    with pytest.raises(OperatorError, match=r"publication .* may have left out rows"):
+        reading.poll()
+    [found] = shop.installer().inspect().errors
+    assert "publication" in found.what
+
+
+def test_only_inserts_count_and_what_is_gone_since_arrives(shop: Shop) -> None:
+    reading = Reading(shop)
+    shop.fill("p", 1, 3, size=100_000)
+    shop.run("UPDATE events SET payload = 'changed' WHERE sequence_nr = 2")
+    shop.run("DELETE FROM events WHERE sequence_nr = 1")
+    shop.run("TRUNCATE events")
+    shop.run("ALTER TABLE events ADD COLUMN more text DEFAULT 'x'")
+    shop.run("INSERT INTO events VALUES ('q', 1, '0123456789', 'a', 1, 'new')")
+    rows = reading.poll()
+    assert keys(rows) == [("p", 1), ("p", 2), ("p", 3), ("q", 1)]
+    assert {len(row.payload or b"") for row in rows} == {100_000, 10}
+
+
+def test_only_what_was_compacted_before_the_slot_was_made_is_warned_about(shop: Shop) -> None:
+    def warned() -> list[str]:
+        warnings = shop.installer().inspect().warnings
+        return [found.what for found in warnings if "compacted" in found.what]
+
+    shop.fill("p", 1, 5)
+    shop.run("DELETE FROM events WHERE sequence_nr < 4")
+    assert warned() == []
+    shop.drop_slot()
+    shop.installer().install(None)
+    [found] = warned()
+    assert "entity 'p' began with event 4" in found
+
+
+def test_renamed_columns_and_tables_stop_the_relay(shop: Shop) -> None:
+    reading = Reading(shop)
+    shop.fill("p", 1, 1)
+    shop.run("ALTER TABLE events RENAME payload TO content")
+    with pytest.raises(SetupError, match="column payload"):
+        reading.restart()
+    shop.run("ALTER TABLE events RENAME content TO payload")
+    shop.run("ALTER TABLE events RENAME TO elsewhere")
+    with pytest.raises(SetupError, match=r"table public\.events does not exist"):
+        reading.restart()
+
+
+def test_a_thousand_rollbacks_and_an_open_transaction_stall_nothing(shop: Shop) -> None:
+    reading = Reading(shop)
+    with psycopg.connect(shop.url) as open_, psycopg.connect(shop.url) as writer:
+        open_.execute("INSERT INTO events VALUES ('open', 1, '', 'a', 1)")
+        for nr in range(1_000):
+            writer.execute("INSERT INTO events VALUES ('gone', %s, '', 'a', 1)", [nr])
+            writer.rollback()
+        shop.fill("p", 1, 1)
+        assert keys(reading.poll()) == [("p", 1)]
+        open_.commit()
+    assert keys(reading.poll()) == [("open", 1)]
+
+
+@pytest.mark.usefixtures("whole_pages")
+def test_a_large_transaction_comes_in_pages_and_goes_on_inside(shop: Shop) -> None:
+    reading = Reading(shop, NARROW)
+    reading.poll()
+    shop.fill("p", 1, 1_000)
+    found = []
+    for _ in range(5):
+        page = reading.page()
+        assert 0 < len(page.rows) <= NARROW.max_rows
+        found += keys(page.rows)
+        position = reading.cursor.position
+        assert isinstance(position, WalPosition)
+        assert position.rows == len(found)
+        reading.restart()
+    found += keys(reading.poll())
+    assert found == [("p", nr) for nr in range(1, 1_001)]
+
+
+def test_the_slot_follows_committed_cursors_and_holds_back_no_more(shop: Shop) -> None:
+    reading = caught_up(shop)
+    before = reading.cursor
+    shop.fill("p", 2, 100, size=1_000)
+    assert len(reading.poll()) == 99
+    shop.release(before)
+    reading.twin().restart()
+    shop.release(reading.cursor)
+    reading.restart()
+    late = reading.twin()
+    late.keep(before.position)
+    with pytest.raises(OperatorError, match="behind the cursor"):
+        late.restart()
+
+
+def test_whoever_begins_anew_on_a_slot_that_has_moved_gets_everything_once(shop: Shop) -> None:
+    reading = caught_up(shop)
+    shop.fill("p", 2, 3)
+    reading.poll()
+    shop.release(reading.cursor)
+    looking = WalJournal(app=APP, name=NAME, url=shop.url, table=TABLE, limits=NARROW, renews=False)
+    shop.closed_later(looking)
+    page = looking.read(looking.attach(None).position, settle=False)
+    assert keys(page.rows) == [("p", 1), ("p", 2), ("p", 3)]
+    reading.restart()  # who only looks changes nothing
+    shop.fill("p", 4, 4)
+    anew = Reading(shop)
+    shop.fill("p", 5, 5)
+    assert keys(anew.poll()) == [("p", nr) for nr in range(1, 6)]
+
+
+def test_history_and_log_meet_without_a_gap_while_others_write(database_url: str) -> None:
+    with psycopg.connect(database_url, autocommit=True) as conn:
+        conn.execute(
+            "CREATE TABLE events (persistence_id text, sequence_nr bigint, payload text, tags text,"
+            " timestamp bigint, PRIMARY KEY (persistence_id, sequence_nr))"
+        )
+    stop = threading.Event()
+    written: list[tuple[str, int]] = []
+
+    def write(pid: str) -> None:
+        with psycopg.connect(database_url) as conn:
+            nr = 0
+            while not stop.is_set():
+                for _ in range(3):  # each in a subtransaction of its own
+                    nr += 1
+                    with conn.transaction(), conn.transaction():
+                        conn.execute("INSERT INTO events VALUES (%s, %s, '', 'a', 1)", [pid, nr])
+                    written.append((pid, nr))
+                conn.commit()
+
+    writers = [threading.Thread(target=write, args=(f"w-{n}",)) for n in range(4)]
+    for writer in writers:
+        writer.start()
+    try:
+        wait_until(lambda: len(written) > 200, 60, "writers write")
+        WalInstaller(database_url, TABLE).install(None)
+        before = len(written)
+        wait_until(lambda: len(written) > before + 200, 60, "writers go on")
+    finally:
+        stop.set()
+        for writer in writers:
+            writer.join()
+    subject = Shop(database_url, TABLE, prepared=True)
+    found = keys(Reading(subject).poll())
+    subject.close()
+    assert len(found) == len(written)
+    assert sorted(found) == sorted(written)
+
+
+def test_an_open_transaction_is_waited_for_when_the_slot_is_made_but_not_for_ever(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(creation, "PATIENCE_S", 1)
+    shop.drop_slot()
+    with psycopg.connect(shop.url) as open_:
+        open_.execute("SELECT pg_current_xact_id()")
+        with pytest.raises(SetupError, match="did not within 1 s"):
+            shop.installer().install(None)
+    assert shop.slots() == []
+    shop.installer().install(None)
+    assert len(shop.slots()) == 1
+
+
+def test_a_commit_that_is_in_the_log_but_not_visible_yet_is_waited_for_when_the_slot_is_made(
+    private_postgres: PostgresFactory,
+) -> None:
+    """It is not after the slot, and a history that is read now would lack it."""
+    server = private_postgres({"synchronous_standby_names": "away", "synchronous_commit": "local"})
+    with ExitStack() as stack:
+        shop = stack.enter_context(closing(Shop(server.create_database(), TABLE)))
+        shop.drop_slot()
+        pool = stack.enter_context(ThreadPoolExecutor())
+        first, second, late = (stack.enter_context(psycopg.connect(shop.url)) for _ in range(3))
+        release = stack.enter_context(ExitStack())
+        release.callback(shop.run, "SELECT pg_cancel_backend(%s)", late.info.backend_pid)
+        # The slot waits for open transactions twice; for those that begin after that it does not.
+        first.execute("SELECT pg_current_xact_id()")
+        installed = pool.submit(shop.installer().install, None)
+        wait_until(lambda: _holds_up(shop, first), 60, "the slot waits")
+        second.execute("SELECT pg_current_xact_id()")
+        first.rollback()
+        wait_until(lambda: _holds_up(shop, second), 60, "the slot waits again")
+        late.execute("SET synchronous_commit = on")
+        late.execute("INSERT INTO events VALUES ('late', 1, '', 'a', 1)")
+        committed = pool.submit(late.commit)
+        wait_until(lambda: shop.run(_WAITS_FOR_A_STANDBY), 60, "the commit waits for the standby")
+        second.rollback()
+        wait_until(lambda: installed.done() or shop.run(_PAUSES), 60, "a slot")
+        assert not installed.done()
+        release.close()
+        committed.result(60)
+        installed.result(60)
+        assert keys(Reading(shop).poll()) == [("late", 1)]
+
+
+def _holds_up(shop: Shop, session: psycopg.Connection[Any]) -> bool:
+    query = "SELECT 1 FROM pg_stat_activity WHERE %s = ANY (pg_blocking_pids(pid))"
+    return bool(shop.run(query, session.info.backend_pid))
+
+
+def test_uninstall_leaves_nothing_but_the_installation_of_others(shop: Shop) -> None:
+    outbox = JournalTable("actor-ts", "outbox", "public", "events")
+    PostgresInstaller("other", NAME, shop.url, outbox).install(None)
+    shop.installer().uninstall(None, drop_events=False)
+    assert shop.slots() == []
+    assert shop.run("SELECT FROM pg_publication") == []
+    shop.fill("p", 1, 1)
+    assert PostgresInstaller("other", NAME, shop.url, outbox).inspect().errors == ()
+    PostgresInstaller("other", NAME, shop.url, outbox).uninstall(None, drop_events=False)
+    tables = (
+        "SELECT relname::text FROM pg_class WHERE relkind = 'r' AND relname ~ '^(bridge|events)'"
+    )
+    assert shop.run(tables) == [("events",)]
+
+
+def test_a_role_that_may_not_replicate_is_told_so(shop: Shop) -> None:
+    role = f"reader_{shop.url[-8:]}"
+    shop.run(f"CREATE ROLE {role} LOGIN")
+    try:
+        shop.installer().install(role)
+        url = shop.url.replace("postgres@", f"{role}@")
+        [found] = WalInstaller(url, TABLE).inspect().errors
+        assert "may not replicate" in found.what
+        shop.run(f"ALTER ROLE {role} REPLICATION")
+        assert WalInstaller(url, TABLE).inspect().errors == ()
+        shop.fill("p", 1, 1)
+        limited = Shop(url, TABLE, prepared=True)
+        assert keys(Reading(limited).poll()) == [("p", 1)]
+        limited.close()
+    finally:
+        shop.run(f"DROP OWNED BY {role}")
+        shop.run(f"DROP ROLE {role}")
+
+
+def test_a_server_without_logical_decoding_is_told_from_one_with(
+    private_postgres: PostgresFactory,
+) -> None:
+    server = private_postgres({"wal_level": "replica"})
+    with pytest.raises(SetupError, match="wal_level=replica"):
+        Shop(server.create_database(), TABLE)
+
+
+def test_a_slot_whose_log_the_server_has_dropped_is_lost(private_postgres: PostgresFactory) -> None:
+    server = private_postgres({"max_slot_wal_keep_size": "16MB", "min_wal_size": "32MB"})
+    shop = Shop(server.create_database(), TABLE)
+    reading = caught_up(shop)
+    reading.journal.close()
+    [found] = shop.installer().inspect().warnings
+    assert "max_slot_wal_keep_size is 16 MB" in found.what
+    for _ in range(4):
+        shop.run("SELECT pg_logical_emit_message(false, 'x', repeat('x', 17000000))")
+        shop.run("SELECT pg_switch_wal()")
+        shop.run("CHECKPOINT")
+    with pytest.raises(OperatorError, match="max_slot_wal_keep_size"):
+        reading.restart()
+    shop.installer().install(None)
+    assert keys(Reading(shop).poll()) == [("p", 1)]
+    shop.close()

@@ -1,0 +1,64 @@
+"""Telling second copies from new events, with few questions."""
+
+from collections.abc import Collection, Mapping
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from bridge.core.model.rows import JournalRow
+from bridge.journals.shared.duplicate_filter import DuplicateFilter, EventKey
+from tests.contracts.journal_subject import keys
+
+
+class _Purged:
+    """Purged events in memory; counts what it is asked."""
+
+    def __init__(self) -> None:
+        self.events: set[EventKey] = set()
+        self.asked = 0
+
+    def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
+        self.asked += len(persistence_ids)
+        return {pid: max(n for p, n in self.events if p == pid)
+                for pid in persistence_ids if any(p == pid for p, _ in self.events)}  # fmt: skip
+
+    def among(self, events: Collection[EventKey]) -> Collection[EventKey]:
+        self.asked += len(events)
+        return self.events.intersection(events)
+
+
+def _row(pid: str, number: int) -> JournalRow:
+    return JournalRow(pid, number, b"", (), 0, None, None, (), ())
+
+
+@given(
+    st.lists(
+        st.tuples(st.sampled_from(["new", "purge", "again"]), st.sampled_from("ab"), st.integers()),
+        max_size=40,
+    )
+)
+def test_every_event_is_taken_once_however_often_it_is_copied(
+    steps: list[tuple[str, str, int]],
+) -> None:
+    purged = _Purged()
+    repetitions, written, taken = DuplicateFilter(purged), {"a": 0, "b": 0}, []
+    for what, pid, chance in steps:
+        gone = sorted(event for event in purged.events if event[0] == pid)
+        if what == "new":
+            written[pid] += 1
+            taken += keys(repetitions.without([_row(pid, written[pid])]))
+        elif what == "purge":  # all that was read, up to some number
+            purged.events |= {(pid, n) for n in range(1, 1 + chance % (written[pid] + 1))}
+        elif gone:
+            assert repetitions.without([_row(*gone[chance % len(gone)])]) == []
+    assert sorted(taken) == [(pid, n) for pid in "ab" for n in range(1, written[pid] + 1)]
+
+
+def test_the_database_is_asked_once_about_an_entity_that_goes_on() -> None:
+    purged = _Purged()
+    purged.events = {("a", n) for n in range(1, 101)}
+    repetitions = DuplicateFilter(purged)
+    for start in range(101, 1_101, 100):
+        rows = [_row("a", n) for n in range(start, start + 100)]
+        assert repetitions.without(rows) is rows
+    assert purged.asked == 1

@@ -1,0 +1,44 @@
+"""What a reader of an outbox claims, and when its claim moves."""
+
+import pytest
+
+from bridge.core.model.parking import ParkedEntity
+from bridge.journals.ports.outbox import PurgeCheckpoint, released_positions
+
+HOUR_MS = 3_600_000
+
+
+def test_a_claim_is_read_as_it_was_written() -> None:
+    claim = PurgeCheckpoint("life", "here", "5:9:7", (("ä\ud800", 1, 3),), "9:9:", 17)
+    assert PurgeCheckpoint.parse(claim.text) == claim
+
+
+def test_without_retention_it_moves_at_once_and_names_what_waits() -> None:
+    parked = [ParkedEntity("b", ((2, 2), (5, 9)), 2, "large", 0)]
+    assert PurgeCheckpoint("life", "here").moved("3", parked, 0, 0) == PurgeCheckpoint(
+        "life", "here", "3", (("b", 2, 9),)
+    )
+
+
+def test_with_retention_a_place_is_released_when_its_time_has_come() -> None:
+    claim = PurgeCheckpoint("life", "here").moved("1", (), 0, HOUR_MS)
+    assert claim == PurgeCheckpoint("life", "here", None, (), "1", 0)
+    assert claim.moved("2", (), HOUR_MS - 1, HOUR_MS) is claim
+    claim = claim.moved("3", (), HOUR_MS, HOUR_MS)
+    assert claim == PurgeCheckpoint("life", "here", "1", (), "3", HOUR_MS)
+    assert claim.moved("4", (), 0, HOUR_MS).later_at_ms == 0, "a clock set back keeps nothing back"
+
+
+@pytest.mark.parametrize(
+    ("others", "places"),
+    [
+        ([], ["5"]),
+        ([PurgeCheckpoint("b", "here", "7")], ["5", "7"]),
+        ([PurgeCheckpoint("b", "here")], []),
+        ([PurgeCheckpoint("b", "restored elsewhere", "7")], []),
+    ],
+)
+def test_one_reader_that_needs_every_row_is_enough(
+    others: list[PurgeCheckpoint], places: list[str]
+) -> None:
+    assert released_positions([PurgeCheckpoint("a", "here", "5"), *others], "here") == places

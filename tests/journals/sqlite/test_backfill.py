@@ -1,0 +1,21 @@
+"""Rows from before the installation on SQLite."""
+
+from tests.contracts.journal_backfill import HistoryContract
+from tests.contracts.journal_subject import Reading, keys
+from tests.journals.sqlite.subject import SqliteSubject
+
+
+class TestSqliteHistory(HistoryContract):
+    """The journal is the fixture `foreign`."""
+
+
+def test_an_event_that_was_relayed_is_not_relayed_again_when_it_is_replaced(
+    foreign: SqliteSubject,
+) -> None:
+    foreign.installer().install(None)
+    foreign.commit(("p", 1))
+    reading = Reading(foreign)
+    assert keys(reading.poll()) == [("p", 1)]
+    foreign.run("INSERT OR REPLACE INTO events VALUES ('p', 1, '{}', NULL, 7)")
+    foreign.commit(("p", 2))
+    assert keys(reading.poll()) == [("p", 2)]

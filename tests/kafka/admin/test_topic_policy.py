@@ -1,0 +1,20 @@
+"""A setting that protects events may be dropped only where the brokers' default is the same."""
+
+import pytest
+
+from bridge.kafka.admin.topic_policy import optional_settings
+
+IN_SYNC, UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
+WANTED = {"cleanup.policy": "compact", "segment.ms": "600000", IN_SYNC: "2", UNCLEAN: "false"}
+
+
+@pytest.mark.parametrize(
+    ("brokers", "optional"),
+    [
+        ([], {UNCLEAN}),
+        ([{IN_SYNC: "2"}, {IN_SYNC: "2"}], {IN_SYNC, UNCLEAN}),
+        ([{IN_SYNC: "2", UNCLEAN: "false"}, {IN_SYNC: "1", UNCLEAN: "true"}], set()),
+    ],
+)
+def test_optional_settings(brokers, optional):
+    assert optional_settings(WANTED, brokers) == {"segment.ms", *optional}

@@ -1,0 +1,108 @@
+"""What a relay makes of its group when that has moved on, or does not answer."""
+
+import sys
+import weakref
+from collections.abc import Callable
+from concurrent.futures import Future
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from confluent_kafka import ConsumerGroupState, KafkaError, KafkaException, TopicPartition
+from confluent_kafka.admin import AdminClient
+
+from bridge.errors import UnavailableError
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.consume import membership
+from bridge.kafka.consume.membership import GroupMembership, RelayGroup
+from tests.integration.proxy import Api, Proxy
+from tests.services import KafkaBroker
+from tests.waiting import wait_until
+
+_CURSORS = "shop--orders--cursors"
+
+
+class _LateClient:
+    """A client whose group has gone on without it: it refuses every answer to a rebalance."""
+
+    def __init__(self, _properties: object) -> None:
+        self.callbacks: dict[str, Callable[[Any, list[TopicPartition]], None]] = {}
+        self.refuses = False
+        self.next: list[str] = []
+
+    def subscribe(self, _topics: list[str], **callbacks: Any) -> None:
+        self.callbacks = callbacks
+
+    def poll(self, _wait_s: float) -> None:
+        for name in self.next:
+            self.callbacks[name](self, [TopicPartition(_CURSORS, 0)])
+        self.next = []
+
+    def incremental_assign(self, _partitions: object) -> None:
+        if self.refuses:
+            raise KafkaException(KafkaError(KafkaError._STATE))
+
+    incremental_unassign = pause = incremental_assign
+
+
+def test_a_group_that_has_moved_on_is_no_reason_to_fail(monkeypatch: pytest.MonkeyPatch) -> None:
+    clients: list[_LateClient] = []
+
+    def make(_kind: object, properties: object) -> _LateClient:
+        clients.append(_LateClient(properties))
+        return clients[-1]
+
+    monkeypatch.setattr(membership, "create_client", make)
+    member = GroupMembership(KafkaSettings("localhost:1", {}), "group", _CURSORS, "me", 6_000)
+    given_up: list[frozenset[int]] = []
+    member.join(lambda shards: given_up.append(frozenset(shards)))
+    (client,) = clients
+    client.next = ["on_assign"]
+    member.poll(0)
+    assert member.assigned == {0}
+    client.refuses, client.next = True, ["on_lost", "on_assign"]
+    member.poll(0)
+    assert given_up == [{0}]
+    assert member.assigned == frozenset()
+
+
+def test_a_coordinator_that_has_moved_is_looked_for_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client goes on asking the broker that it knows, as long as that one is up."""
+    moved: Future[object] = Future()
+    moved.set_exception(KafkaException(KafkaError(KafkaError.NOT_COORDINATOR)))
+    found: Future[object] = Future()
+    found.set_result(SimpleNamespace(state=ConsumerGroupState.EMPTY, members=[]))
+    answers = [{"group": moved}, {"group": found}]
+
+    def make(_kind: object, _properties: object) -> SimpleNamespace:
+        always = answers.pop(0)
+        return SimpleNamespace(poll=lambda _: 0, describe_consumer_groups=lambda *_, **__: always)
+
+    monkeypatch.setattr(membership, "create_client", make)
+    group = RelayGroup(KafkaSettings("localhost:1", {}), "group")
+    assert [group.members(), group.members()] == [None, []]
+
+
+def test_a_client_whose_question_found_no_coordinator_does_not_live_to_find_it(
+    kafka: KafkaBroker, app: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It would abort the process; and a relay keeps its last error, with all that that holds."""
+    clients: list[weakref.ref[AdminClient]] = []
+
+    def noted(_kind: object, properties: dict[str, Any]) -> AdminClient:
+        client = AdminClient(properties)
+        clients.append(weakref.ref(client))
+        return client
+
+    with Proxy(kafka.bootstrap_servers) as proxy:
+        group = RelayGroup(KafkaSettings(proxy.address, {}), app)
+        proxy.lose_answers(Api.FIND_COORDINATOR, sys.maxsize)
+        monkeypatch.setattr(membership, "create_client", noted)
+        monkeypatch.setattr(membership, "CALL_TIMEOUT_S", 1.0)
+        with pytest.raises(UnavailableError) as kept:
+            group.members()
+        assert "did not come in time" in kept.value.what, "the client's own time has not run out"
+        assert [client() for client in clients] == [None]
+        monkeypatch.undo()
+        proxy.lose_answers(Api.FIND_COORDINATOR, 0)
+        wait_until(lambda: group.members() == [], 60, "another client is answered")

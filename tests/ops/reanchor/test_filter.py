@@ -1,0 +1,163 @@
+"""What a restored journal has to publish, told by the records that its topics hold."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from bridge.core.model.parking import ParkedEntity, ReleaseRequest
+from bridge.core.model.rows import JournalRow
+from bridge.core.relay.batching import EncodedRow
+from bridge.envelope.digest import content_digest
+from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.records import OutboundRecord, RowEncoder
+from bridge.envelope.topic_names import TopicNames
+from bridge.ops.reanchor.filter import MissingRecordFilter
+from bridge.ops.reanchor.report import Difference, DiffReport
+from bridge.ops.reanchor.topic_index import TopicIndex
+from bridge.ops.verify.topics import TopicRecord
+from tests.envelope.rows import facts, row
+
+_NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
+_TOPICS = {name: facts(name) for name in ("shop.a", "shop.b")}
+_REQUEST = ReleaseRequest("p", "r", 1, "me", "", requested_at_ms=1_800_000_000_000)
+
+
+def _encode(rows: Iterable[JournalRow]) -> list[EncodedRow[OutboundRecord]]:
+    return RowEncoder(_NAMES, "/shop/orders").encode(list(rows), _TOPICS, 0)
+
+
+def _published(rows: Iterable[JournalRow]) -> Iterator[TopicRecord]:
+    """The records of rows as a consumer gets them."""
+    records = (record for encoded in _encode(rows) for record in encoded.records)
+    for offset, record in enumerate(records):
+        headers = {name: value.encode() for name, value in record.headers}
+        content = content_digest(record.value, headers)
+        number = int(headers["ce_sequence"])
+        yield TopicRecord(
+            record.topic, record.partition, offset, record.key, number, False, None, content
+        )
+
+
+@contextmanager
+def _sieve(
+    published: Iterable[JournalRow], ledger: ParkedLedger | None = None, *, by_number: bool = False
+) -> Iterator[tuple[MissingRecordFilter, TopicIndex]]:
+    records = _published(published)
+    if by_number:
+        records = (record._replace(content=0) for record in records)
+    with TopicIndex(records) as index:
+        yield (
+            MissingRecordFilter(index, _NAMES, ledger or ParkedLedger(), by_number=by_number),
+            index,
+        )
+
+
+def _sent(sieve: MissingRecordFilter, rows: Iterable[JournalRow]) -> list[tuple[str, str, bool]]:
+    """Topic, event and mark of each record that is let through."""
+    found = []
+    for encoded in sieve.sift(_encode(rows)):
+        for record in encoded.records:
+            headers = dict(record.headers)
+            found.append((record.topic, headers["ce_id"], "bridge_late" in headers))
+    return found
+
+
+_EVENTS = st.builds(
+    row,
+    st.sampled_from(["p", "q", "ü"]),
+    st.integers(1, 6),
+    payload=st.sampled_from([b"1", b"2"]),
+    tags=st.sampled_from([(), ("a",), ("b",), ("a", "b")]),
+    timestamp_ms=st.sampled_from([1, 2, 2**62]),
+    event_type=st.sampled_from([None, "happened"]),
+)
+
+
+@given(journal=st.lists(_EVENTS, unique_by=lambda r: r[:2]), published=st.lists(_EVENTS))
+def test_afterwards_each_event_of_the_journal_is_in_each_of_its_topics_once(
+    journal: list[JournalRow], published: list[JournalRow]
+) -> None:
+    published = list({(r[:2], r[2], r[4], r[5]): r for r in published}.values())
+    before = Counter((r.topic, r.key, r.sequence_nr, r.content) for r in _published(published))
+    wanted = {(r.topic, r.key, r.sequence_nr, r.content) for r in _published(journal)}
+    heads: Counter[tuple[str, str]] = Counter()
+    for record in _published(published):
+        key = (record.topic, (record.key or b"").decode())
+        heads[key] = max(heads[key], record.sequence_nr or 0)
+    with _sieve(published) as (sieve, index):
+        sent = _sent(sieve, journal)
+        lost = {(r.persistence_id, r.sequence_nr) for r in index.lost()}
+    assert len(sent) == len(wanted - before.keys())
+    behind = set()
+    for topic, event, _ in sent:
+        pid, _, number = event.rpartition("/")
+        if int(number) <= heads[topic, pid]:
+            behind.add(event)
+    assert {event for _, event, late in sent if late} == behind
+    unexplained = {(key, number) for _, key, number, _ in before.keys() - wanted}
+    assert lost == unexplained
+
+
+def test_an_event_is_sent_to_the_topic_that_lacks_it_only() -> None:
+    with _sieve([row("p", 1, tags=("a",))]) as (sieve, _):
+        assert _sent(sieve, [row("p", 1, tags=("a", "b"))]) == [("shop.b", "p/1", False)]
+
+
+def test_what_was_given_up_stays_so_and_what_waits_is_left_to_the_relay() -> None:
+    waiting = ParkedEntity("p", ((2, 2),), 2, "too large", 0)
+    ledger = ParkedLedger({"p": waiting}, discarded={("p", 1): _REQUEST})
+    with _sieve([], ledger) as (sieve, _):
+        assert _sent(sieve, [row("p", 1), row("p", 2)]) == [("shop.a", "p/2", False)]
+        assert sieve.waits(row("p", 2))
+        assert not sieve.waits(row("p", 3))
+
+
+def test_the_number_of_an_event_that_was_given_up_and_lost_may_be_used_again() -> None:
+    ledger = ParkedLedger(discarded={("p", 1): _REQUEST})
+    with _sieve([], ledger) as (sieve, _):
+        again = row("p", 1, timestamp_ms=_REQUEST.requested_at_ms + 1)
+        assert _sent(sieve, [again]) == [("shop.a", "p/1", False)]
+
+
+@pytest.mark.parametrize(("by_number", "records"), [(False, 1), (True, 0)])
+def test_events_that_were_rewritten_in_the_journal_are_the_same_by_number(
+    by_number: bool, records: int
+) -> None:
+    with _sieve([row("p", 1)], by_number=by_number) as (sieve, _):
+        assert len(_sent(sieve, [row("p", 1, payload=b"redacted")])) == records
+
+
+def test_records_of_events_that_their_owner_deleted_are_not_lost() -> None:
+    with _sieve([row("p", 1), row("p", 2), row("q", 1)]) as (_, index):
+        assert index.unexplained(None) == [b"p", b"q"]
+        assert index.unexplained(b"p") == [b"q"]
+        index.explain([], [(b"q", 1, 3)], [(b"p", 2)])
+        lost = [(r.persistence_id, r.sequence_nr) for r in index.lost()]
+    assert lost == [(b"p", 2)]
+
+
+def test_records_of_events_that_the_journal_keeps_elsewhere_are_not_lost() -> None:
+    """Purged copies: the journal's reader does not deliver them any more."""
+    with _sieve([row("p", 1), row("p", 2)]) as (sieve, index):
+        sieve.lack(row("p", 2, payload=b"another"))
+        assert index.unexplained(None) == [b"p"]
+        index.explain([(b"p", "shop.a", 1), (b"p", "shop.a", 2)], [], [])
+        assert [r.sequence_nr for r in index.lost()] == [2]
+
+
+def test_findings_name_the_first_of_each_kind_and_keep_the_numbers_as_runs() -> None:
+    findings = DiffReport()
+    with _sieve([row("p", n) for n in (*range(1, 20), 30)]) as (sieve, index):
+        for event in (row("p", 1, payload=b"another"), row("new", 1)):
+            findings.add_missing(event, sieve.lack(event))
+        for record in index.lost():
+            findings.add_lost(record)
+    assert findings.lost == {"p": ((1, 19), (30, 30))}
+    assert [findings.count(kind) for kind in Difference] == [1, 1, 20]
+    shown = [line.strip() for line in findings.lines()]
+    assert "'p'/1 in shop.a" in shown
+    assert "… and 10 more" in shown

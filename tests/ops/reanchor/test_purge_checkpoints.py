@@ -1,0 +1,93 @@
+"""To look at a journal leaves its outbox, and what protects it, as they are."""
+
+import json
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from bridge.config import Config, load_config
+from bridge.core.model.cursor import Cursor
+from bridge.errors import OperatorError
+from bridge.ops.cursors.fenced_commit import CursorUpdate
+from bridge.ops.reanchor import reanchorer, same_history
+from tests.contracts.journal_subject import APP, NAME, Reading, keys
+from tests.contracts.outbox import purge
+from tests.journals.sqlite.subject import ACTOR_TS
+from tests.journals.sqlite.test_outbox import OutboxFile
+
+
+@pytest.fixture
+def forgotten(tmp_path: Path) -> tuple[OutboxFile, Reading]:
+    """A reader whose claim was deleted, and then a row that it had not read."""
+    subject = OutboxFile(tmp_path / "journal.db", ACTOR_TS)
+    subject.installer().install(None)
+    subject.commit(("a", 1))
+    reading, other = Reading(subject), subject.reader("other")
+    reading.poll()
+    subject.commit(("a", 2))
+    other.poll()
+    subject.run("DELETE FROM bridge_state WHERE key = 'outbox' AND app = ?", APP)
+    subject.app = "other"
+    purge(subject.outbox(), other.cursor)
+    subject.app = APP
+    return subject, reading
+
+
+def configured(subject: OutboxFile, start: str = "beginning") -> Config:
+    """With brokers that nobody asks."""
+    file = subject.path.with_name("bridge.yaml")
+    journal = {"url": subject.url, "layout": "actor-ts", "table": ACTOR_TS.table, "start": start}
+    kafka = {"bootstrap_servers": "unused:9092"}
+    file.write_text(json.dumps({"app": APP, "kafka": kafka, "journals": {NAME: journal}}))
+    return load_config(file, {})
+
+
+def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cursor]:
+    """Replace all that asks them; the result is what gets committed."""
+    committed: list[Cursor] = []
+
+    def commit(*arguments: object) -> None:
+        change: CursorUpdate = arguments[4]  # type: ignore[assignment]
+        committed.append(change(committed[-1] if committed else cursor))
+
+    comparison = SimpleNamespace(
+        close=lambda: None, is_current=lambda: True, findings=SimpleNamespace(lost={})
+    )
+    topics = SimpleNamespace(facts=lambda _: {})
+    for module in (reanchorer, same_history):
+        monkeypatch.setattr(module, "brokers_of", lambda _: SimpleNamespace(topics=topics))
+        monkeypatch.setattr(module, "require_no_running_relays", lambda *_: None)
+        monkeypatch.setattr(module, "commit_fenced", commit)
+        found = [SimpleNamespace(cursor=cursor)]
+        monkeypatch.setattr(module, "read_cursors", lambda *_, found=found: found)
+    monkeypatch.setattr(same_history, "require_last_records", lambda *_: None)
+    monkeypatch.setattr(reanchorer, "ensure_internal_topics", lambda *_: None)
+    monkeypatch.setattr(reanchorer, "TopicDiff", lambda *_, **__: comparison)
+    monkeypatch.setattr(reanchorer.Reanchorer, "_publish", lambda *_: None)
+    return committed
+
+
+def test_a_cursor_that_needs_purged_rows_stays_refused_until_it_is_anchored_anew(
+    forgotten: tuple[OutboxFile, Reading], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    subject, reading = forgotten
+    committed = _without_brokers(monkeypatch, reading.cursor)
+    command = reanchorer.Reanchorer(configured(subject), NAME)
+    with pytest.raises(OperatorError, match="holds no claim"):
+        reading.restart()
+    command.run()
+    journal = subject.journal()
+    page = journal.read(journal.attach(committed[-1]).position, settle=False)
+    assert keys(page.rows) == [("a", 1), ("a", 2)]
+    subject.close()
+
+
+def test_the_same_history_is_no_excuse_for_purged_rows(
+    forgotten: tuple[OutboxFile, Reading], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    subject, reading = forgotten
+    _without_brokers(monkeypatch, reading.cursor)
+    with pytest.raises(OperatorError, match="holds no claim"):
+        same_history.SameHistoryReanchorer(configured(subject), NAME)
+    subject.close()

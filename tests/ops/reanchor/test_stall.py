@@ -1,0 +1,39 @@
+"""A journal whose next rows wait for somebody else is asked again with pauses, and named once."""
+
+from typing import cast
+
+from structlog.testing import capture_logs
+
+from bridge.core.model.positions import GapsPosition, Position
+from bridge.core.model.rows import Page
+from bridge.journals.ports.journal import JournalReader
+from bridge.ops.reanchor.diff import all_rows
+from tests.envelope.rows import row
+
+
+class _Stalling:
+    """Gives its row once a transaction has ended."""
+
+    def __init__(self) -> None:
+        self.ended = False
+        self.unpaused = self.pauses = 0
+
+    def read(self, position: Position, *, settle: bool) -> Page:
+        assert not settle
+        if self.ended:
+            return Page([row()], position, GapsPosition(9), drained=True)
+        self.unpaused += 1
+        assert self.unpaused == 1, "it is asked without a pause"
+        return Page((), position, position, drained=False, stalled="ids are missing")
+
+    def pause(self) -> None:
+        self.ended, self.unpaused = self.pauses == 2, 0
+        self.pauses += 1
+
+
+def test_a_journal_that_stalls_is_asked_now_and_then_and_named_once() -> None:
+    journal = _Stalling()
+    with capture_logs() as logs:
+        found = list(all_rows(cast("JournalReader", journal), GapsPosition(0), journal.pause))
+    assert (found, journal.pauses) == ([row()], 3)
+    assert [entry["why"] for entry in logs] == ["ids are missing"]

@@ -1,0 +1,23 @@
+"""When the log that a server keeps for relays is worth a word."""
+
+import pytest
+
+from bridge.journals.ports.health import RetainedLog
+from bridge.ops.status.retained_wal import retained_wal_problems
+
+_MB = 1_000_000
+
+
+@pytest.mark.parametrize(
+    ("kept", "words"),
+    [
+        (RetainedLog(80 * _MB, None, None), None),
+        (RetainedLog(81 * _MB, None, None), "kept_log_max_bytes is 100.0 MB"),
+        (RetainedLog(8 * _MB, 2 * _MB, None), None),
+        (RetainedLog(9 * _MB, 1 * _MB, None), "drops what they need once 1.0 MB more are written"),
+        (RetainedLog(0, 0, "its slot is lost"), "journal orders: its slot is lost"),
+    ],
+)
+def test_four_fifths_of_either_limit_are_borne(kept: RetainedLog, words: str | None) -> None:
+    found = [what for what, _ in retained_wal_problems("orders", kept, 100 * _MB)]
+    assert [what.endswith(words or "") for what in found] == ([True] if words else [])

@@ -1,0 +1,53 @@
+"""Events whose copies in the outbox are gone are still explained."""
+
+from bridge.config import load_config
+from bridge.kafka.client.brokers import brokers_of
+from bridge.ops.verify.captured_offsets import capture_offsets
+from bridge.ops.verify.report import FindingKind, Report
+from bridge.ops.verify.run import compare
+from bridge.ops.verify.selection import Selection
+from tests.integration.purging import purge_all
+from tests.ops.verify.shop import Shop, ours
+
+
+def test_purged_events_are_told_from_foreign_and_bypassed_ones(foreign_shop: Shop) -> None:
+    shop = foreign_shop
+    shop.configure({"layout": "actor-ts"})
+    shop.append("a", 1, 2)
+    shop.init()
+    shop.append("a", 3, 9)
+    shop.append("b", 1, 4)
+    shop.relay()
+    purge_all(shop.file)
+    assert shop.differences(code=0) == {}
+    shop.sql("DELETE FROM events WHERE sequence_nr = 6 OR persistence_id = 'b'")
+    assert shop.differences(code=0) == {"compacted": 5}
+    shop.produce(b"b", ours("b", 5))
+    shop.produce(b"a", ours("a", 10))
+    shop.sql("ALTER TABLE events DISABLE TRIGGER ALL")
+    shop.append("c", 1, 1)
+    assert shop.differences(code=1) == {"compacted": 5, "unexpected": 2, "missing": 1}
+
+
+def test_what_is_purged_while_the_topics_are_read_is_looked_for_behind_their_ends(
+    foreign_shop: Shop,
+) -> None:
+    shop = foreign_shop
+    shop.configure({"layout": "actor-ts"})
+    shop.init()
+    shop.append("a", 1, 3)
+    shop.relay()
+    config = load_config(shop.file, {})
+    brokers = brokers_of(config)
+    moment = capture_offsets(config, "orders", brokers)
+    shop.append("a", 4, 6)
+    shop.relay()
+    purge_all(shop.file)
+    shop.sql("ALTER TABLE events DISABLE TRIGGER ALL")
+    shop.append("a", 7, 7)
+    shop.sql("UPDATE bridge_purged SET last_nr = 7")
+    report = Report("orders")
+    compare(config, brokers, moment, Selection(), report)
+    assert {kind: n for kind in FindingKind if (n := report.count(kind))} == {
+        FindingKind.MISSING: 1
+    }

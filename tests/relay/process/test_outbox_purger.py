@@ -1,0 +1,100 @@
+"""When the outbox is purged, and that its troubles stay its own."""
+
+import threading
+from collections.abc import Sequence
+
+import pytest
+
+from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.parking import ParkedEntity
+from bridge.core.model.positions import SequencePosition
+from bridge.errors import UnavailableError
+from bridge.journals.ports.outbox import PurgeCheckpoint
+from bridge.relay.process import outbox_purger as module
+from bridge.relay.process.outbox_purger import JournalProgress, OutboxPurger
+from bridge.relay.shard.runtime import ThreadRuntime
+from tests.waiting import wait_until
+
+_PLACE = SequencePosition(9)
+_CURSOR = Cursor(
+    "app", "j", 0, 1, "me", JournalIdentity("system", 1, None), _PLACE, _PLACE, (), 9, 1
+)
+
+
+class _Outbox:
+    """Has so many batches to purge; each call waits until it may go on."""
+
+    def __init__(self, batches: int) -> None:
+        self.batches = batches
+        self.claims = self.purges = 0
+        self.closed = 0
+        self.released: list[Cursor] = []
+        self.failing = False
+        self.go_on = threading.Event()
+        self.go_on.set()
+
+    def claim(self) -> PurgeCheckpoint | None:
+        self.claims += 1
+        if self.failing:
+            raise UnavailableError("the database is away")
+        return PurgeCheckpoint("life", "system") if self.batches else None
+
+    def release(
+        self, claim: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity]
+    ) -> None:
+        assert (claim, parked) == (PurgeCheckpoint("life", "system"), [])
+        self.released.append(cursor)
+
+    def purge(self) -> bool:
+        self.purges += 1
+        self.go_on.wait(30)
+        self.batches -= 1
+        return self.batches > 0
+
+    def close(self) -> None:
+        self.closed += 1
+
+
+@pytest.fixture(autouse=True)
+def _often(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "PERIOD_MS", 1.0)
+    monkeypatch.setattr(module, "STOP_TIMEOUT_MS", 60_000.0)
+
+
+def _purger(outbox: _Outbox, published: JournalProgress | None = None) -> OutboxPurger:
+    return OutboxPurger(lambda: outbox, lambda: published, ThreadRuntime())
+
+
+def test_whoever_leads_purges_until_it_does_not() -> None:
+    outbox = _Outbox(3)
+    purger = _purger(outbox, JournalProgress(_CURSOR, []))
+    purger.lead(False)
+    assert outbox.claims == 0
+    purger.lead(True)
+    wait_until(lambda: outbox.batches == 0)
+    assert outbox.released == [_CURSOR]
+    outbox.go_on.clear()
+    outbox.batches = 1_000_000
+    wait_until(lambda: outbox.purges == 4)
+    purger.lead(False)
+    outbox.go_on.set()
+    purger.close()
+    assert outbox.closed == 1
+    assert outbox.batches == 999_999, "the batch in progress is the last one"
+
+
+def test_a_database_that_is_away_is_asked_again() -> None:
+    outbox = _Outbox(1)
+    outbox.failing = True
+    purger = _purger(outbox, JournalProgress(_CURSOR, []))
+    purger.lead(True)
+    wait_until(lambda: outbox.claims >= 3)
+    outbox.failing = False
+    wait_until(lambda: outbox.batches == 0)
+    purger.close()
+
+
+def test_nothing_is_released_while_a_shard_has_not_begun() -> None:
+    outbox = _Outbox(1)
+    _purger(outbox).finish()
+    assert (outbox.released, outbox.batches, outbox.closed) == ([], 1, 1)

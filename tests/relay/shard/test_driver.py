@@ -1,0 +1,79 @@
+"""What counts as a shard's progress: a relay without any ends, so no long step may seem so."""
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from unittest.mock import Mock
+
+import pytest
+
+from bridge.core.model.gtids import NO_GTIDS
+from bridge.core.model.positions import BackfillPosition, BinlogPosition, SequencePosition
+from bridge.core.relay.effects import AttachJournal, ReaderEffect, ReadPage, Stop, WaitUntil
+from bridge.relay.shard.driver import RelayDriver
+from bridge.relay.shard.runtime import ThreadRuntime
+from tests.waiting import wait_until
+
+_LATER_MS = 600_000.0
+
+
+class _Runtime(ThreadRuntime):
+    now_ms = 0.0
+
+    def clock_ms(self) -> float:
+        return self.now_ms
+
+
+@contextmanager
+def _driver(first: ReaderEffect | WaitUntil) -> Iterator[RelayDriver]:
+    """One whose journal has not answered the first effect when `_LATER_MS` have come."""
+    runtime, effects, turns = _Runtime(), [first], set[float]()
+    asked, ended = threading.Event(), threading.Event()
+
+    def next_effect(now_ms: float) -> object:
+        turns.add(now_ms)
+        if ended.is_set():
+            return Stop(None)
+        return effects.pop() if effects else WaitUntil(now_ms + 1)
+
+    def perform(_: ReaderEffect) -> None:
+        asked.set()
+        ended.wait()
+
+    driver = RelayDriver(Mock(next_effect=next_effect), Mock(perform=perform), Mock(), runtime)
+    thread = threading.Thread(target=driver.run)
+    thread.start()
+    try:
+        if not isinstance(first, WaitUntil):
+            wait_until(asked.is_set)
+            runtime.now_ms = _LATER_MS
+            wait_until(lambda: _LATER_MS in turns)
+        yield driver
+    finally:
+        ended.set()
+        driver.stop()
+        thread.join()
+
+
+def test_a_page_that_does_not_come_is_no_progress() -> None:
+    with _driver(ReadPage(0, SequencePosition(0), settle=False)) as driver:
+        assert driver.progress_ms == 0
+
+
+@pytest.mark.parametrize(
+    "effect",
+    [
+        AttachJournal(0, None),
+        ReadPage(0, Mock(spec=BackfillPosition), settle=False),
+        ReadPage(0, BinlogPosition(NO_GTIDS), settle=False),
+    ],
+    ids=["attaching", "history", "binary log"],
+)
+def test_what_grows_with_the_journal_may_take_its_time(effect: ReaderEffect) -> None:
+    with _driver(effect) as driver:
+        assert driver.progress_ms >= _LATER_MS
+
+
+def test_a_pause_between_two_polls_is_progress_however_long_it_is() -> None:
+    with _driver(WaitUntil(_LATER_MS)) as driver:
+        wait_until(lambda: driver.progress_ms == _LATER_MS)

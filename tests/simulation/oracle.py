@@ -1,0 +1,306 @@
+"""What really happened, and the promises held against it after every commit."""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
+
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import (
+    BinlogPosition,
+    GapsPosition,
+    WalPosition,
+    WatermarkPosition,
+    WindowPosition,
+)
+from bridge.core.model.rows import JournalRow
+from bridge.core.model.sharding import Shard
+from bridge.core.projection.offsets import IncomingEvent
+from bridge.envelope.headers import LATE_HEADER
+from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.records import OutboundRecord
+from bridge.journals.memory.database import StoredRow
+
+__all__ = ["POISONED", "SUBSCRIBED", "ExpectedRow", "InvariantError", "Oracle", "topic_of"]
+
+POISONED = "p"
+"""Tag of events that are too large for its topic."""
+
+SUBSCRIBED = ("a", "b")
+"""Tags of which projections build their read model."""
+
+
+class InvariantError(BaseException):
+    """A promise of the delivery guarantees does not hold; no handler of the product may take it."""
+
+
+def topic_of(tag: str) -> str:
+    """The topic of a tag in these worlds."""
+    return f"shop.{tag}"
+
+
+_SUBSCRIBED_TOPICS = frozenset(map(topic_of, SUBSCRIBED))
+
+
+@dataclass(slots=True)
+class ExpectedRow:
+    """A row as its writer knows it.
+
+    Attributes:
+        number: unique; it is the row's payload.
+        topics: where it must appear, once each.
+        causes: numbers of rows that its writer had seen committed before it wrote this one.
+    """
+
+    number: int
+    key: tuple[str, int]
+    topics: frozenset[str]
+    causes: tuple[int, ...]
+    after_restore: bool = False
+    durable: bool = False
+    published: set[str] = field(default_factory=set)
+
+
+class Oracle:
+    """Knows every row and every record.
+
+    Args:
+        inversions: writers may commit an entity's events out of order.
+        shards: of the journal.
+        ordered: the journal's ordering tells causes from effects.
+
+    Attributes:
+        failure: the first promise that was broken.
+        pending: committed rows, as the journal has them, that are not in all their topics yet.
+        parked: what waits for its release, as committed.
+        unapplied: published events that the read model should have, and has not.
+    """
+
+    def __init__(
+        self, counts: Counter[str], *, inversions: bool, shards: int, ordered: bool
+    ) -> None:
+        self._ordered = ordered
+        self._counts = counts
+        self._shards = shards
+        self._inversions = inversions
+        self.failure: InvariantError | None = None
+        self.restored = False
+        self.pending: dict[int, StoredRow] = {}
+        self.rows: dict[int, ExpectedRow] = {}
+        self.parked = ParkedLedger()
+        self.unapplied: set[tuple[str, int]] = set()
+        self._places: dict[int, tuple[int, int]] = {}
+        self._seen: set[tuple[str, str, int]] = set()
+        self._owed: set[tuple[str, int]] = set()
+        self._heads: dict[tuple[str, int, str], int] = {}
+        self._entity_partition: dict[tuple[str, str], int] = {}
+        self._offsets: dict[tuple[str, int], int] = {}
+        self._awaited: dict[tuple[int, str], dict[int, int]] = defaultdict(dict)
+        self._cursors: dict[int, Cursor] = {}
+        self._applied: set[tuple[str, int]] = set()
+        self._applied_to: dict[tuple[str, int], int] = {}
+
+    @property
+    def last_number(self) -> int:
+        """Number of the row that was written last."""
+        return len(self.rows) - 1
+
+    # --- the journal ------------------------------------------------------------------------
+
+    def write(
+        self, key: tuple[str, int], tags: Iterable[str], causes: Iterable[int]
+    ) -> ExpectedRow:
+        """A writer inserts a row; nobody sees it yet."""
+        topics = frozenset(topic_of(tag) for tag in tags)
+        row = ExpectedRow(len(self.rows), key, topics, tuple(causes), self.restored)
+        self.rows[row.number] = row
+        return row
+
+    def commit_rows(self, stored: Iterable[StoredRow], place: int) -> None:
+        """A transaction is committed; `place`: its number in the log."""
+        for in_transaction, row in enumerate(stored, start=1):
+            number = number_of(row.row)
+            if number not in self.pending:
+                self._places[number] = (place, in_transaction)
+            if self.rows[number].topics - self.rows[number].published:
+                self.pending.setdefault(number, row)
+
+    def flush_rows(self, stored: Iterable[StoredRow]) -> None:
+        """Rows are durable: no crash takes them back."""
+        for row in stored:
+            self.rows[number_of(row.row)].durable = True
+
+    def lose_rows(self, stored: Iterable[StoredRow]) -> None:
+        """A crash took rows back."""
+        for row in stored:
+            number = number_of(row.row)
+            truth = self.rows[number]
+            if truth.durable:
+                continue  # a repetition of it was lost
+            self.pending.pop(number, None)
+            self.require(not truth.published, f"row {truth.key} was lost, and is published")
+
+    def restore(self) -> None:
+        """An old backup takes the journal's place."""
+        self.restored = True
+        self.pending.clear()
+
+    # --- the topics -------------------------------------------------------------------------
+
+    def commit_records(self, records: Iterable[tuple[int, OutboundRecord]]) -> None:
+        """Records, with their offsets, became visible to ``read_committed`` readers."""
+        for offset, record in records:
+            if record.topic.endswith("--parked"):
+                # Operators write there as well.
+                self.parked.apply(record.key, record.value)
+                continue
+            place = (record.topic, record.partition)
+            behind = offset > self._offsets.get(place, -1)
+            self.require(behind, f"two producers write {place} at a time")
+            self._offsets[place] = offset
+            if not record.topic.startswith("shop--"):
+                self._commit_record(record)
+
+    def owe(self, record: OutboundRecord) -> None:
+        """A record was committed, and its partition did not learn of it: no reader gets it yet."""
+        if not record.topic.startswith("shop--"):
+            self._counts["owed"] += 1
+            self._owed.add((record.topic, int(record.value or b"")))
+
+    def _commit_record(self, record: OutboundRecord) -> None:
+        row = self.rows[int(record.value or b"")]
+        topic, partition = record.topic, record.partition
+        where = f"row {row.key} in {topic}/{partition}"
+        self._counts["records"] += 1
+        self.require(topic in row.topics, f"{where}: not its topic")
+        self.require(row.durable, f"{where}: not committed, or not durable")
+        self.require(not row.after_restore, f"{where}: written to a restored database")
+        self.require((topic, *row.key) not in self._seen, f"{where}: twice")
+        self._seen.add((topic, *row.key))
+        pid = row.key[0]
+        home = self._entity_partition.setdefault((topic, pid), partition)
+        self.require(home == partition, f"{where}: its entity is in partition {home}")
+        self._check_order(row, record, where)
+        if self._ordered:
+            self._check_causes(row, topic, partition, where)
+        row.published.add(topic)
+        if topic in _SUBSCRIBED_TOPICS and row.key not in self._applied:
+            self.unapplied.add(row.key)
+        if row.topics == row.published:
+            self.pending.pop(row.number, None)
+            self._counts["rows_published"] += 1
+
+    def _check_order(self, row: ExpectedRow, record: OutboundRecord, where: str) -> None:
+        pid, number = row.key
+        entity = (record.topic, record.partition, pid)
+        late = LATE_HEADER in record.headers
+        head = self._heads.get(entity, 0)
+        self.require(late or number > head, f"{where}: behind number {head} of its entity")
+        self.require(self._inversions or not late, f"{where}: marked late for nothing")
+        self._counts["late_marked"] += late
+        self._heads[entity] = max(head, number)
+
+    def _check_causes(self, row: ExpectedRow, topic: str, partition: int, where: str) -> None:
+        effect = self._awaited.get((row.number, topic), {}).get(partition)
+        self.require(effect is None, f"{where}: behind an effect of it")
+        for number in row.causes:
+            cause = self.rows[number]
+            waits = topic in cause.topics and topic not in cause.published
+            if waits and not self._is_parked(*cause.key):
+                self._awaited[number, topic].setdefault(partition, row.number)
+
+    def commit_cursor(self, cursor: Cursor) -> None:
+        """A cursor was committed, the records of its transaction before it."""
+        last = self._cursors.get(cursor.shard)
+        self._cursors[cursor.shard] = cursor
+        if last is not None:
+            forward = cursor.rows >= last.rows and _reaches(cursor, last)
+            self.require(forward, f"the cursor went back: {last.position} → {cursor.position}")
+        if isinstance(cursor.position, WatermarkPosition):
+            counted = cursor.position.tally.found.total()
+            self.require(counted == cursor.rows, f"{counted} of {cursor.rows} rows are counted")
+        if self.restored:
+            return
+        for stored in self.pending.values():
+            row = self.rows[number_of(stored.row)]
+            if all((topic, row.number) in self._owed for topic in row.topics - row.published):
+                continue  # it still has to appear in the end
+            if Shard.of(row.key[0], self._shards) != cursor.shard or self._is_parked(*row.key):
+                continue
+            self.require(
+                not _behind(cursor, stored, self._places[row.number]),
+                f"the cursor {cursor.position} has passed row {row.key}, which is not published",
+            )
+
+    def _is_parked(self, persistence_id: str, number: int) -> bool:
+        entity = self.parked.entities.get(persistence_id)
+        return entity is not None and entity.holds(number)
+
+    # --- the read model ---------------------------------------------------------------------
+
+    def apply(self, place: tuple[str, int], events: Iterable[IncomingEvent]) -> None:
+        """A projection has committed the effects of events from one partition."""
+        for event in events:
+            key = (event.key.entity.decode(), event.sequence_nr)
+            where = f"event {key} of {place}"
+            self.require(key not in self._applied, f"{where} was applied twice")
+            behind = event.offset > self._applied_to.get(place, -1)
+            self.require(behind, f"{where} was applied after what stands behind it")
+            self._applied.add(key)
+            self.unapplied.discard(key)
+            self._applied_to[place] = event.offset
+            self._counts["events_applied"] += 1
+
+    @property
+    def cursors(self) -> Collection[Cursor]:
+        """The last one of each shard that has begun."""
+        return self._cursors.values()
+
+    def require(self, holds: bool, otherwise: str) -> None:
+        """Keep the first promise that was broken; raises it, too."""
+        if not holds:
+            error = InvariantError(otherwise)
+            self.failure = self.failure or error
+            raise error
+
+
+def number_of(row: JournalRow) -> int:
+    """The unique number that a row carries as its payload."""
+    return int(row.payload or b"")
+
+
+def _behind(cursor: Cursor, stored: StoredRow, place: tuple[int, int]) -> bool:
+    """Whether the cursor says that the row, which has this place in the log, is published."""
+    match cursor.position:
+        case WindowPosition() as window:
+            if window.old.sees(stored.txid):
+                return True
+            within = window.new is not None and window.new.sees(stored.txid)
+            return within and window.after is not None and stored.row.place <= window.after
+        case GapsPosition() as gaps:
+            id_ = int(stored.row.place[0])
+            return id_ <= gaps.highest and id_ not in gaps.missing
+        case WalPosition() as behind:
+            return behind.took(place)
+        case BinlogPosition(taken, rows):
+            return place <= (taken.size, rows)
+        case WatermarkPosition():
+            return False  # heads say what is published
+    raise TypeError(f"no position of these worlds: {cursor.position}")
+
+
+def _reaches(cursor: Cursor, last: Cursor) -> bool:
+    match cursor.position, last.position:
+        case WindowPosition() as now, WindowPosition() as before:
+            if now.old == before.old and now.new == before.new:
+                return (now.after or ()) >= (before.after or ())
+            return now.old.follows(before.old)
+        case GapsPosition() as here, GapsPosition() as there:
+            left_out = here.left_out(here.highest) - there.left_out(here.highest)
+            return here.highest >= there.highest and not left_out
+        case WalPosition() as reached, WalPosition() as left:
+            return reached >= left
+        case BinlogPosition(taken, rows), BinlogPosition(taken_before, rows_before):
+            return taken.covers(taken_before) and (taken != taken_before or rows >= rows_before)
+        case WatermarkPosition(after), WatermarkPosition(earlier):
+            return (after or ()) >= (earlier or ())
+    raise TypeError(f"from {last.position} to {cursor.position}")

@@ -1,0 +1,72 @@
+"""Describe the public Python API, one line for each name, method, field and parameter.
+
+`python -m tests.upgrade.public_api`, run against a release, prints the list that
+`test_public_api.py` holds later versions to.
+"""
+
+import dataclasses
+import importlib
+import inspect
+import pkgutil
+
+PUBLIC = [
+    "bridge.cli",
+    "bridge.config",
+    "bridge.errors",
+    "bridge.projections",
+    "bridge.writer",
+    "bridge.journals.memory",
+    "bridge.journals.memory_database",
+    "bridge.journals.memory_gaps",
+    "bridge.journals.memory_identity",
+    "bridge.journals.memory_store",
+    "bridge.journals.memory_wal",
+    "bridge.kafka.memory",
+    "bridge.kafka.memory_broker",
+    "bridge.kafka.memory_tails",
+    "bridge.core.cursor",
+    "bridge.core.paging",
+    "bridge.core.positions",
+    "bridge.core.rows",
+    "bridge.core.snapshot",
+    "bridge.journals.base",
+    "bridge.readmodels.memory",
+    "bridge.readmodels.sql",
+]
+
+
+def _parameters(function):
+    try:
+        return [name for name in inspect.signature(function).parameters if name != "self"]
+    except (TypeError, ValueError):
+        return []
+
+
+def _members(cls):
+    names = {
+        name for base in cls.__mro__ if base.__module__.startswith("bridge") for name in vars(base)
+    }
+    names |= set(getattr(cls, "model_fields", ()))
+    if dataclasses.is_dataclass(cls):
+        names |= {field.name for field in dataclasses.fields(cls)}
+    return sorted(name for name in names if not name.startswith("_"))
+
+
+def describe(module, name):
+    """Return {dotted name: parameters} of a module's attribute and, for a class, its members."""
+    value = getattr(importlib.import_module(module), name)
+    ours = getattr(value, "__module__", "").startswith("bridge")
+    found = {name: _parameters(value) if ours else []}
+    if ours and inspect.isclass(value):
+        found |= {
+            f"{name}.{one}": _parameters(getattr(value, one, None)) for one in _members(value)
+        }
+    return found
+
+
+if __name__ == "__main__":
+    writer = importlib.import_module("bridge.writer").__path__
+    for module in [*PUBLIC, *(one.name for one in pkgutil.iter_modules(writer, "bridge.writer."))]:
+        for name in importlib.import_module(module).__all__:
+            for dotted, parameters in describe(module, name).items():
+                print(module, dotted, *parameters)

@@ -1,0 +1,36 @@
+"""Programs written against version 0.1.0 still find their modules, names and parameters."""
+
+import importlib
+from collections import defaultdict
+from pathlib import Path
+
+import pytest
+
+from tests.upgrade.public_api import describe
+
+_RELEASED = defaultdict(dict)
+for _line in Path(__file__).with_name("public_api.txt").read_text().splitlines():
+    _module, _name, *_parameters = _line.split()
+    _RELEASED[_module][_name] = _parameters
+
+
+@pytest.mark.parametrize("module", _RELEASED)
+def test_released_names_and_parameters_exist(module):
+    missing = []
+    for name, released in _RELEASED[module].items():
+        current = describe(module, name.partition(".")[0]).get(name)
+        if current is None or [one for one in current if one in released] != released:
+            missing.append((name, released, current))
+    assert missing == []
+
+
+def test_an_old_module_name_gives_the_same_classes():
+    old = importlib.import_module("bridge.kafka.memory_broker")
+    new = importlib.import_module("bridge.kafka.memory.broker")
+    assert old.MemoryBroker is new.MemoryBroker
+    assert old.LostAnswer is new.LostResponse
+
+
+def test_other_missing_modules_still_fail_to_import():
+    with pytest.raises(ModuleNotFoundError):
+        importlib.import_module("bridge.core.no_such_module")
