@@ -1,7 +1,7 @@
-"""Errors by what the caller must do about them.
+"""The error classes, one for each action that the caller must take.
 
-Every error says what happened, where, and what to do next. Its class decides the exit code of a
-command, so that a supervisor can tell "restart me" from "a human must look".
+Every error says what happened, where, and what to do next. Its class decides the exit code, so that
+a supervisor can distinguish "restart" from "an operator must act".
 """
 
 from typing import Literal
@@ -89,7 +89,7 @@ ErrorCode = Literal[
     # Exit code 70
     "internal",
 ]
-"""Stable names of errors; never rename or reuse one. Without its own, an error has its class's."""
+"""Stable error codes; never rename or reuse one. An error defaults to the code of its class."""
 
 
 class BridgeError(Exception):
@@ -98,7 +98,7 @@ class BridgeError(Exception):
     Args:
         what: what happened and where, in one sentence.
         hint: what to do next; shown on its own line.
-        code: in place of the code of the class.
+        code: overrides the code of the class.
     """
 
     exit_code = 70
@@ -131,28 +131,28 @@ class ConfigError(BridgeError):
 
 
 class SetupError(BridgeError):
-    """A server answers, but is not as it must be (missing table, right, feature): fix it there."""
+    """A server responds, but lacks a table, privilege or feature: fix the server."""
 
     exit_code = 3
     code = "setup"
 
 
 class UnavailableError(BridgeError):
-    """A server cannot be reached or cannot answer now: trying again later may succeed."""
+    """A server is unreachable or busy: a retry may succeed."""
 
     exit_code = 4
     code = "unavailable"
 
 
 class FencedError(BridgeError):
-    """Another relay has taken over: stand down, do not restart by yourself."""
+    """Another relay has taken over: stop, and do not restart automatically."""
 
     exit_code = 5
     code = "fenced"
 
 
 class OperatorError(BridgeError):
-    """Going on could lose, double or reorder events: a human has to decide."""
+    """Continuing could lose, duplicate or reorder events: an operator must decide."""
 
     exit_code = 6
     code = "operator"

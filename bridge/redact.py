@@ -1,6 +1,6 @@
-"""Taking secrets out of text before it reaches a terminal, a log or an error.
+"""Mask secrets in text before it reaches a terminal, a log or an error.
 
-Where it is not certain how far a secret reaches, too much is taken rather than too little.
+If the end of a secret is ambiguous, too much is masked rather than too little.
 """
 
 import re
@@ -9,7 +9,7 @@ __all__ = ["MASK", "is_secret_name", "redact"]
 
 MASK = "***"
 
-# Every pattern here takes linear time: log lines may hold long input of a stranger's choosing.
+# Every pattern runs in linear time, because log lines may hold long untrusted input.
 _SECRET_WORD = (
     r"(?:password|passwd|passphrase|pwd|secret|token|credentials|odbc_connect"
     r"|(?:api|secret|access)[._-]?key|private[._-]?key(?:[._-]pem)?|key[._-]pem"
@@ -38,7 +38,7 @@ _PRIVATE_KEY = re.compile(
 
 
 def is_secret_name(name: str) -> bool:
-    """Say whether a setting called `name` holds a secret (``sasl.password``, ``API_KEY``, …)."""
+    """Return whether a setting called `name` holds a secret (``sasl.password``, ``API_KEY``, …)."""
     return _SECRET_NAME.search(name) is not None
 
 

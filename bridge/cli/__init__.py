@@ -1,4 +1,4 @@
-"""The command line. Command modules import what is heavy inside their functions."""
+"""The command line. Commands import slow modules lazily, so that ``--help`` is fast."""
 
 from bridge.cli.entry_point import main
 

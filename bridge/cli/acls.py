@@ -32,7 +32,7 @@ __all__ = ["acls"]
 @click.option(
     "--principal",
     metavar="User:NAME",
-    help="For kafka-acls. Default: User: followed by sasl.username, or else by app.",
+    help="Principal for kafka-acls. Default: User:<sasl.username>, or else User:<app>.",
 )
 @journals_option
 @pass_state
@@ -43,7 +43,10 @@ def acls(
     principal: str | None,
     journal: str | None,
 ) -> None:
-    """Print the Kafka ACLs that relay, commands and projections need; connects to nothing."""
+    """Print the Kafka ACLs that bridge needs.
+
+    Covers the relay, the commands and projections. Does not connect to Kafka.
+    """
     from bridge.kafka.acl.formats import kafka_acls_script, strimzi_acls  # noqa: PLC0415 - slow
     from bridge.kafka.acl.required import ROLES, required_acls  # noqa: PLC0415
     from bridge.kafka.factory import kafka_settings  # noqa: PLC0415

@@ -13,14 +13,14 @@ __all__ = ["check"]
 
 
 @click.command()
-@click.option("--connect", is_flag=True, help="Ask the brokers and the databases, too.")
+@click.option("--connect", is_flag=True, help="Also check the brokers and the databases.")
 @journals_option
 @json_option
 @pass_state
 def check(state: CliState, connect: bool, journal: str | None, as_json: bool) -> None:
-    """Say whether the relay can run; writes nothing.
+    """Check that the relay can run, without writing anything.
 
-    Exits with code 3 when something is wrong, 4 when a server cannot be reached.
+    Exits with code 3 if a check fails, and with code 4 if a server is unreachable.
     """
     from bridge.ops.check.configuration import check_configuration  # noqa: PLC0415
     from bridge.ops.check.result import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
@@ -29,11 +29,11 @@ def check(state: CliState, connect: bool, journal: str | None, as_json: bool) ->
     names = state.journals(journal)
     now_ms = time.time_ns() // 1_000_000
     servers = check_servers(state.config, names, now_ms) if connect else ()
-    found = []
-    for one in chain(check_configuration(state.config, names), servers):
-        found.append(one)
+    results = []
+    for result in chain(check_configuration(state.config, names), servers):
+        results.append(result)
         if not as_json:
-            click.echo(checks_text(one))
+            click.echo(checks_text(result))
     if as_json:
-        click.echo(json.dumps({"checks": checks_json(found)}, indent=2))
-    raise click.exceptions.Exit(exit_code(found))
+        click.echo(json.dumps({"checks": checks_json(results)}, indent=2))
+    raise click.exceptions.Exit(exit_code(results))

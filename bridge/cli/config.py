@@ -11,14 +11,14 @@ __all__ = ["config"]
 
 @click.group()
 def config() -> None:
-    """Print the effective configuration, or its schema."""
+    """Print the effective configuration or its schema."""
 
 
 @config.command()
-@click.option("--json", "as_json", is_flag=True, help="One JSON array of key, value and origin.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON: key, value and origin.")
 @pass_state
 def show(state: CliState, as_json: bool) -> None:
-    """Print every value with its origin; secrets are masked."""
+    """Print every value and its origin, with secrets masked."""
     from bridge.config import as_text, shown_values  # noqa: PLC0415 - slow
 
     values = shown_values(state.config)

@@ -1,21 +1,25 @@
-"""``bridge cursors``: what the relays have committed, and how many share it."""
+"""``bridge cursors``: show and change the committed cursors."""
 
 import json
+import sys
+from typing import TextIO
 
 import click
 
-from bridge.cli.forgetting import forget_missing
 from bridge.cli.options import journal_option, journals_option, json_option
-from bridge.cli.reanchor import reanchor
-from bridge.cli.routing import accept_routing
 from bridge.cli.state import CliState, pass_state
+from bridge.errors import SetupError
 
 __all__ = ["cursors"]
+
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
+
+_DONE = "done: start the relays"
 
 
 @click.group()
 def cursors() -> None:
-    """The cursors that relays have committed: look at them, change them as a whole."""
+    """Show and change the relays' committed cursors."""
 
 
 @cursors.command()
@@ -23,10 +27,10 @@ def cursors() -> None:
 @json_option
 @pass_state
 def show(state: CliState, journal: str | None, as_json: bool) -> None:
-    """Print the last committed cursors of each journal, one for each shard."""
-    from bridge.kafka.factory import kafka_topics  # noqa: PLC0415 - slow, like the next ones
-    from bridge.ops.cursors.show import cursor_json, cursor_lines, read_cursors  # noqa: PLC0415
-    from bridge.ops.text import printable  # noqa: PLC0415
+    """Print the last committed cursor of each shard."""
+    from bridge.kafka.factory import kafka_topics
+    from bridge.ops.cursors.show import cursor_json, cursor_lines, read_cursors
+    from bridge.ops.text import printable
 
     topics = kafka_topics(state.config)
     found = {n: read_cursors(state.config, n, topics) for n in state.journals(journal)}
@@ -45,31 +49,157 @@ def show(state: CliState, journal: str | None, as_json: bool) -> None:
 
 @cursors.command()
 @journal_option
-@click.option("--shards", type=click.IntRange(1, 64), required=True, help="How many are wanted.")
-@click.option("--dry-run", is_flag=True, help="Say what would be done, do nothing.")
+@click.option("--shards", type=click.IntRange(1, 64), required=True, help="New shard count.")
+@click.option("--dry-run", is_flag=True, help="Print the plan and change nothing.")
 @pass_state
 def reshard(state: CliState, journal: str | None, shards: int, dry_run: bool) -> None:
-    """Change the number of shards of a journal; its relays have to be stopped.
+    """Change the number of shards of a journal.
 
-    Interrupted, it is run again with the same number and goes on.
+    Stop the relays first. If it is interrupted, run it again with the same number to resume.
     """
-    from bridge.ops.cursors.reshard import Resharder  # noqa: PLC0415 - slow
+    from bridge.ops.cursors.reshard import Resharder
 
     name = state.journal(journal)
     resharder = Resharder(state.config, name, shards)
     change = resharder.plan.change
     if resharder.plan.is_done:
-        click.echo(f"journal {name}: it has {shards} shards")
+        click.echo(f"journal {name}: it already has {shards} shards")
         return
     click.echo(f"journal {name}: from {change.before} to {change.after} shards")
     if dry_run:
         left = ", ".join(str(shard) for shard in resharder.plan.unfinished)
-        click.echo(f"  to be done: shards {left}; nothing was changed")
+        click.echo(f"  remaining: shards {left}; nothing was changed")
         return
     resharder.run()
     click.echo(f"  done: set relay.shards={shards} and start the relays")
 
 
-cursors.add_command(accept_routing)
-cursors.add_command(forget_missing)
-cursors.add_command(reanchor)
+@cursors.command()
+@journal_option
+@click.option("--dry-run", is_flag=True, help="Print what would move and change nothing.")
+@pass_state
+def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> None:
+    """Accept a change that sends events to other topics.
+
+    Needed after a change of topics.name, topics.map, topics.all or columns. Stop the relays first.
+    Published events stay in their topics; later events follow the new configuration.
+    """
+    from bridge.ops.cursors.accept_routing import RoutingUpdater
+    from bridge.ops.text import printable
+
+    name = state.journal(journal)
+    rerouting = RoutingUpdater(state.config, name)
+    if not rerouting.moves and not rerouting.dropped:
+        click.echo(f"journal {name}: the configuration moves no events; nothing to accept")
+        return
+    click.echo(f"journal {name}:")
+    for move in rerouting.moves:
+        click.echo(f"  moves {printable(move)}")
+    for topic in rerouting.dropped:
+        click.echo(f"  forgets the deleted topic {topic}")
+    if dry_run:
+        click.echo("nothing was changed")
+        return
+    rerouting.run()
+    click.echo("accepted: start the relays; earlier events stay in the topics that have them")
+
+
+@cursors.command()
+@journal_option
+@click.option("--yes", is_flag=True, help="Skip the prompt: confirm that no transaction is open.")
+@pass_state
+def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
+    """Expire the missing ids of a journal with ordering gaps.
+
+    Use it if the database does not show which transactions may still hold these ids. Stop the
+    relays and all writers first: an event that commits later with one of these ids may be lost.
+    """
+    from bridge.ops.cursors.forget_missing import MissingIdExpirer
+
+    if not (yes or sys.stdin.isatty()):
+        raise click.UsageError("stdin is not a terminal: add --yes")
+    name = state.journal(journal)
+    expirer = MissingIdExpirer(state.config, name)
+    click.echo(f"journal {name}: {max(expirer.missing.values())} ids are missing")
+    if not yes:
+        click.confirm(
+            "Have all transactions that may have written to the journal ended?", abort=True
+        )
+    expirer.run()
+    click.echo("expired: start the relays, then the writers")
+
+
+@cursors.command()
+@journal_option
+@click.option("--dry-run", is_flag=True, help="Print the differences and change nothing.")
+@click.option("--yes", is_flag=True, help="Skip the confirmation prompt.")
+@click.option(
+    "--same-history",
+    is_flag=True,
+    help="The database has lost nothing and keeps its transaction ids (pg_upgrade, planned "
+    "failover): keep the position and skip the full comparison.",
+)
+@click.option(
+    "--by-number",
+    is_flag=True,
+    help="Match events by sequence number alone, for journals whose rows were rewritten.",
+)
+@click.option(
+    "--report",
+    type=click.File("w", encoding="utf-8"),
+    help="Write every difference to this file, one JSON object per line.",
+)
+@pass_state
+def reanchor(
+    state: CliState,
+    journal: str | None,
+    *,
+    dry_run: bool,
+    yes: bool,
+    same_history: bool,
+    by_number: bool,
+    report: TextIO | None,
+) -> None:
+    """Resume after a database restore, failover or upgrade.
+
+    Compares the journal with its topics, prints the differences and asks for confirmation. Then
+    publishes the events that the topics lack. Keep the relays stopped until it has finished. If it
+    is interrupted, run it again.
+    """
+    from bridge.ops.reanchor.reanchorer import Reanchorer
+    from bridge.ops.reanchor.same_history import SameHistoryReanchorer
+
+    if not (dry_run or yes or sys.stdin.isatty()):
+        raise click.UsageError("stdin is not a terminal: add --yes or --dry-run")
+    name = state.journal(journal)
+    if state.config.journals[name].strategy == "watermark":
+        raise SetupError(
+            f"journal {name}: re-anchoring is not supported for stores without a commit order",
+            "delete the journal's topics, including the internal ones, and publish it again",
+            code="unsupported",
+        )
+    if same_history:
+        kept = SameHistoryReanchorer(state.config, name)
+        click.echo(f"journal {name}: {kept.summary}")
+        if _confirm(dry_run=dry_run, yes=yes):
+            kept.run()
+            click.echo(_DONE)
+        return
+    reanchorer = Reanchorer(state.config, name, by_number=by_number, report=report)
+    try:
+        click.echo(f"journal {name}")
+        for line in reanchorer.findings.lines():
+            click.echo(f"  {line}")
+        if _confirm(dry_run=dry_run, yes=yes):
+            reanchorer.run()
+            click.echo(_DONE)
+    finally:
+        reanchorer.close()
+
+
+def _confirm(*, dry_run: bool, yes: bool) -> bool:
+    if dry_run:
+        click.echo("nothing was changed")
+    elif not yes:
+        click.confirm("Continue?", abort=True)
+    return not dry_run

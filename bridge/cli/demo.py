@@ -17,7 +17,7 @@ EXIT_NOT_CLEAN: Final = 1
 
 _EVENTS: Final = 3_000
 _EVENTS_MAX: Final = 20_000
-"""The built-in test cluster forgets records beyond some megabytes."""
+"""librdkafka's test cluster keeps only a few megabytes per partition."""
 
 _LIMIT_S: Final = 10.0
 _LINE_S: Final = 2.0
@@ -27,16 +27,16 @@ _LINE_S: Final = 2.0
 @click.option(
     "--events",
     type=click.IntRange(min=200, max=_EVENTS_MAX),
-    help=f"How many events to append; otherwise {_EVENTS}, or what {_LIMIT_S:g} s suffice for.",
+    help=f"Events to append. Default: {_EVENTS}, or as many as fit into {_LIMIT_S:g} s.",
 )
-@click.option("--fair", is_flag=True, help="Without skew: times in the order of commits.")
+@click.option("--fair", is_flag=True, help="No skew: timestamps follow commit order.")
 @click.option(
     "--journal",
     metavar="URL",
     envvar="BRIDGE_DEMO_JOURNAL",
     help="A PostgreSQL database, or a new SQLite file (or BRIDGE_DEMO_JOURNAL).",
 )
-@click.option("--kafka", metavar="HOST:PORT", help="Real brokers.")
+@click.option("--kafka", metavar="HOST:PORT", help="Bootstrap servers of a real Kafka cluster.")
 @json_option
 @click.pass_context
 def demo(
@@ -48,10 +48,10 @@ def demo(
     fair: bool,
     as_json: bool,
 ) -> None:
-    """Show what a reader by timestamp cursor loses, and that bridge does not.
+    """Compare bridge with a timestamp poller that loses events.
 
-    Needs no server. With --journal and --kafka it runs on real ones, under names of its own, and
-    removes everything afterwards. Ends with 1 when bridge has not delivered each event once.
+    Needs no server. With --journal and --kafka it uses real servers, under unique names, and cleans
+    up afterwards. Exits with code 1 unless bridge delivered each event exactly once.
     """
     interruption = DeferredInterrupt()
     from bridge.demo.report import (  # noqa: PLC0415 - slow
@@ -90,7 +90,7 @@ def demo(
 
 
 def _quiet() -> None:
-    """Say only what is out of the ordinary, unless debugging."""
+    """Log only warnings and errors, unless debugging."""
     logger = logging.getLogger("bridge")
     if logger.level == logging.INFO:
         logger.setLevel(logging.WARNING)

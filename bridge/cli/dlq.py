@@ -22,13 +22,13 @@ wait_option = click.option(
     default=30.0,
     show_default=True,
     metavar="S",
-    help="Seconds to wait for the relay's answer.",
+    help="Seconds to wait for the relay to respond.",
 )
 
 
 @click.group()
 def dlq() -> None:
-    """Look at events that cannot be published, and release them once their cause is mended."""
+    """Inspect, replay or discard events that cannot be published."""
 
 
 @dlq.command("list")
@@ -36,7 +36,7 @@ def dlq() -> None:
 @json_option
 @pass_state
 def list_(state: CliState, journal: str | None, as_json: bool) -> None:
-    """List parked entities, oldest first, and events that were discarded."""
+    """List parked entities, oldest first, and discarded events."""
     from bridge.kafka.factory import kafka_topics, read_parked  # noqa: PLC0415 - slow
     from bridge.ops.dlq.listing import parked_json, parked_text  # noqa: PLC0415 - slow
 
@@ -52,7 +52,7 @@ def list_(state: CliState, journal: str | None, as_json: bool) -> None:
 @dlq.command()
 @click.argument("persistence_id", metavar="PID")
 @journal_option
-@click.option("--payload", is_flag=True, help="Print the payloads, too.")
+@click.option("--payload", is_flag=True, help="Also print the payloads.")
 @json_option
 @pass_state
 def show(
@@ -73,7 +73,7 @@ def show(
 
 @dlq.command()
 @click.argument("persistence_id", metavar="[PID]", required=False)
-@click.option("--all", "everything", is_flag=True, help="All parked entities.")
+@click.option("--all", "everything", is_flag=True, help="Replay all parked entities.")
 @journal_option
 @wait_option
 @click.pass_context
@@ -87,15 +87,18 @@ def replay(
     journal: str | None,
     wait_s: float,
 ) -> None:
-    """Publish the waiting events of an entity, in order; the relay does it.
+    """Make the relay publish an entity's parked events, in order.
 
-    Ends with 6 while events still wait, because no relay has answered or one still cannot be sent.
+    Exits with code 6 if events are still parked, because no relay has responded or an event still
+    cannot be sent.
     """
     from bridge.kafka.factory import kafka_topics, read_parked  # noqa: PLC0415 - slow
     from bridge.ops.dlq.replay import find_parked, release  # noqa: PLC0415 - slow
 
     if everything == (persistence_id is not None):
-        raise ConfigError("one entity or all of them?", "give a persistence id, or --all")
+        raise ConfigError(
+            "replay needs either a persistence id or --all", "pass exactly one of them"
+        )
     name = state.journal(journal)
     if persistence_id is None:
         parked = list(read_parked(state.config, name, kafka_topics(state.config)).entities)
@@ -104,14 +107,14 @@ def replay(
     if not parked:
         click.echo(f"journal {name}: nothing is parked")
         return
-    _tell(context, release(state.config, name, dict.fromkeys(parked), "", wait_s))
+    _print_results(context, release(state.config, name, dict.fromkeys(parked), "", wait_s))
 
 
 @dlq.command()
 @click.argument("persistence_id", metavar="PID")
 @click.argument("sequence_nr", metavar="SEQ", type=int)
 @journal_option
-@click.option("--note", default="", help="Why; kept with the record of it.")
+@click.option("--note", default="", help="The reason, stored in the audit record.")
 @wait_option
 @click.pass_context
 @pass_state
@@ -125,9 +128,10 @@ def discard(
     note: str,
     wait_s: float,
 ) -> None:
-    """Give up the first waiting event of an entity for ever, then publish the rest as by replay.
+    """Discard an entity's first parked event and replay the rest.
 
-    The journal keeps the event; its topics will never have it. It is recorded who did it.
+    This cannot be undone. The journal keeps the event, but it is never published. The user and host
+    that ran the command are recorded.
     """
     from bridge.ops.dlq.replay import find_parked, release  # noqa: PLC0415 - slow
 
@@ -135,17 +139,19 @@ def discard(
     entity = find_parked(state.config, name, persistence_id)
     if sequence_nr != entity.first:
         raise ConfigError(
-            f"the first waiting event of {persistence_id!r} is {entity.first}, not {sequence_nr}",
-            "only the first one can be discarded: the order of the others depends on it",
+            f"the first parked event of {persistence_id!r} is {entity.first}, not {sequence_nr}",
+            "only the first parked event can be discarded, so that the others stay in order",
         )
-    _tell(context, release(state.config, name, {persistence_id: sequence_nr}, note, wait_s))
+    _print_results(
+        context, release(state.config, name, {persistence_id: sequence_nr}, note, wait_s)
+    )
 
 
-def _tell(context: click.Context, answers: "ReleaseResults") -> None:
+def _print_results(context: click.Context, results: "ReleaseResults") -> None:
     from bridge.ops.text import printable  # noqa: PLC0415 - slow, as all of its package
 
-    for pid, reason in answers.items():
-        said = "released" if reason is None else f"still parked: {reason}"
-        click.echo(f"{printable(pid)!r}: {printable(said)}")
-    if any(reason is not None for reason in answers.values()):
+    for pid, reason in results.items():
+        outcome = "released" if reason is None else f"still parked: {reason}"
+        click.echo(f"{printable(pid)!r}: {printable(outcome)}")
+    if any(reason is not None for reason in results.values()):
         context.exit(OperatorError.exit_code)

@@ -1,4 +1,4 @@
-"""Entry point: runs a command and turns whatever it raises into a message and an exit code."""
+"""Entry point: run a command and turn any exception into a message and an exit code."""
 
 import atexit
 import gc
@@ -22,18 +22,18 @@ __all__ = ["EXIT_BROKEN_PIPE", "EXIT_INTERNAL", "EXIT_INTERRUPTED", "main", "run
 
 EXIT_INTERNAL: Final = 70
 EXIT_INTERRUPTED: Final = 130  # 128 + SIGINT, as a shell reports it
-EXIT_BROKEN_PIPE: Final = 141  # 128 + SIGPIPE: the reader of our output has gone
+EXIT_BROKEN_PIPE: Final = 141  # 128 + SIGPIPE: the reader of stdout has exited
 
 _YOUNG_OBJECTS: Final = 20_000
 _KAFKA_CLIENTS: Final = (
-    "bridge.kafka.client.lifecycle"  # slow to import, and most commands have done so
+    "bridge.kafka.client.lifecycle"  # slow to import, so used only if already loaded
 )
 
 
 def main() -> None:
     """Run the command line of this process and exit."""
-    # A short command would spend much of its time looking for garbage among the modules that it
-    # loads: while it does so, and again when the interpreter ends.
+    # A short command would spend much of its time in garbage collection: while it imports modules,
+    # and again at exit.
     gc.set_threshold(_YOUNG_OBJECTS)
     if os.getpid() == 1:  # in a container, where a signal without a handler is ignored
         signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
@@ -55,28 +55,28 @@ def _exit_before_openssl(code: int) -> None:
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Run one command; the result is the exit code, messages go to stderr without secrets."""
+    """Run a command and return its exit code. Errors go to stderr, with secrets masked."""
     try:
         outcome = bridge.main(list(arguments), prog_name="bridge", standalone_mode=False)
         sys.stdout.flush()
     except BridgeError as error:
-        _say(f"bridge: {error}\n  error code: {error.code}")
-        _say_traceback()
+        _print_error(f"bridge: {error}\n  error code: {error.code}")
+        _print_traceback()
         return error.exit_code
     except click.ClickException as error:
-        _say(_usage_text(error))
+        _print_error(_usage_text(error))
         return error.exit_code
     except (KeyboardInterrupt, click.Abort):
-        _say("bridge: interrupted")
+        _print_error("bridge: interrupted")
         return EXIT_INTERRUPTED
     except BrokenPipeError:
         # Python flushes stdout once more at exit; that must not fail again.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return EXIT_BROKEN_PIPE
     except Exception as error:  # noqa: BLE001 - the outermost frame: nothing may pass unreported
-        _say(f"bridge: internal error: {type(error).__name__}: {error}")
-        if not _say_traceback():
-            _say("  → run with --log-level debug for the traceback, and report it")
+        _print_error(f"bridge: internal error: {type(error).__name__}: {error}")
+        if not _print_traceback():
+            _print_error("  → run with --log-level debug for the traceback, and report it")
         return EXIT_INTERNAL
     finally:
         restore_waits()
@@ -91,12 +91,12 @@ def _usage_text(error: click.ClickException) -> str:
     return text if context is None else f"{text}\n  → see `{context.command_path} --help`"
 
 
-def _say_traceback() -> bool:
+def _print_traceback() -> bool:
     if not logging.getLogger("bridge").isEnabledFor(logging.DEBUG):
         return False
-    _say(traceback.format_exc())
+    _print_error(traceback.format_exc())
     return True
 
 
-def _say(text: str) -> None:
+def _print_error(text: str) -> None:
     click.echo(redact(text), err=True)

@@ -19,9 +19,15 @@ from bridge.cli.state import CliState
 from bridge.cli.status import status
 from bridge.cli.tail import tail
 from bridge.cli.verify import verify
-from bridge.cli.version import version
 
 __all__ = ["bridge"]
+
+
+@click.command()
+def version() -> None:
+    """Print the version."""
+    click.echo(__version__)
+
 
 _COMMANDS: Final[tuple[click.Command, ...]] = (
     demo,
@@ -60,12 +66,12 @@ _LOG_LEVEL: Final = click.Choice(["debug", "info", "warning", "error"], case_sen
     type=_LOG_LEVEL,
     default="info",
     show_default=True,
-    help="Least severe lines to log (or BRIDGE_LOG_LEVEL); debug also shows tracebacks.",
+    help="Minimum log level (or BRIDGE_LOG_LEVEL); debug also shows tracebacks.",
 )
 @click.version_option(__version__, "--version", message="%(version)s")
 @click.pass_context
 def bridge(context: click.Context, config_path: Path | None, log_level: str) -> None:
-    """Relay events from journals to Kafka topics: each once, in commit order."""
+    """Relay events from journals to Kafka topics, exactly once and in commit order."""
     _set_log_level(log_level)
     context.obj = CliState(config_path)
 
@@ -89,7 +95,7 @@ def _override_log_level(
 
 
 def _accept_global_options(command: click.Command) -> None:
-    """Let ``-c`` and ``--log-level`` also follow `command` and its subcommands."""
+    """Accept ``-c`` and ``--log-level`` after `command` and its subcommands too."""
     command.params += [
         click.Option(
             ["-c", "--config"],
@@ -103,7 +109,7 @@ def _accept_global_options(command: click.Command) -> None:
             type=_LOG_LEVEL,
             expose_value=False,
             callback=_override_log_level,
-            help="Least severe lines to log.",
+            help="Minimum log level.",
         ),
     ]
     if isinstance(command, click.Group):

@@ -13,10 +13,13 @@ __all__ = ["init", "uninstall"]
 @click.command()
 @journal_option
 @dry_run_option
-@relay_role_option("Grant this role what the relay needs.")
+@relay_role_option("Grant the relay's privileges to this role.")
 @pass_state
 def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | None) -> None:
-    """Create in the journal's database what the relay needs; writers may go on writing."""
+    """Create the database objects that the relay needs.
+
+    Applications can keep writing meanwhile.
+    """
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
@@ -31,13 +34,15 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
 @click.command()
 @journal_option
 @dry_run_option
-@relay_role_option("Revoke from this role what init granted.")
-@click.option("--drop-events", is_flag=True, help="Drop our own journal even if it holds events.")
+@relay_role_option("Revoke the privileges that init granted to this role.")
+@click.option(
+    "--drop-events", is_flag=True, help="Drop a journal of layout bridge even if it holds events."
+)
 @pass_state
 def uninstall(
     state: CliState, journal: str | None, dry_run: bool, relay_role: str | None, drop_events: bool
 ) -> None:
-    """Remove from the journal's database what init created."""
+    """Remove the database objects that init created."""
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
 
     name = state.journal(journal)

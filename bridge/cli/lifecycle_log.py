@@ -1,4 +1,4 @@
-"""The first and last log lines of the commands that run as a service."""
+"""The first and last log lines of long-running commands."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,7 +19,7 @@ def log_start(command: str, port: int | None, **details: object) -> None:
 
 @contextmanager
 def logged_end() -> Iterator[None]:
-    """Log how the block ends, so that a log collector gets a fatal error as a line like others."""
+    """Log ``stopped`` or ``fatal`` on exit, so that log collectors see fatal errors too."""
     import structlog  # noqa: PLC0415 - slow; help does without it
 
     log = structlog.get_logger("bridge.cli")

@@ -14,17 +14,17 @@ __all__ = [
 ]
 
 journal_option = click.option(
-    "--journal", metavar="NAME", help="Which journal; needed only when there are several."
+    "--journal", metavar="NAME", help="The journal; required if several are configured."
 )
 journals_option = click.option(
-    "--journal", metavar="NAME", help="Only this journal; otherwise all of them."
+    "--journal", metavar="NAME", help="Only this journal. Default: all journals."
 )
 json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 dry_run_option = click.option(
-    "--dry-run", is_flag=True, help="Print the statements, execute nothing."
+    "--dry-run", is_flag=True, help="Print the statements without executing them."
 )
 
 
 def relay_role_option(meaning: str) -> Callable[[Any], Any]:
-    """Option that names the database role of the relay."""
+    """Return the ``--relay-role`` option with `meaning` as its help text."""
     return click.option("--relay-role", metavar="ROLE", help=meaning)

@@ -1,4 +1,4 @@
-"""Progress on standard error."""
+"""Progress output on standard error."""
 
 import sys
 import time
@@ -7,22 +7,22 @@ from typing import Self
 
 import click
 
-__all__ = ["ProgressLine", "progress_of"]
+__all__ = ["ProgressLine", "StepProgress", "progress_bar"]
 
 _REDRAW_S = 0.1
-_BAR = 20
+_STEP_LINE_S = 10.0
 
 
 class ProgressLine:
-    """One moving line on a terminal, otherwise a line now and then.
+    """Redraws one line on a terminal; elsewhere, prints a new line periodically.
 
     Args:
-        every_s: seconds between two lines where nothing can move.
+        every_s: seconds between two lines if standard error is not a terminal.
     """
 
     def __init__(self, every_s: float) -> None:
-        self._moving = sys.stderr.isatty()
-        self._every_s = _REDRAW_S if self._moving else every_s
+        self._is_terminal = sys.stderr.isatty()
+        self._every_s = _REDRAW_S if self._is_terminal else every_s
         self._next_s = time.monotonic() + self._every_s
 
     def __enter__(self) -> Self:
@@ -32,39 +32,41 @@ class ProgressLine:
         self.clear()
 
     def show(self, text: Callable[[], str]) -> None:
-        """Show where the work is, if it is time to; `text` is asked for only then."""
+        """Show the progress if an update is due; `text` is called only then."""
         now_s = time.monotonic()
         if now_s < self._next_s:
             return
         self._next_s = now_s + self._every_s
-        if self._moving:
+        if self._is_terminal:
             click.echo(f"\r{text()}\x1b[K", err=True, nl=False)
         else:
             click.echo(text(), err=True)
 
     def clear(self) -> None:
-        """Make room for other output."""
-        if self._moving:
+        """Erase the line, to make room for other output."""
+        if self._is_terminal:
             click.echo("\r\x1b[K", err=True, nl=False)
 
 
-def progress_of(doing: str, done: int, of: int, seconds: float) -> str:
-    """Position, rate and remaining time in words.
+class StepProgress(ProgressLine):
+    """Shows a progress bar for each step of a long command."""
 
-    Args:
-        of: how many there are, about; 0 when that is not known.
-        seconds: how long it took to get so far.
-    """
-    rate = done / seconds if seconds > 0 else 0.0
-    if done > of:  # also when it is not known
-        return f"{doing}: {done:,}, {rate:,.0f}/s"
-    full = _BAR * done // max(of, 1)
-    left = f", {_clock((of - done) / rate)} left" if rate else ""
-    bar = "#" * full + "-" * (_BAR - full)
-    return f"{doing}: [{bar}] {done:,} of {of:,}, {rate:,.0f}/s{left}"
+    def __init__(self) -> None:
+        super().__init__(_STEP_LINE_S)
+        self._name = ""
+        self._since_s = 0.0
+
+    def step(self, name: str, done: int, total: int) -> None:
+        """Report progress. A new `name` restarts the rate and the remaining time."""
+        now_s = time.monotonic()
+        if name != self._name:
+            self._name, self._since_s = name, now_s
+        self.show(lambda: progress_bar(name, done, total, now_s - self._since_s))
 
 
-def _clock(seconds: float) -> str:
-    minutes, rest = divmod(round(seconds), 60)
-    hours, minutes = divmod(minutes, 60)
-    return f"{hours}:{minutes:02}:{rest:02}" if hours else f"{minutes}:{rest:02}"
+def progress_bar(name: str, done: int, total: int, elapsed_s: float) -> str:
+    """Format count, rate and remaining time. Omit the bar if `total` is 0 or was too low."""
+    from tqdm import tqdm  # noqa: PLC0415 - slow; help does without it
+
+    known = total if done <= total else 0
+    return tqdm.format_meter(done, known, elapsed_s, prefix=name, ascii=True, unit="")

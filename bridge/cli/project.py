@@ -29,7 +29,10 @@ __all__ = ["project"]
 )
 @pass_state
 def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
-    """Run the projection NAME of MODULE until stopped by SIGTERM or SIGINT."""
+    """Run a projection until SIGTERM or SIGINT.
+
+    NAME is a variable of the Python module MODULE that holds a Projection.
+    """
     stop = StopRequest()
     stop.listen()
     from bridge.logs import bind_process
@@ -77,7 +80,7 @@ async def _run(
 
 
 async def _first_of(*waits: Coroutine[None, None, object]) -> None:
-    """Wait until one of them ends or fails, and cancel the others."""
+    """Wait until the first coroutine returns or raises, and cancel the others."""
     tasks = [asyncio.create_task(wait) for wait in waits]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

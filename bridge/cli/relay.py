@@ -27,7 +27,7 @@ __all__ = ["relay"]
 )
 @pass_state
 def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
-    """Publish a journal's events until stopped by SIGTERM or SIGINT."""
+    """Publish a journal's events until SIGTERM or SIGINT."""
     stop = StopRequest()
     stop.listen()
     with logged_end():

@@ -1,4 +1,4 @@
-"""The request to end, by SIGTERM or SIGINT."""
+"""Handlers for SIGTERM and SIGINT."""
 
 import signal
 from collections.abc import Callable
@@ -10,53 +10,53 @@ __all__ = ["DeferredInterrupt", "StopRequest"]
 
 
 class StopRequest:
-    """The request to end, which may come before there is anything to be ended.
+    """Remembers a stop signal, which may arrive before there is anything to stop.
 
     Attributes:
-        asked: it has come.
+        received: a signal has arrived.
     """
 
     def __init__(self) -> None:
-        self.asked = False
-        self._then: Callable[[], None] | None = None
+        self.received = False
+        self._callback: Callable[[], None] | None = None
 
     def listen(self) -> None:
-        """Take the signals from now on; called before anything that takes time."""
+        """Install the signal handlers. Call it before any slow work."""
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self)
 
     def __call__(self, _signal: int, _frame: FrameType | None) -> None:
-        self.asked = True
+        self.received = True
         shorten_waits()
-        if self._then is not None:
-            self._then()
+        if self._callback is not None:
+            self._callback()
 
-    def on_stop(self, then: Callable[[], None]) -> None:
-        """Call `then` at the request, or now if it was made already."""
-        self._then = then
-        if self.asked:
-            then()
+    def on_stop(self, callback: Callable[[], None]) -> None:
+        """Call `callback` when a signal arrives, or now if one already has."""
+        self._callback = callback
+        if self.received:
+            callback()
 
 
 class DeferredInterrupt:
-    """Takes the signals from now on, and raises KeyboardInterrupt where the caller can bear it.
+    """Defers SIGTERM and SIGINT until the caller calls `check`.
 
-    Raised by the signal itself it would strike between any two steps: after a thread was started
-    and before its end was arranged, or in a finalizer, which swallows it. A second signal does
-    strike at once, for whoever does not want to wait.
+    Raised in the signal handler, KeyboardInterrupt could occur anywhere: between starting a thread
+    and registering its cleanup, or in a finalizer, which swallows it. A second signal does raise at
+    once.
     """
 
     def __init__(self) -> None:
-        self._asked = False
+        self._received = False
         request = StopRequest()
         request.on_stop(self._note)
         request.listen()
 
     def check(self) -> None:
-        """Raise KeyboardInterrupt if a signal has come."""
-        if self._asked:
+        """Raise KeyboardInterrupt if a signal has arrived."""
+        if self._received:
             raise KeyboardInterrupt
 
     def _note(self) -> None:
         self.check()
-        self._asked = True
+        self._received = True

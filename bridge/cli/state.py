@@ -1,4 +1,4 @@
-"""What every command gets: the configuration, read when it is first asked for."""
+"""The state that all commands share: global options and the lazily loaded configuration."""
 
 import os
 from functools import cached_property
@@ -21,7 +21,7 @@ class CliState:
     """Global options of one invocation.
 
     Args:
-        config_path: file named by the user; None looks for bridge.yaml, then bridge.yml, in the
+        config_path: the file named by the user; None tries bridge.yaml, then bridge.yml, in the
             working directory.
     """
 
@@ -30,7 +30,7 @@ class CliState:
 
     @cached_property
     def config(self) -> "Config":
-        """The checked configuration.
+        """Load and validate the configuration.
 
         Raises:
             ConfigError: see `bridge.config.load_config`.
@@ -44,10 +44,10 @@ class CliState:
         return config
 
     def journal(self, name: str | None) -> str:
-        """The journal a command is about: the named one, or the only one; log lines name it.
+        """Return the named journal, or the only one, and add it to all log lines.
 
         Raises:
-            ConfigError: no such journal, or several and none named.
+            ConfigError: the journal is unknown, or several are configured and `name` is None.
         """
         from bridge.logs import bind_process  # noqa: PLC0415 - slow; help does without it
 
@@ -55,7 +55,9 @@ class CliState:
         if name is None and len(self.config.journals) == 1:
             name = next(iter(self.config.journals))
         if name is None:
-            raise ConfigError(f"there are several journals ({known})", "choose by --journal NAME")
+            raise ConfigError(
+                f"there are several journals ({known})", "choose one with --journal NAME"
+            )
         if name not in self.config.journals:
             raise ConfigError(
                 f"there is no journal {name!r} in the configuration", f"known: {known}"
@@ -64,7 +66,7 @@ class CliState:
         return name
 
     def journals(self, name: str | None) -> list[str]:
-        """The journals a command is about: the named one, or all.
+        """Return the named journal, or all journals.
 
         Raises:
             ConfigError: no such journal.

@@ -16,9 +16,10 @@ __all__ = ["status"]
 @json_option
 @pass_state
 def status(state: CliState, journal: str | None, as_json: bool) -> None:
-    """Show how far the relays are, measured against the journals; no relay needs to run.
+    """Show each journal's cursor, lag and problems.
 
-    Ends with 6 when a human must decide, 4 when a server cannot be reached.
+    The lag is measured in the journal, so no relay needs to run. Exits with code 6 if an operator
+    must act, and with code 4 if a server is unreachable.
     """
     from bridge.ops.status.collect import collect_status  # noqa: PLC0415 - slow
     from bridge.ops.status.view import status_json, status_text  # noqa: PLC0415 - slow

@@ -15,9 +15,9 @@ __all__ = ["tail"]
 @click.command()
 @click.argument("tag")
 @journal_option
-@click.option("--from-beginning", is_flag=True, help="Begin with the topic's first record.")
-@click.option("--limit", type=click.IntRange(min=1), help="End after so many records.")
-@click.option("--json", "as_json", is_flag=True, help="Print one JSON object a line.")
+@click.option("--from-beginning", is_flag=True, help="Start at the topic's first record.")
+@click.option("--limit", type=click.IntRange(min=1), help="Exit after this many records.")
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON object per line.")
 @pass_state
 def tail(
     state: CliState,
@@ -28,7 +28,7 @@ def tail(
     limit: int | None,
     as_json: bool,
 ) -> None:
-    """Print the committed records of a tag's topic as they come, until interrupted."""
+    """Follow the committed records of a tag's topic."""
     from bridge.ops.tail import record_json, record_text, tail_tag  # noqa: PLC0415 - slow
 
     name = state.journal(journal)

@@ -2,19 +2,26 @@
 
 import json
 import signal
+import sys
+import time
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 import click
 
 from bridge.cli.options import journal_option, json_option
+from bridge.cli.progress import StepProgress
+from bridge.cli.signals import StopRequest
 from bridge.cli.state import CliState, pass_state
-from bridge.cli.verify_report import VerifyProgress, report_text
-from bridge.cli.verify_watch import watch_journal
+from bridge.errors import UnavailableError
 
 if TYPE_CHECKING:
     from bridge.config import Config
+    from bridge.ops.verify.watch import Round, VerifyWatcher
 
-__all__ = ["EXIT_DIFFERENT", "verify"]
+__all__ = ["EXIT_DIFFERENT", "verify", "watch_journal"]
+
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 
 EXIT_DIFFERENT: Final = 1
 
@@ -25,16 +32,16 @@ _WATCH_SAMPLE: Final = 0.01
 def _percentage(
     _context: click.Context, _option: click.Parameter, value: str | None
 ) -> float | None:
-    """``1%`` → 0.01."""
+    """Parse a percentage: ``1%`` is 0.01."""
     if value is None:
         return None
     try:
-        share = float(value.removesuffix("%")) / 100
+        fraction = float(value.removesuffix("%")) / 100
     except ValueError:
-        share = -1.0
-    if not value.endswith("%") or not 0 <= share <= 1:
+        fraction = -1.0
+    if not value.endswith("%") or not 0 <= fraction <= 1:
         raise click.BadParameter(f"{value!r} is not a percentage from 0% to 100%")
-    return share
+    return fraction
 
 
 @click.command()
@@ -43,12 +50,10 @@ def _percentage(
     "--sample",
     callback=_percentage,
     metavar="N%",
-    help="Compare this share of the entities, each with its whole history; another one each time. "
+    help="Compare the whole history of a random sample of the entities. "
     "Default: 100%, with --watch 1%.",
 )
-@click.option(
-    "--watch", is_flag=True, help="Go on until stopped: what is new, and a share of the rest."
-)
+@click.option("--watch", is_flag=True, help="Keep comparing new events and a sample of older ones.")
 @click.option(
     "--interval",
     "interval_s",
@@ -75,15 +80,15 @@ def verify(
     keys_only: bool,
     as_json: bool,
 ) -> None:
-    """Compare a journal with its topics; ends with 1 when they differ.
+    """Compare a journal with its topics.
 
-    Relay and writers may go on meanwhile. With --watch it prints each difference once, when it is
-    found; SIGTERM or SIGINT ends it, with 1 if there was any.
+    Exits with code 1 if they differ. Relays and writers can keep running. With --watch it prints
+    each difference once, until SIGTERM or SIGINT, and exits with code 1 if it found any.
     """
     if not watch and interval_s is not None:
-        raise click.UsageError("--interval belongs to --watch")
+        raise click.UsageError("--interval requires --watch")
     if not watch and sample == 0:
-        raise click.UsageError("--sample 0% compares nothing; only with --watch is there more")
+        raise click.UsageError("--sample 0% compares nothing without --watch")
     if watch:
         clean = watch_journal(
             state,
@@ -100,13 +105,67 @@ def verify(
 
 
 def _once(config: "Config", journal: str, sample: float, as_json: bool, keys_only: bool) -> bool:
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # it cleans up after both
-    from bridge.ops.verify.run import verify as compare  # noqa: PLC0415 - slow
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up as after SIGINT
+    from bridge.ops.verify.run import verify as compare
+    from bridge.ops.verify.view import report_text
 
-    with VerifyProgress() as view:
-        report = compare(config, journal, sample=sample, meter=view.step, keys_only=keys_only)
+    with StepProgress() as view:
+        report = compare(config, journal, sample=sample, progress=view.step, keys_only=keys_only)
     if as_json:
         click.echo(json.dumps(report.as_dict(), ensure_ascii=False, indent=2))
     else:
         click.echo(report_text(report))
     return report.clean
+
+
+def watch_journal(
+    state: CliState,
+    journal: str | None,
+    sample: float,
+    interval_s: float,
+    *,
+    as_json: bool,
+    keys_only: bool = False,
+) -> bool:
+    """Compare until SIGTERM or SIGINT, and return whether no difference was found.
+
+    Args:
+        as_json: print JSON lines even on a terminal.
+    """
+    stop = StopRequest()
+    stop.listen()
+    from bridge.ops.verify.view import json_lines, text_lines
+    from bridge.ops.verify.watch import VerifyWatcher
+
+    lines = json_lines if as_json or not sys.stdout.isatty() else text_lines
+    clean = True
+    with StepProgress() as view:
+        try:
+            stop.on_stop(_interrupt)
+            name = state.journal(journal)
+            with VerifyWatcher(state.config, name, sample, view.step, keys_only=keys_only) as watch:
+                for found in _rounds(watch, interval_s, stop):
+                    clean = clean and found.report.clean
+                    view.clear()
+                    click.echo("\n".join(lines(found)))
+        except KeyboardInterrupt:
+            pass  # the normal way to stop
+    return clean
+
+
+def _interrupt() -> None:
+    raise KeyboardInterrupt  # at once, because a round may take minutes
+
+
+def _rounds(watch: "VerifyWatcher", interval_s: float, stop: StopRequest) -> Iterator["Round"]:
+    """Yield rounds until stopped. An outage is fatal in the first round and retried later."""
+    import structlog
+
+    log = structlog.get_logger("bridge.verify")
+    yield watch.round()
+    while not stop.received:  # a finalizer may have swallowed the KeyboardInterrupt
+        time.sleep(interval_s)
+        try:
+            yield watch.round()
+        except UnavailableError as error:
+            log.warning("not compared, trying again", error=str(error), after_s=interval_s)

@@ -1,1 +1,1 @@
-"""The demonstration: the same journal read by timestamp cursor, and by bridge."""
+"""`bridge demo`: read one journal both with a timestamp cursor and with bridge."""

@@ -1,4 +1,4 @@
-"""A thread whose failure is raised where it is waited for."""
+"""A thread whose exception is re-raised in the caller."""
 
 import threading
 from collections.abc import Callable
@@ -7,12 +7,10 @@ __all__ = ["Background"]
 
 
 class Background:
-    """Runs a function on a thread of its own.
+    """Runs `target` on a new thread.
 
     Args:
-        name: of the thread.
-        target: what to run.
-        failed: called, on the thread, when `target` has raised.
+        failed: called on that thread if `target` raises.
     """
 
     def __init__(
@@ -26,16 +24,16 @@ class Background:
 
     @property
     def alive(self) -> bool:
-        """Whether it still runs."""
+        """Whether the thread is still running."""
         return self._thread.is_alive()
 
     def check(self) -> None:
-        """Raise what `target` has raised."""
+        """Re-raise the exception of `target`, if any."""
         if self._error is not None:
             raise self._error
 
     def join(self, limit_s: float | None = None) -> bool:
-        """Wait for its end; False when it did not come in time. Raises nothing of `target`."""
+        """Wait for the thread, and return False on time-out. Does not re-raise its exception."""
         self._thread.join(limit_s)
         return not self._thread.is_alive()
 

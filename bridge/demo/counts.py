@@ -1,4 +1,4 @@
-"""Counting: what was delivered against what is in the journal. Pure."""
+"""Compare the delivered events with the journal. No I/O."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -12,7 +12,7 @@ __all__ = ["Balance", "DeliveryCounts", "count_deliveries", "count_wrong_account
 
 
 class Balance(NamedTuple):
-    """What a read model knows of an account."""
+    """The state of an account in a read model."""
 
     deposits: int
     total: int
@@ -20,14 +20,14 @@ class Balance(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DeliveryCounts:
-    """What became of the journal's events.
+    """The delivery statistics of one reader.
 
     Attributes:
-        delivered: different events of the journal that arrived.
-        lost: events that did not.
-        duplicated: arrivals beyond the first of each event.
-        inverted: first arrivals behind a higher number of the same entity.
-        unexpected: arrivals of events that are not in the journal.
+        delivered: distinct events of the journal that arrived.
+        lost: events that never arrived.
+        duplicated: arrivals after the first of each event.
+        inverted: events that first arrived after a higher sequence number of their entity.
+        unexpected: events that arrived but are not in the journal.
     """
 
     delivered: int
@@ -38,7 +38,7 @@ class DeliveryCounts:
 
     @property
     def clean(self) -> bool:
-        """Every event arrived once and in order."""
+        """Whether every event arrived once and in order."""
         return not (self.lost or self.duplicated or self.inverted or self.unexpected)
 
 
@@ -64,7 +64,7 @@ def count_deliveries(journal: Collection[RowKey], arrivals: Sequence[RowKey]) ->
 
 
 def fold(deposits: Iterable[Deposit]) -> dict[str, Balance]:
-    """The balances that a read model must hold after these events."""
+    """Return the correct balances after these events."""
     balances: dict[str, Balance] = defaultdict(lambda: Balance(0, 0))
     for deposit in deposits:
         before = balances[deposit.persistence_id]
@@ -74,5 +74,5 @@ def fold(deposits: Iterable[Deposit]) -> dict[str, Balance]:
 
 
 def count_wrong_accounts(model: Mapping[str, Balance], truth: Mapping[str, Balance]) -> int:
-    """Accounts that a read model does not have as they must be."""
+    """Count the accounts whose balance in `model` differs from `truth`."""
     return sum(model.get(name) != truth.get(name) for name in model.keys() | truth.keys())

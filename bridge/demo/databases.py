@@ -1,4 +1,4 @@
-"""The journal of the demonstration in a database: made, written, read the usual way, removed."""
+"""Create, write, poll and remove the demo's journal."""
 
 import os
 import sqlite3
@@ -28,15 +28,15 @@ _SIDE_FILES = ("", "-wal", "-shm", "-journal")
 
 @dataclass(frozen=True, slots=True)
 class DemoDialect:
-    """What differs between databases.
+    """The SQL that differs between databases.
 
     Attributes:
-        name: of the database, for people.
-        mark: placeholder of a parameter.
-        prefix: of the tables' names.
-        begin: opens a transaction.
-        serialize: statement, just behind `begin`, after which no other writer is at work until the
-            end of the transaction; None where `begin` does that by itself.
+        name: the display name.
+        mark: the parameter placeholder.
+        prefix: the prefix of table names.
+        begin: the statement that opens a transaction.
+        serialize: a statement that locks out other writers until the transaction ends; None if
+            `begin` already does.
     """
 
     name: str
@@ -47,7 +47,7 @@ class DemoDialect:
 
 
 class DemoSession:
-    """One connection; used by one thread."""
+    """A connection, used by one thread."""
 
     def __init__(
         self,
@@ -60,14 +60,11 @@ class DemoSession:
         self._errors = errors
 
     def append(self, key: RowKey, payload: str, work: Callable[[], object], *, fair: bool) -> int:
-        """Commit an event as an application does: take its time, work, commit.
+        """Append as an application does: take the timestamp, work, commit. Return the timestamp.
 
         Args:
-            work: takes the time that the application needs before it can commit.
-            fair: work first; take the event's time when no other writer is at work.
-
-        Returns:
-            The event's time.
+            work: simulates the time that the application needs before it commits.
+            fair: work first, and take the timestamp while other writers are locked out.
         """
         with self._errors("appending"):
             if fair:
@@ -75,32 +72,32 @@ class DemoSession:
                 return self._commit(key, payload, None, None)
             timestamp_ms = _wall_ms()
             if self._dialect.serialize is None:
-                # Its transactions exclude each other: nobody works inside one.
+                # Transactions exclude each other here, so applications do not work inside them.
                 work()
                 return self._commit(key, payload, timestamp_ms, None)
             return self._commit(key, payload, timestamp_ms, work)
 
-    def behind(self, cursor: Cursor) -> list[Deposit]:
-        """What a reader by timestamp cursor sees."""
-        return self._select("behind", (TAG, *cursor))
+    def after(self, cursor: Cursor) -> list[Deposit]:
+        """Return the events after a timestamp cursor."""
+        return self._select("after", (TAG, *cursor))
 
     def everything(self) -> list[Deposit]:
-        """The journal, by entity and number."""
+        """Return the whole journal, by entity and sequence number."""
         return self._select("everything", ())
 
     def create(self) -> None:
-        """Make the tables."""
+        """Create the tables."""
         with self._errors("creating the journal"):
             for name in ("create_events", "create_tags"):
                 self._conn.execute(self._sql(name))
 
     def execute(self, statement: str) -> None:
-        """Execute a statement of the database's own."""
+        """Execute a database-specific statement."""
         with self._errors("preparing the journal"):
             self._conn.execute(statement)
 
     def close(self) -> None:
-        """Give up the connection; an open transaction is rolled back."""
+        """Close the connection, rolling back an open transaction."""
         self._conn.close()
 
     def _commit(
@@ -129,47 +126,45 @@ class DemoSession:
 
 
 class DemoDatabase(Protocol):
-    """Where the journal is."""
+    """The database that holds the demo's journal."""
 
     name: str
-    """For people."""
+    """The display name."""
 
     config: Mapping[str, Any]
-    """What bridge must know of the journal."""
+    """The journal's section of the configuration."""
 
-    stays: str
-    """How to remove by hand what a killed demonstration leaves."""
+    leftovers: str
+    """Names the objects to remove by hand if the cleanup fails."""
 
     def create(self) -> None:
-        """Make the tables of an empty journal; refuses to touch what is there already."""
+        """Create an empty journal. Fails if it already exists."""
 
     def connect(self) -> DemoSession:
-        """A connection of its own."""
+        """Open a new connection."""
 
     def remove(self) -> None:
-        """Remove all that `create`, and bridge for this journal, have made; nothing else."""
+        """Remove only the objects that `create` and bridge have created for this journal."""
 
 
 class SqliteDatabase:
-    """A file of its own, which must not exist before and is removed afterwards."""
+    """A new file, which is removed afterwards."""
 
     name = "SQLite"
 
     def __init__(self, url: str) -> None:
         self._path = path_of(url)
-        self._made = False
+        self._created = False
         self.config: Mapping[str, Any] = {"url": url, "layout": "actor-ts"}
-        self.stays = f"file {self._path}"
+        self.leftovers = f"file {self._path}"
 
     def create(self) -> None:
-        """See the port."""
-        self._made = self._make()
+        self._created = self._create_file()
         with _closing(self.connect()) as session:
             session.execute("PRAGMA journal_mode = WAL")
             session.create()
 
     def connect(self) -> DemoSession:
-        """See the port."""
         with database_errors(f"opening {self._path}"):
             conn = sqlite3.connect(self._path, timeout=_LOCK_WAIT_S, isolation_level=None)
             conn.execute("PRAGMA synchronous = NORMAL")
@@ -177,51 +172,44 @@ class SqliteDatabase:
         return DemoSession(conn, dialect, lambda doing: database_errors(f"{doing} in {self._path}"))
 
     def remove(self) -> None:
-        """See the port."""
-        for ending in _SIDE_FILES if self._made else ():
+        for ending in _SIDE_FILES if self._created else ():
             with suppress(FileNotFoundError):
                 os.remove(self._path + ending)
 
-    def _make(self) -> bool:
+    def _create_file(self) -> bool:
         try:
             with open(self._path, "x"):
                 return True
         except FileExistsError:
             raise ConfigError(
-                f"{self._path} exists: the demonstration makes a file and removes it afterwards",
+                f"{self._path} exists: the demo creates a new file and removes it afterwards",
                 "give the path of a file that does not exist",
             ) from None
         except OSError as e:
             raise ConfigError(
-                f"{self._path} cannot be made: {e.strerror}", "give another path"
+                f"{self._path} cannot be created: {e.strerror}", "give another path"
             ) from None
 
 
 class PostgresDatabase:
-    """A schema of its own.
-
-    Args:
-        schema: must not exist before; removed afterwards with all that is in it.
-    """
+    """A new schema, which is dropped afterwards with all its contents."""
 
     name = "PostgreSQL"
 
     def __init__(self, url: str, schema: str) -> None:
         self._url = url
         self._schema = schema
-        self._made = False
+        self._created = False
         self.config: Mapping[str, Any] = {"url": url, "layout": "actor-ts", "schema": schema}
-        self.stays = f"schema {schema} (DROP SCHEMA {schema} CASCADE)"
+        self.leftovers = f"schema {schema} (DROP SCHEMA {schema} CASCADE)"
 
     def create(self) -> None:
-        """See the port."""
         with _closing(self.connect()) as session:
             session.execute(f"CREATE SCHEMA {self._schema}")
-            self._made = True
+            self._created = True
             session.create()
 
     def connect(self) -> DemoSession:
-        """See the port."""
         from bridge.journals.postgres.db.session import (  # noqa: PLC0415 - an extra
             connect,
             database_errors,
@@ -235,8 +223,7 @@ class PostgresDatabase:
         )
 
     def remove(self) -> None:
-        """See the port."""
-        if not self._made:
+        if not self._created:
             return
         with _closing(self.connect()) as session:
             limit = f"SET LOCAL lock_timeout = {int(_LOCK_WAIT_S * 1000)}"
@@ -244,13 +231,13 @@ class PostgresDatabase:
 
 
 def open_database(url: str, run: str) -> DemoDatabase:
-    """The database behind an address; nothing is connected yet.
+    """Return the database for a URL, without connecting.
 
     Args:
-        run: a name for what is made, unique to this run.
+        run: the unique name of this run, used for the schema.
 
     Raises:
-        ConfigError: no such kind of database.
+        ConfigError: the URL's scheme is not supported.
         SetupError: its driver is not installed.
     """
     scheme = url.partition("://")[0].partition("+")[0]
@@ -260,7 +247,7 @@ def open_database(url: str, run: str) -> DemoDatabase:
         require_driver("postgresql")
         return PostgresDatabase(f"postgresql://{url.partition('://')[2]}", run.replace("-", "_"))
     raise ConfigError(
-        f"--journal: no journal in {scheme or 'this'}",
+        f"--journal: the demo does not support {scheme or 'this URL'}",
         "give postgresql://user@host/database or sqlite:////path/of/a/new/file",
     )
 

@@ -1,13 +1,13 @@
-"""librdkafka's built-in test cluster: a broker inside this process, for demonstrations only.
+"""librdkafka's built-in test cluster: an in-process broker, for the demo only.
 
-It is volatile, does not fence former producers and shows aborted records to every reader, so no
-guarantee holds on it. What else it does its own way is met here and nowhere else:
+It is volatile, does not fence producers and shows aborted records to every consumer, so no
+guarantee holds on it. This module works around its other quirks:
 
-- It answers no request to create, describe or configure topics. A topic comes into being when its
-  metadata is asked for, always with the same number of partitions, and it has no id.
-- Control batches carry a checksum of zero, so readers must not check any.
-- A fetch brings one batch of a partition, however small, so transactions are made few and large.
-- A partition keeps its last 5 MB.
+- It does not support requests to create, describe or configure topics. A metadata request creates a
+  topic, always with the same partition count and without an id.
+- Control batches have a checksum of zero, so consumers must not check CRCs.
+- A fetch returns one batch per partition, however small, so transactions must be few and large.
+- A partition keeps only its last 5 MB.
 """
 
 import logging
@@ -37,16 +37,13 @@ from bridge.kafka.produce.publisher import KafkaPublisher
 __all__ = ["MockCluster"]
 
 PARTITIONS = 4
-"""Partitions of every topic."""
+"""The partition count of every topic."""
 
 _PACE_S = 0.15
 
 
 class MockCluster:
-    """A cluster of one broker that lives until it is closed; a context manager.
-
-    Its clients must have been closed before.
-    """
+    """A single-broker cluster, as a context manager. Close its clients first."""
 
     def __init__(self) -> None:
         properties = {
@@ -68,13 +65,13 @@ class MockCluster:
         self.close()
 
     def brokers(self, config: Config) -> Brokers:
-        """How it is reached."""
+        """Return clients that work with this cluster."""
         settings = _MockSettings(self.bootstrap_servers, config.kafka.properties)
         topics = _MockTopics(settings, TopicDefaults(PARTITIONS, 1))
         return Brokers(settings, topics, check_crcs=False, publisher=_PacedPublisher)
 
     def close(self) -> None:
-        """End it; everything in it is gone."""
+        """Stop the cluster and drop its data."""
         self._host = None
 
 
@@ -87,7 +84,7 @@ class _MockSettings(KafkaSettings):
 
 
 class _PacedPublisher(KafkaPublisher):
-    """Begins a transaction some time after the one before; meanwhile more rows come together."""
+    """Delays each transaction, so that it holds more rows."""
 
     _not_before = 0.0
 
@@ -98,7 +95,7 @@ class _PacedPublisher(KafkaPublisher):
 
 
 class _MockTopics(KafkaTopics):
-    """Topics told by the metadata alone."""
+    """Describes topics from metadata alone."""
 
     def create(self, names: Iterable[str], partitions: int, config: Mapping[str, str]) -> None:  # noqa: ARG002
         for name in names:
@@ -130,8 +127,8 @@ def _settings_of(topic: str) -> dict[str, str]:
 
 
 def _partitions(topic: TopicMetadata) -> list[TopicPartitionInfo]:
-    nobody = Node(-1, "", 0)
-    return [TopicPartitionInfo(number, nobody, [], []) for number in topic.partitions]
+    no_leader = Node(-1, "", 0)
+    return [TopicPartitionInfo(number, no_leader, [], []) for number in topic.partitions]
 
 
 def _id_of(name: str) -> Uuid:

@@ -1,4 +1,4 @@
-"""bridge: its relay and a projection, run as they always are, beside the writers."""
+"""Run an ordinary relay and projection in the background while the demo writes."""
 
 import asyncio
 from contextlib import suppress
@@ -13,11 +13,11 @@ from bridge.relay.factory import assemble_relay
 __all__ = ["BridgePipeline"]
 
 _CATCH_UP_S = 20.0
-"""What is not applied by then counts as lost."""
+"""Events that are not applied within this time count as lost."""
 
 
 class BridgePipeline:
-    """Journal → relay → topic → projection → read model, until it is told to end."""
+    """Runs journal → relay → topic → projection → read model until stopped."""
 
     def __init__(
         self, config: Config, journal: str, brokers: Brokers, read_model: ReadModel
@@ -27,26 +27,26 @@ class BridgePipeline:
         self._relay = Background("relay", self._driver.run)
 
     def check(self) -> None:
-        """Raise what keeps the relay or the projection from going on."""
+        """Re-raise a failure of the relay or the projection."""
         self._relay.check()
         self._worker.thread.check()
 
     def finish(self) -> None:
-        """End the relay, then the projection once it has applied all that was published."""
+        """Stop the relay, then the projection once it has applied all published events."""
         self._driver.stop()
         self._relay.join()
         self._worker.catch_up()
         self.check()
 
     def stop(self) -> None:
-        """End both, wherever they are."""
+        """Stop both without catching up."""
         self._driver.stop()
         self._worker.stop()
         self._relay.join()
 
 
 class _ProjectionThread:
-    """A projection with an event loop of its own."""
+    """A projection on its own thread and event loop."""
 
     def __init__(self, projection: Projection, config: Config, brokers: Brokers) -> None:
         self._projection = projection
@@ -58,18 +58,18 @@ class _ProjectionThread:
         self.thread = Background("projection", self._run)
 
     def catch_up(self) -> None:
-        """Let it apply what is in the topics, for some time, and end."""
-        self._ask(self._catch_up)
+        """Wait up to `_CATCH_UP_S` for the projection to catch up, then stop it."""
+        self._signal(self._catch_up)
         self.thread.join(_CATCH_UP_S)
         self.stop()
 
     def stop(self) -> None:
-        """Let it end, and wait until it has."""
-        self._ask(self._stop)
+        """Stop the projection and wait for its thread."""
+        self._signal(self._stop)
         self.thread.join()
 
-    def _ask(self, event: asyncio.Event) -> None:
-        with suppress(RuntimeError):  # it has ended, and its loop is closed
+    def _signal(self, event: asyncio.Event) -> None:
+        with suppress(RuntimeError):  # the loop is already closed
             self._loop.call_soon_threadsafe(event.set)
 
     def _run(self) -> None:

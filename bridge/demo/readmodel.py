@@ -1,4 +1,4 @@
-"""The read model of the demonstration: balances of accounts, in a SQLite file."""
+"""The demo's read model: account balances in a SQLite file."""
 
 import sqlite3
 from collections.abc import Mapping
@@ -22,10 +22,10 @@ _LOCK_WAIT_S = 30.0
 
 
 class ReadModel:
-    """Built by a projection, and looked at from outside.
+    """Creates and queries the read model that the projection fills.
 
     Args:
-        file: where it is made; must not exist.
+        file: must not exist yet.
     """
 
     def __init__(self, file: Path) -> None:
@@ -35,15 +35,15 @@ class ReadModel:
         self._conn.execute(_sql("create"))
 
     def projection(self) -> Projection:
-        """What builds it."""
+        """Return the projection that builds this read model."""
         return Projection(PROJECTION, tags=[TAG], handler=_apply, store=SqlStore(self._url))
 
     def applied(self) -> int:
-        """How many events have been applied."""
+        """Return the number of applied events."""
         return int(self._conn.execute(_sql("applied")).fetchone()[0])
 
     def read(self) -> tuple[Mapping[str, Balance], list[RowKey]]:
-        """The balances, and the events of each account in the order in which they were applied."""
+        """Return the balances, and each account's events in the order they were applied."""
         balances, arrivals = {}, list[RowKey]()
         for account, deposits, total, numbers in self._conn.execute(_sql("read")):
             balances[account] = Balance(deposits, total)
@@ -56,7 +56,7 @@ class ReadModel:
 
 
 async def _apply(event: Event, tx: Any) -> None:
-    """Handler of the projection: the change and the offset commit together."""
+    """Apply a deposit. The change and the offset commit together."""
     parameters = {
         "account": event.persistence_id,
         "amount": event.json()["amount"],

@@ -1,4 +1,4 @@
-"""A demonstration in words and tables."""
+"""The text and JSON output of the demo."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -16,13 +16,13 @@ _CURSOR = "(timestamp, persistence_id, sequence_nr) > cursor"
 
 
 def introduction(options: DemoOptions) -> str:
-    """What is about to happen."""
+    """Describe the scenario before it runs."""
     return "\n".join(
         [
             f"{WRITERS} writers append deposits on {ACCOUNTS} accounts to a journal of layout "
             f"actor-ts in {_database(options)}.",
             _skew(options),
-            "Meanwhile two readers make balances of them:",
+            "Meanwhile two readers compute the balances:",
             f"  the usual way  polls WHERE {_CURSOR}",
             f"  bridge         relay → topic in {_cluster(options)} → projection",
             "",
@@ -31,28 +31,28 @@ def introduction(options: DemoOptions) -> str:
 
 
 def progress_text(progress: DemoProgress) -> str:
-    """One line."""
+    """Format the progress line."""
     return (
         f"{progress.seconds:5.1f} s  appended {progress.appended:>6,}  "
-        f"usual way {progress.usual:>6,}, passed over {progress.skipped:>5,}  "
+        f"usual way {progress.usual:>6,}, skipped {progress.skipped:>5,}  "
         f"bridge {progress.applied:>6,}"
     )
 
 
 def report_text(options: DemoOptions, result: DemoResult) -> str:
-    """The tables at the end."""
+    """Format the final tables and verdict."""
     parts = [
         f"{result.appended:,} events appended in {result.seconds:.1f} s",
         "",
         *_table(
-            ("", "delivered", "lost", "duplicated", "inverted"),
+            ("", "delivered", "lost", "duplicated", "out of order"),
             [("the usual way", *_counts(result.usual)), ("bridge", *_counts(result.bridge))],
         ),
         "",
         *_table(
             ("read model", "accounts", "deposits", "sum", "accounts wrong"),
             [
-                ("fold of the journal", *_sums(result.truth), ""),
+                ("from the journal", *_sums(result.truth), ""),
                 ("the usual way", *_model(result, result.usual)),
                 ("bridge's projection", *_model(result, result.bridge)),
             ],
@@ -66,7 +66,7 @@ def report_text(options: DemoOptions, result: DemoResult) -> str:
 
 
 def report_json(options: DemoOptions, result: DemoResult) -> dict[str, Any]:
-    """The same for programs."""
+    """Return the result as JSON."""
     mock = options.kafka is None
     return {
         **result.as_dict(),
@@ -89,11 +89,11 @@ def _cluster(options: DemoOptions) -> str:
 def _skew(options: DemoOptions) -> str:
     if options.fair:
         return (
-            "--fair: each takes its event's time when no other writer is at work, so times\n"
-            "are in the order of commits."
+            "--fair: each takes its timestamp while other writers are locked out, so\n"
+            "timestamps are in commit order."
         )
     return (
-        "Each takes its event's time, works for 2 to 10 ms (one time in 25 for 150 to 300 ms),\n"
+        "Each takes its timestamp, works for 2 to 10 ms (one time in 25 for 150 to 300 ms),\n"
         "and then commits."
     )
 
@@ -112,7 +112,7 @@ def _table(heading: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
 
 
 def _counts(side: ReaderResult) -> list[str]:
-    found: DeliveryCounts = side.tally
+    found: DeliveryCounts = side.counts
     numbers = (found.delivered, found.lost, found.duplicated, found.inverted)
     return [f"{number:,}" for number in numbers]
 
@@ -124,18 +124,18 @@ def _sums(balances: Any) -> list[str]:
 
 
 def _model(result: DemoResult, side: ReaderResult) -> list[str]:
-    return [*_sums(side.balances), f"{result.differing(side):,}"]
+    return [*_sums(side.balances), f"{result.count_wrong_accounts(side):,}"]
 
 
 def _lines_about_loss(options: DemoOptions, result: DemoResult) -> list[str]:
-    lost = result.usual.tally.lost
+    lost = result.usual.counts.lost
     share = 100 * lost / max(1, result.appended)
     if lost == 0:
         why = " under --fair" if options.fair else ""
         return [f"The usual way has lost nothing this time{why}.", ""]
     text = f"The usual way has lost {lost:,} {'event' if lost == 1 else 'events'} ({share:.2g} %)."
     if options.fair:
-        # Ties are told apart by the persistence id, in whatever order they were committed.
+        # The cursor breaks ties by persistence id, not by commit order.
         return [text, "Even so, events of one millisecond may be committed in another order.", ""]
     return [text, *_example(result.example), ""]
 
@@ -148,7 +148,7 @@ def _example(missed: MissedEvent | None) -> list[str]:
     return [
         f"One of them is {pid}/{number}: its time is {_clock(missed.event.timestamp_ms)}, its "
         f"commit was {late_ms} ms later.",
-        f"By then the cursor stood at {_clock(missed.cursor_ms)}, so no poll ever finds it. There "
+        f"By then the cursor was at {_clock(missed.cursor_ms)}, so no poll ever finds it. There "
         "is no error.",
     ]
 
@@ -161,13 +161,13 @@ def _verdict(result: DemoResult) -> list[str]:
     if result.clean:
         return [
             "bridge has delivered every event once and in order. `bridge verify` agrees, and the",
-            "projection's read model is the fold of the journal.",
+            "projection's read model matches the journal.",
             "",
         ]
-    unexpected = result.bridge.tally.unexpected
+    unexpected = result.bridge.counts.unexpected
     verified = "agrees" if result.verified else "has found differences"
     return [
-        f"BRIDGE HAS NOT KEPT ITS PROMISE. `bridge verify` {verified}; {unexpected} events are",
+        f"BRIDGE VIOLATED ITS GUARANTEE. `bridge verify` {verified}; {unexpected} events are",
         "in the read model and not in the journal. Please report this with the output above.",
         "",
     ]
@@ -180,4 +180,4 @@ def _caveat(options: DemoOptions) -> list[str]:
             "without fencing. It shows the path; the guarantees need real brokers:",
             "  bridge demo --journal postgresql://user@host/database --kafka host:9092",
         ]
-    return [f"What was made on the servers was named {options.run} and is removed again."]
+    return [f"The objects created on the servers, named {options.run}, have been removed."]

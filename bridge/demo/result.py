@@ -1,4 +1,4 @@
-"""What a demonstration has come to."""
+"""The progress and the result of a demo run."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -12,12 +12,12 @@ __all__ = ["DemoProgress", "DemoResult", "ReaderResult"]
 
 @dataclass(frozen=True, slots=True)
 class DemoProgress:
-    """Where a demonstration is.
+    """The counters of a running demo.
 
     Attributes:
-        seconds: since its beginning.
-        appended: events committed.
-        usual: events that the usual way has delivered.
+        seconds: since the start.
+        appended: committed events.
+        usual: events that the timestamp reader has delivered.
         skipped: events that it will never deliver.
         applied: events that bridge's projection has applied.
     """
@@ -31,22 +31,22 @@ class DemoProgress:
 
 @dataclass(frozen=True, slots=True)
 class ReaderResult:
-    """One of the two ways: what arrived, and the read model made of it."""
+    """The delivery counts and the read model of one of the two readers."""
 
-    tally: DeliveryCounts
+    counts: DeliveryCounts
     balances: Mapping[str, Balance]
 
 
 @dataclass(frozen=True, slots=True)
 class DemoResult:
-    """Both ways beside the journal.
+    """The results of both readers, compared with the journal.
 
     Attributes:
         appended: events in the journal.
         seconds: how long the writers took.
-        truth: the fold of the journal.
-        verified: whether `verify` has found journal and topics in agreement.
-        example: an event that the usual way has lost, if it has.
+        truth: the correct balances, computed from the journal.
+        verified: whether `verify` found no difference.
+        example: an event that the timestamp reader has lost, if any.
     """
 
     appended: int
@@ -59,39 +59,46 @@ class DemoResult:
 
     @property
     def clean(self) -> bool:
-        """Whether bridge has kept its promise."""
-        return self.bridge.tally.clean and self.verified and not self.differing(self.bridge)
+        """Whether bridge delivered every event once and in order, and its read model is correct."""
+        return (
+            self.bridge.counts.clean
+            and self.verified
+            and not self.count_wrong_accounts(self.bridge)
+        )
 
-    def differing(self, side: ReaderResult) -> int:
-        """Accounts that a side's read model does not have as the journal says."""
+    def count_wrong_accounts(self, side: ReaderResult) -> int:
+        """Count the accounts with a wrong balance in a reader's read model."""
         return count_wrong_accounts(side.balances, self.truth)
 
     def as_dict(self) -> dict[str, Any]:
-        """For JSON."""
+        """Return the result as JSON."""
         return {
             "appended": self.appended,
             "seconds": round(self.seconds, 3),
-            "usual_way": _counts(self.usual.tally),
-            "bridge": {**_counts(self.bridge.tally), "verified": self.verified},
+            "usual_way": _counts(self.usual.counts),
+            "bridge": {**_counts(self.bridge.counts), "verified": self.verified},
             "read_model": {
                 "journal": _sums(self.truth),
                 "usual_way": {
                     **_sums(self.usual.balances),
-                    "differing": self.differing(self.usual),
+                    "differing": self.count_wrong_accounts(self.usual),
                 },
-                "bridge": {**_sums(self.bridge.balances), "differing": self.differing(self.bridge)},
+                "bridge": {
+                    **_sums(self.bridge.balances),
+                    "differing": self.count_wrong_accounts(self.bridge),
+                },
             },
             "clean": self.clean,
         }
 
 
-def _counts(tally: DeliveryCounts) -> dict[str, int]:
+def _counts(counts: DeliveryCounts) -> dict[str, int]:
     return {
-        "delivered": tally.delivered,
-        "lost": tally.lost,
-        "duplicated": tally.duplicated,
-        "inverted": tally.inverted,
-        "unexpected": tally.unexpected,
+        "delivered": counts.delivered,
+        "lost": counts.lost,
+        "duplicated": counts.duplicated,
+        "inverted": counts.inverted,
+        "unexpected": counts.unexpected,
     }
 
 

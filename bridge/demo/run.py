@@ -1,4 +1,4 @@
-"""One demonstration from beginning to end; it leaves nothing behind."""
+"""Set up, run and clean up one demo."""
 
 import tempfile
 import time
@@ -9,9 +9,10 @@ from pathlib import Path
 
 from bridge.config import Config
 from bridge.core.model.rows import RowKey
-from bridge.demo.cluster import open_brokers, remove_topics_on_exit, warn_if_not_removed
+from bridge.demo.cleanup import remove_topics_on_exit, warn_if_not_removed
 from bridge.demo.counts import count_deliveries, fold
 from bridge.demo.databases import DemoDatabase, open_database
+from bridge.demo.mock_cluster import MockCluster
 from bridge.demo.pipeline import BridgePipeline
 from bridge.demo.readmodel import ReadModel
 from bridge.demo.result import DemoProgress, DemoResult, ReaderResult
@@ -19,28 +20,29 @@ from bridge.demo.scenario import TAG, Deposit
 from bridge.demo.timestamp_reader import TimestampReader
 from bridge.demo.writers import Writers
 from bridge.journals.registry import open_installer
+from bridge.kafka.client.brokers import brokers_of
 from bridge.ops.verify.run import verify
 
 __all__ = ["DemoOptions", "run_demo"]
 
 JOURNAL = "journal"
 
-_LOOK_S = 0.2
+_POLL_S = 0.2
 _STALLED_S = 60.0
-"""How long bridge may deliver nothing while events are still due; then they count as lost."""
+"""After this long without progress, undelivered events count as lost."""
 
 
 @dataclass(frozen=True, slots=True)
 class DemoOptions:
-    """What is to be shown.
+    """The options of a demo run.
 
     Attributes:
-        run: unique name of this run: prefix of all topics, name of the schema.
-        events: how many to append.
+        run: a unique name, used as the topic prefix and the schema name.
+        events: how many events to append.
         limit_s: how long to append at most.
-        fair: take event times when no other writer is at work.
-        journal: address of a database; None: a SQLite file of our own.
-        kafka: address of brokers; None: librdkafka's built-in test cluster.
+        fair: take timestamps while other writers are locked out.
+        journal: a database URL; None uses a temporary SQLite file.
+        kafka: bootstrap servers; None uses librdkafka's built-in test cluster.
     """
 
     run: str
@@ -52,22 +54,25 @@ class DemoOptions:
 
 
 def run_demo(options: DemoOptions, show: Callable[[DemoProgress], None]) -> DemoResult:
-    """Write, read both ways, compare.
+    """Append events, read them both ways, and compare the results.
 
     Args:
-        show: called several times a second, meanwhile.
+        show: called with the progress several times a second.
 
     Raises:
-        BridgeError: a server is not there or not as it must be.
+        BridgeError: a server is unreachable or misconfigured.
     """
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bridge-demo-")))
         own = f"sqlite:///{folder / 'journal.db'}"
         database = open_database(options.journal or own, options.run)
-        servers, reach = open_brokers(stack, options.kafka)
-        config = _config(options.run, database, servers)
-        brokers = reach(config)
-        if options.kafka is not None:
+        if options.kafka is None:
+            cluster = stack.enter_context(MockCluster())
+            config = _config(options.run, database, cluster.bootstrap_servers)
+            brokers = cluster.brokers(config)
+        else:
+            config = _config(options.run, database, options.kafka)
+            brokers = brokers_of(config)
             stack.enter_context(remove_topics_on_exit(brokers, options.run))
         stack.enter_context(_created(database))
         open_installer(config, JOURNAL).install(None)
@@ -102,7 +107,7 @@ def _created(database: DemoDatabase) -> Iterator[None]:
         database.create()
         yield
     finally:
-        with warn_if_not_removed(database.stays):
+        with warn_if_not_removed(database.leftovers):
             database.remove()
 
 
@@ -131,27 +136,27 @@ class _Run:
         self._began = time.monotonic()
 
     def write(self) -> float:
-        """Wait for the writers; returns how long they took, in seconds."""
+        """Wait for the writers, and return how many seconds they took."""
         while not self._writers.done:
-            self._look()
-            time.sleep(_LOOK_S)
+            self._poll()
+            time.sleep(_POLL_S)
         seconds = time.monotonic() - self._began
         self._reader.finish()
         return seconds
 
     def catch_up(self) -> None:
-        """Wait until bridge has delivered everything, or nothing more for a while."""
+        """Wait until bridge has delivered everything or has stalled."""
         due, last = len(self._writers.committed), -1
         deadline = time.monotonic() + _STALLED_S
-        while (applied := self._look().applied) < due and time.monotonic() < deadline:
+        while (applied := self._poll().applied) < due and time.monotonic() < deadline:
             if applied > last:
                 last, deadline = applied, time.monotonic() + _STALLED_S
-            time.sleep(_LOOK_S)
+            time.sleep(_POLL_S)
         self._bridge.finish()
-        self._look()
+        self._poll()
 
     def result(self, journal: list[Deposit], verified: bool, seconds: float) -> DemoResult:
-        """Compare all with the journal."""
+        """Compare both readers with the journal."""
         keys = [deposit.key for deposit in journal]
         usual = ReaderResult(
             count_deliveries(keys, [d.key for d in self._reader.arrivals]),
@@ -169,7 +174,7 @@ class _Run:
             example=self._reader.example(self._writers.committed, lost),
         )
 
-    def _look(self) -> DemoProgress:
+    def _poll(self) -> DemoProgress:
         self._reader.check()
         self._bridge.check()
         committed = list(self._writers.committed)

@@ -1,4 +1,4 @@
-"""What happens in the demonstration: deposits on accounts."""
+"""The demo's workload: deposits on accounts."""
 
 import json
 from typing import NamedTuple
@@ -10,7 +10,7 @@ __all__ = ["ACCOUNTS", "TAG", "WRITERS", "Deposit", "WorkTime", "account", "work
 TAG = "accounts"
 
 WRITERS = 8
-"""Threads that append, each with a connection and accounts of its own."""
+"""Writer threads, each with its own connection and accounts."""
 
 ACCOUNTS = 40
 
@@ -20,11 +20,7 @@ _SLOW_S = (0.150, 0.300)
 
 
 class Deposit(NamedTuple):
-    """An event as it is stored.
-
-    Attributes:
-        timestamp_ms: the event's own time, taken by the application.
-    """
+    """A stored event. The application assigns `timestamp_ms`."""
 
     timestamp_ms: int
     persistence_id: str
@@ -33,27 +29,27 @@ class Deposit(NamedTuple):
 
     @property
     def key(self) -> RowKey:
-        """Its identity."""
+        """The persistence id and sequence number."""
         return RowKey(self.persistence_id, self.sequence_nr)
 
     @property
     def amount(self) -> int:
-        """What is paid in."""
+        """The amount deposited."""
         return int(json.loads(self.payload)["amount"])
 
 
 class WorkTime(NamedTuple):
-    """How long an application works on one event, in seconds: at least, at most."""
+    """The range of time that the application spends on an event, in seconds."""
 
     least_s: float
     most_s: float
 
 
 def account(number: int) -> str:
-    """Persistence id of an account."""
+    """Return the persistence id of an account."""
     return f"account-{number:02}"
 
 
 def work_of(event: int) -> WorkTime:
-    """How long the application works on its event of this number: now and then much longer."""
+    """Return the work time for the n-th event; one in 25 takes much longer."""
     return WorkTime(*(_SLOW_S if event % _SLOW_ONE_IN == 0 else _QUICK_S))

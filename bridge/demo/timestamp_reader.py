@@ -1,4 +1,4 @@
-"""The usual way: poll for rows behind the greatest timestamp seen."""
+"""The demo's "usual way": poll for rows after the latest timestamp seen."""
 
 import bisect
 import threading
@@ -19,10 +19,10 @@ POLL_S = 0.1
 
 @dataclass(frozen=True, slots=True)
 class MissedEvent:
-    """One lost event, and where the reader stood when it was committed.
+    """A lost event.
 
     Attributes:
-        cursor_ms: timestamp of the reader's cursor then.
+        cursor_ms: the timestamp of the reader's cursor when the event committed.
     """
 
     event: CommittedEvent
@@ -30,10 +30,10 @@ class MissedEvent:
 
 
 class TimestampReader:
-    """Polls as a projection by timestamp cursor does.
+    """Polls the journal with a timestamp cursor.
 
     Attributes:
-        arrivals: what it got, in order.
+        arrivals: the events that it has read, in order.
     """
 
     def __init__(self, database: DemoDatabase) -> None:
@@ -45,16 +45,16 @@ class TimestampReader:
         self._thread = Background("timestamp-reader", self._read)
 
     def check(self) -> None:
-        """Raise what has kept it from reading."""
+        """Re-raise a failure of the polling thread."""
         self._thread.check()
 
     def finish(self) -> None:
-        """Nothing is written any more: read once more, then end."""
+        """Poll a last time and stop. Call it after the writers have finished."""
         self._written.set()
         self._thread.join()
 
     def skipped(self, committed: Iterable[CommittedEvent]) -> list[CommittedEvent]:
-        """Events that it will never see: at or below its cursor, and not among the arrivals."""
+        """Return the events that it will never read: not after its cursor, and not delivered."""
         cursor = self._cursor
         got = {deposit.key for deposit in list(self.arrivals)}
         return [c for c in committed if (c.timestamp_ms, *c.key) <= cursor and c.key not in got]
@@ -62,22 +62,22 @@ class TimestampReader:
     def example(
         self, committed: Collection[CommittedEvent], lost: Collection[RowKey]
     ) -> MissedEvent | None:
-        """The lost event that the cursor was furthest beyond when it was committed."""
+        """Return the lost event that was furthest below the cursor when it committed."""
         ours = [MissedEvent(c, self._cursor_at(c.committed_ms)) for c in committed if c.key in lost]
         beyond = [missed for missed in ours if missed.cursor_ms > missed.event.timestamp_ms]
         return max(beyond, key=lambda m: m.cursor_ms - m.event.timestamp_ms, default=None)
 
     def _cursor_at(self, wall_ms: int) -> int:
-        place = bisect.bisect_right(self._moves, wall_ms, key=lambda move: move[0])
-        return self._moves[place - 1][1] if place else 0
+        index = bisect.bisect_right(self._moves, wall_ms, key=lambda move: move[0])
+        return self._moves[index - 1][1] if index else 0
 
     def _read(self) -> None:
         session = self._database.connect()
         try:
             last = False
             while not last:
-                last = self._written.is_set()  # what was committed before is visible now
-                self._take(session.behind(self._cursor))
+                last = self._written.is_set()  # all earlier commits are visible now
+                self._take(session.after(self._cursor))
                 self._written.wait(POLL_S)
         finally:
             session.close()

@@ -17,11 +17,11 @@ __all__ = ["CommittedEvent", "Writers"]
 
 @dataclass(frozen=True, slots=True)
 class CommittedEvent:
-    """An event that was committed, as its writer knows.
+    """A committed event, as its writer saw it.
 
     Attributes:
-        timestamp_ms: the event's own time.
-        committed_ms: when the commit had returned.
+        timestamp_ms: the event's timestamp.
+        committed_ms: when the commit returned.
     """
 
     key: RowKey
@@ -30,11 +30,10 @@ class CommittedEvent:
 
 
 class Writers:
-    """Threads that append until there are `events` of them, or the time is up.
+    """Threads that append until they have written `events` events or `limit_s` has passed.
 
     Args:
-        limit_s: how long they write at most.
-        fair: take an event's time when no other writer is at work.
+        fair: take timestamps while other writers are locked out.
     """
 
     def __init__(self, database: DemoDatabase, events: int, limit_s: float, *, fair: bool) -> None:
@@ -52,13 +51,13 @@ class Writers:
 
     @property
     def done(self) -> bool:
-        """Whether all is written; raises what has kept a writer from it."""
+        """Whether all writers have finished. Re-raises a writer's failure."""
         for thread in self._threads:
             thread.check()
         return not any(thread.alive for thread in self._threads)
 
     def stop(self) -> None:
-        """Write no more; returns when every writer has ended."""
+        """Stop the writers and wait for their threads."""
         self._stop.set()
         for thread in self._threads:
             thread.join()

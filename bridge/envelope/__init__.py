@@ -1,1 +1,1 @@
-"""Pure mapping from journal rows to Kafka records: names, headers, sizes."""
+"""The wire formats: topic names, headers, event records and internal state records."""

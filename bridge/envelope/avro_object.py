@@ -1,4 +1,4 @@
-"""Avro single-object encoding: each value names its schema version, and is read strictly."""
+"""Strict Avro single-object encoding, in which each value identifies its schema version."""
 
 import io
 import json
@@ -15,19 +15,19 @@ from bridge.errors import OperatorError
 __all__ = ["AvroObject", "Record"]
 
 Record = dict[str, Any]
-"""A decoded Avro record: its shape is the schema's."""
+"""A decoded Avro record."""
 
 _MARKER = b"\xc3\x01"
 _HEADER_LENGTH = 10
 
 
 class AvroObject:
-    """Values of one kind.
+    """The codec for one kind of value.
 
     Args:
-        what: the kind, as errors name it.
-        files: schema files, the newest first; a later schema joins in front, the earlier ones stay,
-            for their values must be read.
+        what: the name of the kind, for error messages.
+        files: the schema files, newest first. Old schemas must stay, so that old values can be
+            read.
     """
 
     def __init__(self, what: str, *files: str) -> None:
@@ -35,7 +35,7 @@ class AvroObject:
         self._files = files
 
     def encode(self, record: Record) -> bytes:
-        """Bytes of a record in the newest schema."""
+        """Encode a record with the newest schema."""
         header, schema = next(iter(self._schemas.items()))
         out = io.BytesIO()
         out.write(header)
@@ -43,11 +43,11 @@ class AvroObject:
         return out.getvalue()
 
     def decode(self, data: bytes) -> Any:
-        """Read a record of any known schema.
+        """Decode a record of any known schema.
 
         Raises:
-            OperatorError: the bytes are of a schema this version does not know.
-            EOFError, ValueError, IndexError, KeyError, TypeError: they are damaged.
+            OperatorError: this version does not know the schema.
+            EOFError, ValueError, IndexError, KeyError, TypeError: the bytes are corrupt.
         """
         header = data[:_HEADER_LENGTH]
         schema = self._schemas.get(header)
@@ -61,14 +61,14 @@ class AvroObject:
         body = io.BytesIO(data[_HEADER_LENGTH:])
         record = schemaless_reader(body, schema, None)
         if body.tell() < len(data) - _HEADER_LENGTH:
-            raise ValueError("bytes are left over behind it")
+            raise ValueError("it has trailing bytes")
         return record
 
     def unreadable(self, data: bytes, error: Exception) -> OperatorError:
-        """What to say of a damaged record."""
+        """Return the error for a corrupt record."""
         return OperatorError(
             f"a {self._what} record of {len(data)} bytes cannot be read ({error})",
-            f"somebody else wrote to the {self._what} topic, or it is damaged; restore the record",
+            f"another producer wrote to the {self._what} topic, or it is corrupt; restore it",
             code="state-unreadable",
         )
 

@@ -1,4 +1,4 @@
-"""Cursor ⇔ bytes: Avro single-object encoding, so that each record names its schema version."""
+"""Encode and decode cursors in Avro single-object encoding."""
 
 from collections import Counter
 from dataclasses import asdict, fields
@@ -40,15 +40,15 @@ _AVRO = AvroObject(
 
 
 def encode_cursor(cursor: Cursor) -> bytes:
-    """Bytes of `cursor` in the newest schema."""
+    """Encode a cursor with the newest schema."""
     return _AVRO.encode(_to_record(cursor))
 
 
 def decode_cursor(data: bytes) -> Cursor:
-    """Read a cursor of any known schema.
+    """Decode a cursor of any known schema.
 
     Raises:
-        OperatorError: the bytes are no cursor, or of a schema this version does not know.
+        OperatorError: the bytes are not a cursor, or this version does not know their schema.
     """
     try:
         return _from_record(_AVRO.decode(data))
@@ -129,11 +129,11 @@ def _position_record(position: Position) -> tuple[str, Record]:
         case BinlogPosition(taken, rows):
             return "bridge.cursor.Binlog", {"gtids": str(taken), "rows": rows}
         case WatermarkPosition(after, swept, feed, tally):
-            places = {"looked_after": _list(after), "swept": swept, "feed": feed}
-            return "bridge.cursor.Watermark", {**places, "tally": _tally_record(tally)}
+            keys = {"looked_after": _list(after), "swept": swept, "feed": feed}
+            return "bridge.cursor.Watermark", {**keys, "tally": _stats_record(tally)}
 
 
-def _tally_record(tally: DiscoveryStats) -> Record:
+def _stats_record(tally: DiscoveryStats) -> Record:
     return {
         **{field.name: getattr(tally, field.name) for field in fields(tally)},
         "found": tally.by_name,
@@ -141,7 +141,7 @@ def _tally_record(tally: DiscoveryStats) -> Record:
     }
 
 
-def _tally(record: Record) -> DiscoveryStats:
+def _stats(record: Record) -> DiscoveryStats:
     found = Counter({FoundBy(by): count for by, count in record["found"].items() if count})
     lateness = LatenessHistogram(
         tuple((one["up_to_ms"], one["samples"]) for one in record["lateness"])
@@ -171,13 +171,13 @@ def _from_record(record: Any) -> Cursor:
 
 def _position(record: Record) -> Position:
     if "by_entity" in record:
-        return BackfillPosition(record["by_entity"], _place(record["after"]))
+        return BackfillPosition(record["by_entity"], _sort_key(record["after"]))
     if "old" in record:
         new = record["new"]
         return WindowPosition(
             PgSnapshot.parse(record["old"]),
             None if new is None else PgSnapshot.parse(new),
-            _place(record["after"]),
+            _sort_key(record["after"]),
         )
     if "highest" in record:
         missing, retired = _ranges(record["missing"]), _ranges(record["retired"])
@@ -187,25 +187,25 @@ def _position(record: Record) -> Position:
     if "gtids" in record:
         return BinlogPosition(GtidState.parse(record["gtids"]), record["rows"])
     if "swept" in record:
-        after, tally = _place(record["looked_after"]), _tally(record["tally"])
+        after, tally = _sort_key(record["looked_after"]), _stats(record["tally"])
         return WatermarkPosition(after, record["swept"], record["feed"], tally)
     return SequencePosition(record["after"])
 
 
 def _distances(ids: IdRanges) -> list[int]:
-    """Ranges as the schema has them: small numbers take few bytes."""
-    found, behind = [], 0
+    """Delta-encode ranges as (distance, size) pairs, because small numbers take few bytes."""
+    found, previous = [], 0
     for first, last in ids.ranges:
-        found += [first - behind, last - first + 1]
-        behind = last
+        found += [first - previous, last - first + 1]
+        previous = last
     return found
 
 
 def _ranges(distances: list[int]) -> IdRanges:
-    found, behind = [], 0
+    found, previous = [], 0
     for distance, size in zip(distances[::2], distances[1::2], strict=True):
-        found.append((behind + distance, behind + distance + size - 1))
-        behind = found[-1][1]
+        found.append((previous + distance, previous + distance + size - 1))
+        previous = found[-1][1]
     return IdRanges(tuple(found))
 
 
@@ -213,5 +213,5 @@ def _list(place: SortKey | None) -> list[int | str] | None:
     return None if place is None else list(place)
 
 
-def _place(items: list[int | str] | None) -> SortKey | None:
+def _sort_key(items: list[int | str] | None) -> SortKey | None:
     return None if items is None else tuple(items)

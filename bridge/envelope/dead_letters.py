@@ -1,4 +1,4 @@
-"""Records of parked entities: dead letters, the state behind them, and what a release leaves."""
+"""Build the records that park and release events: dead letters and parked-topic state."""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -23,31 +23,30 @@ from bridge.errors import shortened
 __all__ = ["PAYLOAD_HEADER", "REASON_HEADER", "SIZE_HEADER", "ParkingRecords"]
 
 REASON_HEADER = "bridge_dlq_reason"
-"""Why the event, or the first one of its entity that waits, cannot be sent."""
+"""Why the event, or the first parked event of its entity, cannot be sent."""
 
 SIZE_HEADER = "bridge_dlq_size"
-"""Bytes of the payload in the journal."""
+"""The size of the payload in the journal, in bytes."""
 
 PAYLOAD_HEADER = "bridge_dlq_payload"
-"""``whole``; ``null``: the journal holds NULL; ``omitted``: it is too large to carry.
+"""``whole``, ``null`` (the journal holds NULL) or ``omitted`` (too large to include).
 
-The journal keeps the event in each case: a release reads it there.
+In every case the journal keeps the event, and a release reads it from there.
 """
 
 _NOW = 0
-"""A timestamp that the client replaces by its clock: the event's own may be what is wrong."""
+"""The client replaces timestamp 0 with the current time. The event's own may be invalid."""
 
 Row = EncodedRow[OutboundRecord]
 
 
 class ParkingRecords:
-    """Makes the records of one journal; see
-    :class:`bridge.core.relay.parked_entities.ParkingEncoder`.
+    """The :class:`bridge.core.relay.parked_entities.ParkingEncoder` of one shard.
 
     Args:
-        source: value of ``ce_source``.
+        source: the value of ``ce_source``.
         dead_letters: the dead-letter topic.
-        parked: the compacted topic of the state, and the journal's partition of it.
+        parked, partition: the compacted topic of parked entities, and the shard's partition.
     """
 
     def __init__(
@@ -60,32 +59,29 @@ class ParkingRecords:
 
     @property
     def batch_bytes(self) -> int:
-        """Most bytes of a record batch that both topics take."""
+        """The largest record batch that both topics accept, in bytes."""
         return min(self._dead_letters.max_message_bytes, self._parked.max_message_bytes)
 
     @property
     def state_topic(self) -> TopicIdentity:
-        """The compacted topic that says which entities are parked."""
+        """The compacted topic of parked entities."""
         return TopicIdentity(self._parked.name, self._parked.topic_id, self._parked.partitions)
 
     def learn(self, found: Mapping[str, TopicFacts]) -> None:
-        """Take the topics' facts anew: their limits may have changed."""
+        """Update the topics' settings, whose limits may have changed."""
         self._dead_letters = found.get(self._dead_letters.name, self._dead_letters)
         self._parked = found.get(self._parked.name, self._parked)
 
     def topics(self) -> Sequence[TopicIdentity]:
-        """See the protocol."""
         return [
             TopicIdentity(topic.name, topic.topic_id, topic.partitions)
             for topic in (self._dead_letters, self._parked)
         ]
 
     def mark_late(self, row: Row) -> Row:
-        """See the protocol."""
         return mark_late(row)
 
     def park(self, row: Row, change: ParkingChange) -> Row:
-        """See the protocol."""
         letters: tuple[OutboundRecord, ...] = ()
         if (row.records or row.problem) and row.source is not None and change.after is not None:
             letter = self._letter(row.source, row.problem or change.after.reason)
@@ -98,7 +94,6 @@ class ParkingRecords:
         return _with_records(row, (*letters, *state))
 
     def release(self, row: Row | None, change: ParkingChange) -> Row:
-        """See the protocol."""
         if row is None:
             row = EncodedRow(change.persistence_id, 0, (), (), 0, (), None)
         return _with_records(row, (*row.records, *self._state(change)))
@@ -116,7 +111,7 @@ class ParkingRecords:
         return OutboundRecord(self._parked.name, self._partition, key, value, _NOW, [])
 
     def _letter(self, row: JournalRow, reason: str) -> OutboundRecord | None:
-        """The event as a dead letter; without its payload, and further headers, if it must be."""
+        """Return the event's dead letter, dropping payload and then headers to make it fit."""
         topic = self._dead_letters
         key = persistence_id_bytes(row.persistence_id)
         partition = partition_of(key, topic.partitions)
@@ -164,7 +159,7 @@ def _too_long(row: Row, topic: TopicFacts) -> str:
 
 
 def _readable(row: JournalRow) -> JournalRow:
-    """The row with headers that can be sent: no text but Unicode, nothing that poses as ours."""
+    """Return the row with valid headers: escaped to Unicode, and without reserved names."""
     kept = [(_text(n), _text(v)) for n, v in unreserved_metadata(row.metadata)]
     return row._replace(
         persistence_id=_text(row.persistence_id),

@@ -1,4 +1,4 @@
-"""What tells an event from another one with the same number: a digest of what it says and when."""
+"""Content digests, which distinguish two events with the same id and sequence number."""
 
 from collections.abc import Mapping
 from hashlib import blake2b
@@ -10,9 +10,9 @@ __all__ = ["RowDigests", "content_digest"]
 
 
 def content_digest(value: bytes | None, headers: Mapping[str, bytes | None]) -> int:
-    """Digest of a record: payload, type and time of the event; 64 bits with a sign.
+    """Return a signed 64-bit digest of a record's payload, type and time.
 
-    Tags and further headers do not count: they may be written differently by another version.
+    Tags and other headers are excluded, because another version may write them differently.
     """
     event_type = headers.get("ce_type") or b""
     time = headers.get("ce_time") or headers.get("bridge_timestamp_ms") or b""
@@ -20,13 +20,13 @@ def content_digest(value: bytes | None, headers: Mapping[str, bytes | None]) -> 
 
 
 class RowDigests:
-    """The digests that the records of rows have, or would have."""
+    """Computes the digest that a journal row's record has or would have."""
 
     def __init__(self) -> None:
         self._headers = HeaderFactory("")
 
     def of(self, row: JournalRow) -> int | None:
-        """The digest; None when no record of the row can exist."""
+        """Return the digest, or None if the row cannot be published."""
         if row.payload is None:
             return None
         try:
@@ -38,5 +38,5 @@ class RowDigests:
 
 
 def _digest(payload: bytes, event_type: bytes, time: bytes) -> int:
-    said = b"%d:%b%d:%b%b" % (len(event_type), event_type, len(time), time, payload)
-    return int.from_bytes(blake2b(said, digest_size=8).digest(), signed=True)
+    framed = b"%d:%b%d:%b%b" % (len(event_type), event_type, len(time), time, payload)
+    return int.from_bytes(blake2b(framed, digest_size=8).digest(), signed=True)

@@ -1,4 +1,4 @@
-"""CloudEvents 1.0 headers in Kafka's binary mode. All values are text: clients decode them as such.
+"""CloudEvents 1.0 headers in Kafka's binary mode. All values are UTF-8 strings.
 
 https://github.com/cloudevents/spec/blob/v1.0.2/cloudevents/bindings/kafka-protocol-binding.md
 """
@@ -6,7 +6,7 @@ https://github.com/cloudevents/spec/blob/v1.0.2/cloudevents/bindings/kafka-proto
 import json
 from collections.abc import Iterable
 from datetime import date
-from typing import TypeVar
+from functools import lru_cache
 
 from bridge.core.model.murmur2 import murmur2
 from bridge.core.model.rows import JournalRow
@@ -25,38 +25,35 @@ __all__ = [
     "unreserved_metadata",
 ]
 
-K = TypeVar("K")
-V = TypeVar("V")
-
 Header = tuple[str, str | bytes]
 """Name and value. A value is bytes only if it holds U+0000: see `encode_nul_values`."""
 
 Envelope = tuple[bytes, int, list[Header], int]
-"""What a row's records share in each of its topics: key (UTF-8 of the persistence id), Kafka's hash
-of the key (non-negative), headers, and a bound of the headers' bytes with the lengths that frame
-them."""
+"""The parts that all records of a row share: the key (the persistence id in UTF-8), its
+non-negative murmur2 hash, the headers, and an upper bound on the headers' encoded size.
+"""
 
 LATE_HEADER = ("bridge_late", "true")
-"""Marks a record that breaks the order of its entity: see the delivery guarantees."""
+"""Marks a record that is out of order within its entity."""
 
 DEFAULT_EVENT_TYPE = "bridge.event"
-"""``ce_type`` of rows whose layout knows no type; CloudEvents requires one."""
+"""The ``ce_type`` of rows without a type; CloudEvents requires one."""
 
 HEADER_FRAME = 6
-"""Most bytes of a header's two lengths, for names below 64 bytes."""
+"""The maximum size of a header's two length fields, for names below 64 bytes."""
 
 TRANSACTION_HEADER = "bridge_transaction"
-"""On the first record that a transaction writes to a partition: which transaction it is."""
+"""Identifies the transaction, on the first record that it writes to each partition."""
 
 _TRANSACTION_DIGITS = 30
 
 APPENDED_HEADER_BYTES = 2 * HEADER_FRAME + sum(
     (len(TRANSACTION_HEADER), _TRANSACTION_DIGITS, *map(len, LATE_HEADER))
 )
-"""Most bytes of the headers that a record gets after its size was checked."""
+"""The maximum size of the headers that are added after a record's size was checked."""
 
 _MAX_ENTITIES = 50_000
-"""Entities whose key and hash are kept: a hash costs as much as the rest of the envelope."""
+"""Size of the cache of keys and hashes: a hash costs as much as the rest of the envelope."""
 
 _MAX_KINDS = 10_000
 _MAX_KIND_BYTES = 2_000
@@ -68,11 +65,11 @@ _MAX_MS = (date.max.toordinal() - _EPOCH_ORDINAL + 1) * _DAY_MS
 
 
 class ReservedHeaderError(ValueError):
-    """Metadata of an event has the name of a header that bridge sets itself."""
+    """An event's metadata uses the name of a header that bridge sets itself."""
 
 
 class HeaderNameError(ReservedHeaderError):
-    """Metadata of an event has a name with U+0000, which the Kafka client cannot send."""
+    """An event's metadata has a name with U+0000, which the Kafka client cannot send."""
 
 
 # Plain tuples, which Python unpacks twice as fast as named ones.
@@ -82,25 +79,25 @@ _Entity = tuple[bytes, int, Header, Header, bool]
 headers ``ce_subject`` and ``ce_partitionkey``, and whether the id holds U+0000."""
 
 _Kind = tuple[Header, tuple[Header, ...], int, bool]
-"""Shared by events of equal type, content type and tags: ``ce_type``, the further headers, their
-bytes, and whether a value holds U+0000."""
+"""Shared by events of equal type, content type and tags: ``ce_type``, the remaining headers, their
+size, and whether a value holds U+0000.
+"""
 
 
 class HeaderFactory:
-    """Makes the headers of rows of one journal; repeated parts are computed once."""
+    """Builds the headers for the rows of one journal, caching the parts that repeat."""
 
     def __init__(self, source: str) -> None:
         self._source = ("ce_source", source)
-        self._entities: dict[str, _Entity] = {}
+        self._entity = lru_cache(_MAX_ENTITIES)(_entity)
         self._kinds: dict[tuple[str | None, str | None, tuple[str, ...]], _Kind] = {}
-        self._seconds: dict[int, str] = {}
+        self._second_text = lru_cache(_MAX_KINDS)(_second_text)
 
     def envelope(self, row: JournalRow) -> "Envelope":
-        """Key and headers of a row; raises UnicodeEncodeError or ReservedHeaderError."""
+        """Return a row's key and headers. Raises UnicodeEncodeError or ReservedHeaderError."""
         # Unpacked once: this runs for every event, and each attribute costs.
         persistence_id, number, _, tags, timestamp_ms, event_type, content_type, metadata, _ = row
-        entity = self._entities.get(persistence_id) or self._entity(persistence_id)
-        key, key_hash, subject, partition_key, nul_in_id = entity
+        key, key_hash, subject, partition_key, nul_in_id = self._entity(persistence_id)
         kind_key = (event_type, content_type, tags)
         type_header, rest, size, has_nul = self._kinds.get(kind_key) or self._kind(kind_key)
         digits = str(number)
@@ -117,7 +114,7 @@ class HeaderFactory:
         ]
         size += 3 * len(key)
         if metadata:
-            _require_foreign(metadata)
+            _require_unreserved(metadata)
             headers += metadata
             text = "".join([name + value for name, value in metadata]).encode()
             size += len(text) + HEADER_FRAME * len(metadata)
@@ -126,12 +123,6 @@ class HeaderFactory:
             headers = encode_nul_values(headers)
         return key, key_hash, headers, size
 
-    def _entity(self, persistence_id: str) -> "_Entity":
-        key = persistence_id.encode()
-        subject, partition_key = ("ce_subject", persistence_id), ("ce_partitionkey", persistence_id)
-        made = (key, murmur2(key) & 0x7FFFFFFF, subject, partition_key, 0 in key)
-        return _remember(self._entities, persistence_id, made, _MAX_ENTITIES)
-
     def _kind(self, key: tuple[str | None, str | None, tuple[str, ...]]) -> _Kind:
         event_type, content_type, tags = key
         type_header = ("ce_type", event_type or DEFAULT_EVENT_TYPE)
@@ -139,18 +130,25 @@ class HeaderFactory:
         if content_type:
             rest = (*rest, ("content-type", content_type))
         fixed = _framed_size([_SPEC_VERSION, self._source, type_header, *rest])
-        made = (type_header, rest, fixed + _VARIABLE_SIZE, "\0" in f"{event_type}{content_type}")
-        return made if fixed > _MAX_KIND_BYTES else _remember(self._kinds, key, made, _MAX_KINDS)
+        kind = (type_header, rest, fixed + _VARIABLE_SIZE, "\0" in f"{event_type}{content_type}")
+        if fixed <= _MAX_KIND_BYTES:  # lru_cache cannot skip large entries
+            if len(self._kinds) >= _MAX_KINDS:
+                self._kinds.clear()
+            self._kinds[key] = kind
+        return kind
 
     def _time(self, timestamp_ms: int) -> Header:
         second, ms = divmod(timestamp_ms, 1000)
-        text = self._seconds.get(second)
-        if text is None:
-            if not _MIN_MS <= timestamp_ms < _MAX_MS:
-                # RFC 3339 has years of four digits: ce_time is optional, the moment is not lost.
-                return ("bridge_timestamp_ms", str(timestamp_ms))
-            text = _remember(self._seconds, second, _second_text(second), _MAX_KINDS)
-        return ("ce_time", text + _MILLISECONDS[ms])
+        if text := self._second_text(second):
+            return ("ce_time", text + _MILLISECONDS[ms])
+        # RFC 3339 allows only four-digit years. ce_time is optional, so use another header.
+        return ("bridge_timestamp_ms", str(timestamp_ms))
+
+
+def _entity(persistence_id: str) -> _Entity:
+    key = persistence_id.encode()
+    subject, partition_key = ("ce_subject", persistence_id), ("ce_partitionkey", persistence_id)
+    return key, murmur2(key) & 0x7FFFFFFF, subject, partition_key, 0 in key
 
 
 def encode_nul_values(headers: Iterable[Header]) -> list[Header]:
@@ -164,12 +162,12 @@ def encode_nul_values(headers: Iterable[Header]) -> list[Header]:
 
 
 def unreserved_metadata(metadata: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Metadata without what poses as a header of bridge's own."""
+    """Return the metadata without the names that bridge reserves."""
     return [(name, value) for name, value in metadata if not _is_reserved(name)]
 
 
-def _require_foreign(metadata: Iterable[Header]) -> None:
-    """Metadata must not pose as a header that has a meaning of its own."""
+def _require_unreserved(metadata: Iterable[Header]) -> None:
+    """Raise ReservedHeaderError if the metadata uses a reserved name."""
     for name, _ in metadata:
         if _is_reserved(name):
             raise ReservedHeaderError(name)
@@ -179,7 +177,9 @@ def _is_reserved(name: str) -> bool:
     return name.lower().startswith(_OWN_PREFIXES) or name.lower() == "content-type"
 
 
-def _second_text(second: int) -> str:
+def _second_text(second: int) -> str | None:
+    if not _MIN_MS <= second * 1000 < _MAX_MS:
+        return None
     day, rest = divmod(second, 86_400)
     minutes, second = divmod(rest, 60)
     hour, minute = divmod(minutes, 60)
@@ -192,14 +192,6 @@ def _framed_size(headers: Iterable[tuple[str, str]]) -> int:
     return sum(len(part.encode()) + HEADER_FRAME for part in text)
 
 
-def _remember(known: dict[K, V], key: K, value: V, limit: int) -> V:
-    """Keep a computed part; values that never repeat must not fill the memory."""
-    if len(known) >= limit:
-        known.clear()
-    known[key] = value
-    return value
-
-
 _SPEC_VERSION = ("ce_specversion", "1.0")
 
 _MILLISECONDS = tuple(f".{ms:03d}Z" for ms in range(1000))
@@ -207,7 +199,7 @@ _MILLISECONDS = tuple(f".{ms:03d}Z" for ms in range(1000))
 _VARIABLE_SIZE = sum(
     len(name) + HEADER_FRAME + length
     for name, length in (
-        ("ce_id", 1 + 20),  # beside the key: slash and number
+        ("ce_id", 1 + 20),  # the slash and the sequence number
         ("ce_subject", 0),
         ("ce_partitionkey", 0),
         ("ce_time", 24),
@@ -215,4 +207,4 @@ _VARIABLE_SIZE = sum(
         ("ce_sequence", 20),
     )
 )
-"""Bytes of the headers that differ from row to row, without the persistence id in three of them."""
+"""The size of the headers that vary by row, excluding three copies of the persistence id."""

@@ -1,4 +1,4 @@
-"""Record → event, as a projection's handler gets it."""
+"""Decode a Kafka record into the event that a projection's handler receives."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -18,7 +18,7 @@ _REQUIRED = ("ce_source", "ce_type", "ce_tags", "ce_sequence")
 
 
 class MalformedRecordError(ValueError):
-    """A record that no relay has made: a header is missing or means nothing."""
+    """The record was not written by a relay: a header is missing or invalid."""
 
 
 class InboundRecord(NamedTuple):
@@ -38,21 +38,21 @@ class InboundRecord(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """An event of a journal, and where its record is.
+    """An event of a journal, and the location of its record.
 
     Attributes:
-        persistence_id: the entity.
-        sequence_nr: number of the event within the entity.
-        payload: bytes as stored in the journal.
-        type: type or manifest of the event.
-        content_type: media type of the payload, None if the journal knows none.
-        tags: all tags of the event, also those that the projection does not read.
-        timestamp_ms: the event's own time, milliseconds since 1970-01-01 UTC.
-        metadata: further string pairs stored with the event.
-        journal: name of the journal in the configuration.
-        source: the journal's `source`, as other consumers see it in ``ce_source``.
-        late: it breaks the order of its entity; see the delivery guarantees.
-        topic, partition, offset: its record.
+        persistence_id: the entity's id.
+        sequence_nr: the event's sequence number within the entity.
+        payload: the bytes as stored in the journal.
+        type: the event's type or manifest.
+        content_type: the media type of the payload; None if the journal has none.
+        tags: all tags of the event, including those that the projection does not read.
+        timestamp_ms: the event time, in milliseconds since 1970-01-01 UTC.
+        metadata: additional string pairs stored with the event.
+        journal: the journal's name in the configuration.
+        source: the journal's `source`, which other consumers see in ``ce_source``.
+        late: the event is out of order within its entity.
+        topic, partition, offset: the location of its record.
     """
 
     persistence_id: str
@@ -71,12 +71,12 @@ class Event:
     offset: int
 
     def json(self) -> Any:
-        """The payload as JSON; raises ValueError when it is none."""
+        """Parse the payload as JSON. Raises ValueError if it is not JSON."""
         return json.loads(self.payload)
 
     @property
     def time(self) -> datetime | None:
-        """The event's own time in UTC; None outside the years 1 to 9999."""
+        """The event time in UTC; None outside the years 1 to 9999."""
         try:
             return _EPOCH + self.timestamp_ms * _MS
         except OverflowError:
@@ -84,7 +84,7 @@ class Event:
 
 
 def decode(record: InboundRecord, journal: str) -> Event:
-    """The event of a record; raises MalformedRecordError, whose text holds no payload."""
+    """Return a record's event. Raises MalformedRecordError, which never quotes the payload."""
     if record.key is None or record.value is None:
         raise MalformedRecordError("it has no key or no value")
     try:
@@ -113,18 +113,18 @@ def decode(record: InboundRecord, journal: str) -> Event:
     except (KeyError, ValueError) as e:
         if isinstance(e, MalformedRecordError):
             raise
-        raise MalformedRecordError("ce_sequence, ce_time or ce_tags means nothing") from e
+        raise MalformedRecordError("ce_sequence, ce_time or ce_tags is invalid") from e
 
 
 def _tags(text: str) -> tuple[str, ...]:
     tags = json.loads(text)
     if not isinstance(tags, list) or not all(isinstance(tag, str) for tag in tags):
-        raise MalformedRecordError("ce_tags is no JSON array of texts")
+        raise MalformedRecordError("ce_tags is not a JSON array of strings")
     return tuple(tags)
 
 
 def _timestamp_ms(headers: Mapping[str, str]) -> int:
-    """From ``ce_time``, or from its substitute for years that it cannot express."""
+    """Read ``ce_time``, or its substitute for years that RFC 3339 cannot express."""
     text = headers.get("ce_time")
     if text is None:
         return int(headers["bridge_timestamp_ms"])
@@ -132,9 +132,9 @@ def _timestamp_ms(headers: Mapping[str, str]) -> int:
 
 
 def _metadata(headers: Mapping[str, str]) -> Mapping[str, str]:
-    foreign = {
+    unreserved = {
         name: value
         for name, value in headers.items()
         if name != "content-type" and not name.startswith(_OWN_PREFIXES)
     }
-    return MappingProxyType(foreign)
+    return MappingProxyType(unreserved)

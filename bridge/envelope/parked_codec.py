@@ -1,4 +1,4 @@
-"""The topic of parked entities: its keys and values, and what they add up to."""
+"""The keys and values of the compacted topic of parked entities, and the state they build."""
 
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -28,46 +28,46 @@ _ENTITY = AvroObject("parked entity", "parked-entity.avsc")
 _REQUEST = AvroObject("release request", "parked-request.avsc")
 _LOST = AvroObject("lost events", "parked-lost.avsc")
 _MAX_TEXT = 2_000
-_DAMAGE = (EOFError, ValueError, IndexError, KeyError, TypeError)
+_DECODE_ERRORS = (EOFError, ValueError, IndexError, KeyError, TypeError)
 
 
 def truncate_text(text: str) -> str:
-    """Text for people in a length and an encoding that every record takes."""
+    """Truncate a free-text field and escape lone surrogates, so that any record can hold it."""
     return text[:_MAX_TEXT].encode("utf-8", "backslashreplace").decode()
 
 
 def persistence_id_bytes(persistence_id: str) -> bytes:
-    """UTF-8 of an id; also of one that is not Unicode, which no record of a tag topic can have."""
+    """Encode an id as UTF-8, allowing lone surrogates, which only parked ids can have."""
     return persistence_id.encode("utf-8", "surrogatepass")
 
 
 def entity_key(persistence_id: str) -> bytes:
-    """Key of an entity's state."""
+    """Return the key of an entity's parked state."""
     return b"entity/" + persistence_id_bytes(persistence_id)
 
 
 def request_key(persistence_id: str) -> bytes:
-    """Key of the request about an entity; there is one at a time."""
+    """Return the key of an entity's release request; it has at most one."""
     return b"request/" + persistence_id_bytes(persistence_id)
 
 
 def is_request(key: bytes | None, value: bytes | None) -> bool:
-    """Whether operators have written this; relays only remove requests."""
+    """Return whether a command wrote this record; relays write only tombstones for requests."""
     return value is not None and key is not None and key.startswith(request_key(""))
 
 
 def discarded_key(persistence_id: str, sequence_nr: int) -> bytes:
-    """Key of the record that an event was given up."""
+    """Return the key of a discarded event's audit record."""
     return b"discarded/" + persistence_id_bytes(persistence_id) + b"/%d" % sequence_nr
 
 
 def lost_key(persistence_id: str) -> bytes:
-    """Key of the events that the topics hold and the journal has lost."""
+    """Return the key of an entity's events that the topics hold and the journal has lost."""
     return b"lost/" + persistence_id_bytes(persistence_id)
 
 
 def encode_entity(entity: ParkedEntity) -> bytes:
-    """Value of an entity's state."""
+    """Encode an entity's parked state."""
     return _ENTITY.encode(
         {
             "persistence_id": persistence_id_bytes(entity.persistence_id),
@@ -80,7 +80,7 @@ def encode_entity(entity: ParkedEntity) -> bytes:
 
 
 def encode_request(request: ReleaseRequest) -> bytes:
-    """Value of a request, and of the record that it has given up an event."""
+    """Encode a release request, which also serves as a discarded event's audit record."""
     return _REQUEST.encode(
         {
             "persistence_id": persistence_id_bytes(request.persistence_id),
@@ -94,20 +94,20 @@ def encode_request(request: ReleaseRequest) -> bytes:
 
 
 def encode_lost(numbers: Runs) -> bytes:
-    """Value of an entity's lost events."""
+    """Encode the sequence numbers of an entity's lost events."""
     return _LOST.encode({"numbers": _run_records(numbers)})
 
 
 @dataclass(slots=True)
 class ParkedLedger:
-    """What the records of the topic add up to, in the order in which they are applied.
+    """The state built by applying the topic's records in order.
 
     Attributes:
-        entities: parked entities by persistence id.
-        requests: requests that are not answered, by persistence id.
-        discarded: (persistence id, number) → the request that gave the event up.
-        lost: persistence id → numbers under which the topics hold events that a restored journal
-            has lost.
+        entities: the parked entities, by persistence id.
+        requests: the pending release requests, by persistence id.
+        discarded: the request that discarded each (persistence id, sequence number).
+        lost: by persistence id, the sequence numbers of events that the topics hold and a restored
+            journal has lost.
     """
 
     entities: dict[str, ParkedEntity] = field(default_factory=dict)
@@ -116,18 +116,18 @@ class ParkedLedger:
     lost: dict[str, Runs] = field(default_factory=dict)
 
     def has_lost(self, persistence_id: str, sequence_nr: int) -> bool:
-        """Whether the topics hold another event of this number, which the journal has lost."""
+        """Return whether the topics hold a lost event with this sequence number."""
         return in_runs(self.lost.get(persistence_id, ()), sequence_nr)
 
     def apply(self, key: bytes | None, value: bytes | None) -> None:
-        """Take one record; one without a value ends what the key stands for.
+        """Apply one record; a tombstone deletes its key.
 
         Raises:
-            OperatorError: it is no record of this topic.
+            OperatorError: the record does not belong in this topic.
         """
         kind, _, rest = (key or b"").partition(b"/")
-        asks = kind in (b"request", b"discarded")
-        request = None if value is None or not asks else _decode_request(value)
+        holds_request = kind in (b"request", b"discarded")
+        request = None if value is None or not holds_request else _decode_request(value)
         match kind:
             case b"entity":
                 entity = None if value is None else _decode_entity(value)
@@ -140,10 +140,10 @@ class ParkedLedger:
                 pid = rest[: -len(number) - 1]
                 _put(self.discarded, (_text(pid), int(number)), request)
             case _:
-                raise _foreign(key)
+                raise _unknown_key(key)
 
     def add(self, other: "ParkedLedger") -> None:
-        """Take what another shard's ledger holds; no entity is in two."""
+        """Merge another shard's ledger; shards have no entity in common."""
         self.entities |= other.entities
         self.requests |= other.requests
         self.discarded |= other.discarded
@@ -167,14 +167,14 @@ def _decode_entity(data: bytes) -> ParkedEntity:
             reason=record["reason"],
             parked_at_ms=record["parked_at_ms"],
         )
-    except _DAMAGE as e:
+    except _DECODE_ERRORS as e:
         raise _ENTITY.unreadable(data, e) from e
 
 
 def _decode_lost(data: bytes) -> Runs:
     try:
         return _runs(_LOST.decode(data)["numbers"])
-    except _DAMAGE as e:
+    except _DECODE_ERRORS as e:
         raise _LOST.unreadable(data, e) from e
 
 
@@ -190,15 +190,15 @@ def _decode_request(data: bytes) -> ReleaseRequest:
     try:
         record = _REQUEST.decode(data)
         return ReleaseRequest(**{**record, "persistence_id": _text(record["persistence_id"])})
-    except _DAMAGE as e:
+    except _DECODE_ERRORS as e:
         raise _REQUEST.unreadable(data, e) from e
 
 
-def _foreign(key: bytes | None) -> OperatorError:
+def _unknown_key(key: bytes | None) -> OperatorError:
     return OperatorError(
         f"the topic of parked entities holds a record with key {key!r}",
-        "somebody else writes to it; take the right to write from all but the relay and its "
-        "operators, and write a record without a value under that key",
+        "another producer writes to it; grant the Write ACL only to the relay and its operators, "
+        "and write a tombstone for that key",
         code="state-unreadable",
     )
 

@@ -1,4 +1,4 @@
-"""Records that take what is parked from one shard's partition to another's."""
+"""Records that move parked state between the shards' partitions during resharding."""
 
 from collections.abc import Iterable, Iterator
 
@@ -18,17 +18,17 @@ from bridge.envelope.records import OutboundRecord
 __all__ = ["copies_for_shard", "tombstones_for_moved"]
 
 _NOW = 0
-"""A timestamp that the client replaces by its clock."""
+"""The Kafka client replaces timestamp 0 with the current time."""
 
 
 def copies_for_shard(
     topic: str, shard: int, shards: int, ledgers: Iterable[ParkedLedger]
 ) -> Iterator[OutboundRecord]:
-    """Copies of all that belongs to a shard and is in other shards' partitions.
+    """Yield copies of the entries in other partitions that now belong to `shard`.
 
     Args:
-        shards: how many there will be.
-        ledgers: what is parked in each of the other partitions.
+        shards: the new number of shards.
+        ledgers: the state of each of the other partitions.
     """
     for ledger in ledgers:
         for key, pid, value in _entries(ledger):
@@ -39,14 +39,14 @@ def copies_for_shard(
 def tombstones_for_moved(
     topic: str, partition: int, shards: int, ledger: ParkedLedger
 ) -> Iterator[OutboundRecord]:
-    """Ends of all that is in a partition and belongs to another shard."""
+    """Yield tombstones for the entries in `partition` that now belong to another shard."""
     for key, pid, _ in _entries(ledger):
         if Shard.of(pid, shards) != partition:
             yield OutboundRecord(topic, partition, key, None, _NOW, [])
 
 
 def _entries(ledger: ParkedLedger) -> Iterator[tuple[bytes, str, bytes]]:
-    """Key, persistence id and value of each record that the ledger stands for."""
+    """Yield the key, persistence id and value of each entry in the ledger."""
     for pid, entity in ledger.entities.items():
         yield entity_key(pid), pid, encode_entity(entity)
     for pid, request in ledger.requests.items():

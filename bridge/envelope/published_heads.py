@@ -1,4 +1,4 @@
-"""Records of published heads: one for each entity of a transaction, in that transaction."""
+"""Encode published heads. A transaction writes one for each entity that it publishes."""
 
 from collections.abc import Iterable, Sequence
 
@@ -15,19 +15,19 @@ __all__ = ["HeadRecords", "decode_head", "encode_head"]
 
 _AVRO = AvroObject("published head", "published-head.avsc")
 _NOW = 0
-"""A timestamp that the client replaces by its clock."""
+"""The Kafka client replaces timestamp 0 with the current time."""
 
 
 def encode_head(head: PublishedHead) -> bytes:
-    """Value of an entity's head."""
+    """Encode an entity's head."""
     return _AVRO.encode({"last": head.last, "holes": head.bounds})
 
 
 def decode_head(data: bytes) -> PublishedHead:
-    """Read a head.
+    """Decode an entity's head.
 
     Raises:
-        OperatorError: the bytes are none.
+        OperatorError: the bytes are not a head.
     """
     try:
         record = _AVRO.decode(data)
@@ -39,24 +39,20 @@ def decode_head(data: bytes) -> PublishedHead:
 
 
 class HeadRecords:
-    """Makes the records of one journal.
-
-    Args:
-        topic: the compacted topic of heads.
-    """
+    """Builds the records for a journal's compacted topic of published heads."""
 
     def __init__(self, topic: TopicFacts) -> None:
         self._topic = topic
 
     @property
     def identity(self) -> TopicIdentity:
-        """The topic, for the cursor: without its records events would be published again."""
+        """The topic's identity, stored in the cursor: if it is lost, events are published again."""
         return TopicIdentity(self._topic.name, self._topic.topic_id, self._topic.partitions)
 
     def behind(self, steps: Iterable[BatchStep[OutboundRecord]]) -> Sequence[OutboundRecord]:
-        """Where the entities stand behind these steps; a row's place holds its entity's head.
+        """Return the entities' heads after these steps. A row's sort key encodes its head.
 
-        An event that was parked is taken, too. What is released was taken before.
+        Parking an event advances the head too, so releasing it does not.
         """
         heads = {
             step.row.persistence_id: step.row.place

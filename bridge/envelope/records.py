@@ -1,4 +1,4 @@
-"""Row → records: one copy per topic, with the partition computed and the size known beforehand."""
+"""Encode a row as one record per topic, computing its partition and size in advance."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -22,17 +22,17 @@ from bridge.errors import shortened
 __all__ = ["OutboundRecord", "RowEncoder", "TopicFacts", "exact_size", "mark_late"]
 
 _BATCH_OVERHEAD = 61
-"""Bytes of a record batch before its first record (Kafka message format 2)."""
+"""The size of a record batch's header in Kafka's message format 2."""
 
 _OVERHEAD = _BATCH_OVERHEAD + 34
-"""With the most bytes of a record's own fields: lengths, attributes, deltas, header count."""
+"""Adds the maximum size of a record's own fields: lengths, attributes, deltas, header count."""
 
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
 
 
 class OutboundRecord(NamedTuple):
-    """What is handed to the producer."""
+    """A record for the producer."""
 
     topic: str
     partition: int
@@ -44,15 +44,15 @@ class OutboundRecord(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class TopicFacts:
-    """What the relay must know of a topic before it sends there.
+    """The metadata and settings of a topic that the relay needs before it sends to it.
 
     Attributes:
-        topic_id: Kafka's id of the topic; another one means it was deleted and made anew.
+        topic_id: Kafka's topic id, which changes if the topic is recreated.
         max_message_bytes: the broker's limit for a record batch.
-        retention_ms: -1: kept for ever.
-        timestamp_before_max_ms, timestamp_after_max_ms: how far a record's time may lie from the
-            broker's clock.
-        append_time: the broker overwrites record times; then no limit on them applies.
+        retention_ms: -1 means forever.
+        timestamp_before_max_ms, timestamp_after_max_ms: how far a record's timestamp may be from
+            the broker's clock.
+        append_time: the topic uses LogAppendTime, so no limit on timestamps applies.
         cleanup_policy: ``delete``, ``compact`` or both.
     """
 
@@ -68,12 +68,12 @@ class TopicFacts:
 
     @property
     def limits_time(self) -> bool:
-        """Whether `refusal` can ever give a reason."""
+        """Whether the topic rejects or deletes records because of their timestamp."""
         unlimited = min(self.timestamp_before_max_ms, self.timestamp_after_max_ms) >= _INT64_MAX
         return not self.append_time and (self.retention_ms >= 0 or not unlimited)
 
     def refusal(self, timestamp_ms: int, now_ms: int) -> str | None:
-        """Why a record of this time would be refused or lost in the topic; None if it would not."""
+        """Return why the topic would reject or delete a record with this timestamp, or None."""
         if self.append_time:
             return None
         age_ms = now_ms - timestamp_ms
@@ -88,7 +88,7 @@ class TopicFacts:
         return None
 
 
-# Millions of these are made: a named tuple's own constructor is a Python function, twice as slow.
+# This runs for every event, and a named tuple's own constructor is twice as slow.
 _record: Callable[[tuple[object, ...]], OutboundRecord] = partial(tuple.__new__, OutboundRecord)
 _row: Callable[[tuple[object, ...]], EncodedRow[OutboundRecord]] = partial(
     tuple.__new__, EncodedRow
@@ -96,10 +96,11 @@ _row: Callable[[tuple[object, ...]], EncodedRow[OutboundRecord]] = partial(
 
 
 _Target = tuple[TopicFacts, str, tuple[tuple[tuple[str, int]], ...], int, bool]
-"""A topic, prepared for many rows: its facts and name, `((topic, partition),)` for each partition,
-the most bytes of a record, and whether it may refuse a record for its time.
+"""A topic prepared for many rows: its settings and name, `((topic, partition),)` for each
+partition, the maximum record size, and whether it limits timestamps.
 
-A plain tuple, which Python unpacks twice as fast as a named one."""
+A plain tuple, which Python unpacks twice as fast as a named one.
+"""
 
 _Targets = tuple[_Target, ...] | str
 
@@ -108,11 +109,11 @@ class RowEncoder:
     """Encodes the rows of one journal.
 
     Args:
-        names: tags → topics.
-        source: value of ``ce_source``.
-        late: room is kept for the headers that a relay adds after the check.
-        limits: an event over one of them cannot be sent.
-        stored_in: where a release reads an event again; ends the reason of an unsendable one.
+        names: maps tags to topics.
+        source: the value of ``ce_source``.
+        late: reserve room for the headers that the relay adds after the size check.
+        limits: an event that exceeds them cannot be sent.
+        stored_in: where a release reads an event again; appended to the reason for parking it.
     """
 
     def __init__(
@@ -132,11 +133,11 @@ class RowEncoder:
         self._reserved = APPENDED_HEADER_BYTES if late else 0
 
     def topics_of(self, rows: Sequence[JournalRow]) -> set[str]:
-        """All topics that the rows go to; none for a row that is known to be unsendable."""
+        """Return all topics of the rows, ignoring rows that are known to be unsendable."""
         return {name for names in self.topic_lists(rows) for name in names}
 
     def topic_lists(self, rows: Sequence[JournalRow]) -> list[tuple[str, ...]]:
-        """The same topics, grouped by the rows that need them together, in the order of rows."""
+        """Return the rows' topics, with one tuple per distinct set of tags, in row order."""
         found = {row.tags: None for row in rows if type(row) is not UnreadableRow}
         return [self._names.of_tags(tags) for tags in found if not self._tags_problem(tags)]
 
@@ -146,10 +147,10 @@ class RowEncoder:
         topics: Mapping[str, TopicFacts | str],
         now_ms: int,
     ) -> list[EncodedRow[OutboundRecord]]:
-        """Encode rows in order. A row that cannot be sent carries the reason in `problem`.
+        """Encode rows in order. A row that cannot be sent has the reason in `problem`.
 
         Args:
-            topics: facts of every topic of the rows, or why the topic cannot be used.
+            topics: the settings of each of the rows' topics, or why the topic cannot be used.
         """
         prepared = {tags: self._targets(tags, topics) for tags in {row.tags for row in rows}}
         return [
@@ -183,7 +184,7 @@ class RowEncoder:
         )
 
     def _targets(self, tags: tuple[str, ...], topics: Mapping[str, TopicFacts | str]) -> _Targets:
-        """The topics of these tags, or why one of them cannot be used."""
+        """Return the topics of these tags, or why one of them cannot be used."""
         if problem := self._tags_problem(tags):
             return problem if self._names.routes(tags) else ()
         targets = []
@@ -223,7 +224,7 @@ class RowEncoder:
         size += _OVERHEAD + len(key) + headers_size
         if isinstance(targets, str):
             return self._unsendable(row, size, targets)
-        if not 0 < timestamp_ms <= _INT64_MAX:  # 0 would be replaced by now, Java refuses less
+        if not 0 < timestamp_ms <= _INT64_MAX:  # librdkafka replaces 0; Java rejects less
             timestamp_ms = 1 if timestamp_ms <= 0 else _INT64_MAX
         records: tuple[OutboundRecord, ...] = ()
         partitions: tuple[tuple[str, int], ...] = ()
@@ -243,7 +244,7 @@ class RowEncoder:
 
 
 def mark_late(row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord]:
-    """The same row, its records marked as breaking the entity's order."""
+    """Return the row with its records marked as out of order."""
     records = (
         r if LATE_HEADER in r.headers else r._replace(headers=[*r.headers, LATE_HEADER])
         for r in row.records
@@ -252,7 +253,7 @@ def mark_late(row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord]:
 
 
 def exact_size(record: OutboundRecord) -> int:
-    """Bytes of an uncompressed batch with just this record (Kafka message format 2)."""
+    """Return the size of an uncompressed batch of just this record, in message format 2."""
     fields = [record.key, record.value or b""]
     for name, value in record.headers:
         fields += [name.encode(), value if isinstance(value, bytes) else value.encode()]
@@ -262,7 +263,7 @@ def exact_size(record: OutboundRecord) -> int:
 
 
 def _varint_length(number: int) -> int:
-    """Bytes of a non-negative number as a zigzag varint."""
+    """Return the size of a non-negative number as a zigzag varint."""
     return max(1, -(-(2 * number).bit_length() // 7))
 
 

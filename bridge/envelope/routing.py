@@ -29,7 +29,7 @@ def routing_changes(cursor: Cursor, configured: Routing) -> list[str]:
         if (before := old.of_tag(tag)) in used and (after := new.of_tag(tag)) != before
     ]
     if stored.template != configured.template:
-        # A name that ends in a hash does not tell its tag.
+        # The tag cannot be recovered from a name that ends in a hash.
         hashed = (name for name in sorted(used) if old.tag_of(name) is None)
         found += [
             f"the tag of topic {name} to {configured.template}"

@@ -1,4 +1,4 @@
-"""Which topics a projection reads, and from which of them it takes an event."""
+"""Map a projection's tags to topics, and pick one topic for an event with several tags."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -18,8 +18,7 @@ class Subscription:
     """The topics of some tags in some journals.
 
     Args:
-        tags: what the projection reads.
-        journals: names of topics by journal.
+        journals: the topic names of each journal.
     """
 
     def __init__(self, tags: Iterable[str], journals: Mapping[str, TopicNames]) -> None:
@@ -36,17 +35,18 @@ class Subscription:
 
     @property
     def topics(self) -> frozenset[str]:
-        """Names of all topics, whether they exist or not."""
+        """The names of all topics, whether or not they exist."""
         return frozenset(self._routes)
 
     def journal_of(self, topic: str) -> str:
-        """The journal whose relay writes a topic."""
+        """Return the journal whose relay writes to a topic."""
         return self._routes[topic].journal
 
     def takes(self, event: Event) -> bool:
-        """Whether the event is taken from this topic: that of its first subscribed tag.
+        """Return whether this copy of the event is from the topic of its first subscribed tag.
 
-        An event with several subscribed tags is in all their topics; this needs no memory.
+        An event with several subscribed tags is in all their topics; this deduplicates it without
+        state.
         """
         names = self._routes[event.topic].names
         first = next((tag for tag in event.tags if tag in self._tags), None)

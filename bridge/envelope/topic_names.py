@@ -1,13 +1,14 @@
-"""Tag → topic name: injective, legal for a broker, and never the name of an internal topic.
+"""Map tags to topic names that are unique, valid in Kafka, and never an internal topic's.
 
-Legal bytes stay; every other byte of the tag's UTF-8 becomes ``--hh``. A ``-`` stays only where it
-cannot be taken for the beginning of an escape, so that a name can be read back in one way only.
+Every byte of the tag's UTF-8 that Kafka does not allow becomes ``--hh``. A ``-`` is kept only where
+it cannot be mistaken for the start of an escape, so that a name decodes unambiguously.
 """
 
 import hashlib
 import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
+from functools import lru_cache
 
 __all__ = ["TopicNames", "collision_key", "escape_tag"]
 
@@ -15,14 +16,15 @@ MAX_NAME_LENGTH = 249
 """Longest topic name a broker accepts, in characters."""
 
 _LEGAL = frozenset(b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
+_MAX_CACHED = 10_000  # the number of distinct tags is unbounded
 _MAX_CACHED_LENGTH = 2_000
 _DASH = ord("-")
-_HASH_MARK = "--x"  # not the beginning of an escape: x is no hexadecimal digit
+_HASH_MARK = "--x"  # not the start of an escape, because x is not a hexadecimal digit
 
 
 def escape_tag(tag: str) -> str:
-    """Legal form of `tag`; different tags give different forms, case is kept."""
-    if tag in ("", ".", ".."):  # nothing else is illegal only as a whole
+    """Escape `tag` for use in a topic name. The mapping is injective and preserves case."""
+    if tag in ("", ".", ".."):  # the only names that are invalid despite valid characters
         return "--" + "".join("2e" for _ in tag)
     raw = tag.encode("utf-8", "surrogatepass")
     last = len(raw) - 1
@@ -42,29 +44,26 @@ def _unescaped(text: str) -> str:
 
 
 def _plain_dash(raw: bytes, i: int, last: int) -> bool:
-    """True for a dash between two legal bytes that are no dashes: it cannot join an escape."""
+    """Return whether a dash is between two valid non-dash bytes, so it cannot join an escape."""
     inside = 0 < i < last
     return inside and all(b in _LEGAL and b != _DASH for b in (raw[i - 1], raw[i + 1]))
 
 
 def collision_key(name: str) -> str:
-    """What a broker compares to find colliding names: its metrics cannot tell ``.`` from ``_``."""
+    """Return the form in which brokers compare names: their metrics equate ``.`` and ``_``."""
     return name.replace(".", "_")
 
 
 class TopicNames:
-    """Which topics a row's tags go to, by template, include, exclude and map.
+    """Maps a journal's tags to topics.
 
     Args:
-        template: topic name with ``{tag}``, possibly ``{app}`` and ``{journal}``.
-        include: globs of tags that get a topic.
-        exclude: globs of tags that do not, stronger than `include`.
-        mapping: tag → topic name, stronger than the template.
-        everything: name of a topic that gets every row, or None.
-        others: the names of the app's other journals, which may lie among this one's.
-
-    Attributes:
-        app, journal: whose topics they are.
+        template: a topic name with ``{tag}``, and optionally ``{app}`` and ``{journal}``.
+        include: globs of the tags that get a topic.
+        exclude: globs of the tags that do not; overrides `include`.
+        mapping: explicit topic names by tag; overrides the template.
+        everything: the topic that gets every row (``topics.all``), if any.
+        others: the app's other journals, whose topic names may overlap with this one's.
     """
 
     def __init__(
@@ -87,25 +86,19 @@ class TopicNames:
         self._include, self._exclude = include, exclude
         self._mapping = dict(mapping or {})
         self._everything = everything
-        self._cache: dict[tuple[str, ...], tuple[str, ...]] = {}
+        self._cached = lru_cache(_MAX_CACHED)(self._resolve)
 
     def of_tags(self, tags: tuple[str, ...]) -> tuple[str, ...]:
-        """Topics of a row with these tags, each once, in tag order, the complete topic last."""
-        names = self._cache.get(tags)
-        if names is None:
-            if len(self._cache) >= 10_000:  # tags may be without bound; the cache may not
-                self._cache.clear()
-            names = self._resolve(tags)
-            if sum(map(len, tags)) <= _MAX_CACHED_LENGTH:
-                self._cache[tags] = names
-        return names
+        """Return the distinct topics of these tags in tag order, followed by ``topics.all``."""
+        cacheable = sum(map(len, tags)) <= _MAX_CACHED_LENGTH
+        return self._cached(tags) if cacheable else self._resolve(tags)
 
     def routes(self, tags: tuple[str, ...]) -> bool:
-        """Whether a row with these tags has any topic."""
+        """Return whether a row with these tags has any topic."""
         return self._everything is not None or any(self.of_tag(tag) for tag in tags)
 
     def of_tag(self, tag: str) -> str | None:
-        """Topic of one tag, None when it is not relayed."""
+        """Return the topic of a tag, or None if the tag is not relayed."""
         if not any(fnmatchcase(tag, glob) for glob in self._include):
             return None
         if any(fnmatchcase(tag, glob) for glob in self._exclude):
@@ -113,30 +106,32 @@ class TopicNames:
         return self._mapping.get(tag) or self._from_template(tag)
 
     def tag_of(self, topic: str) -> str | None:
-        """Return the tag of a topic; None for the complete topic and for a name with a hash."""
+        """Return the tag of a topic; None for ``topics.all`` and for a hashed name."""
         mapped = [tag for tag, name in self._mapping.items() if name == topic]
         escaped = topic.removeprefix(self._before).removesuffix(self._after)
         tag = mapped[0] if mapped else _unescaped(escaped)
         return tag if self.of_tag(tag) == topic else None
 
     def may_be_tag_topic(self, name: str) -> bool:
-        """True when a topic of this name is, or could be, written by this journal's relay."""
-        return self._claim(name) >= 0 and self.other_owner(name) is None
+        """Return whether this journal's relay could write to a topic of this name."""
+        return self._specificity(name) >= 0 and self.other_owner(name) is None
 
     def routes_to(self, name: str) -> bool:
-        """True when some tag goes to this topic, as far as its name tells."""
+        """Return whether some tag maps to this topic, judging by its name."""
         if not self.may_be_tag_topic(name):
             return False
         unknown_tag = name == self._everything or _HASH_MARK in name
         return unknown_tag or name in self._mapping.values() or self.tag_of(name) is not None
 
     def other_owner(self, name: str) -> str | None:
-        """Return the other journal that owns a topic name, because it names it more exactly."""
-        own = self._claim(name)
-        return next((other.journal for other in self._others if other._claim(name) > own), None)
+        """Return the other journal whose configuration matches the name more specifically."""
+        own = self._specificity(name)
+        return next(
+            (other.journal for other in self._others if other._specificity(name) > own), None
+        )
 
-    def _claim(self, name: str) -> int:
-        """How many characters of a topic name the configuration fixes; -1 if it does not match."""
+    def _specificity(self, name: str) -> int:
+        """Count the characters of a name that the configuration fixes; -1 if it does not match."""
         if name in self._mapping.values() or name == self._everything:
             return MAX_NAME_LENGTH + 1
         fixed = len(self._before) + len(self._after)

@@ -1,4 +1,4 @@
-"""The header by which a partition tells where each transaction of its writer begins."""
+"""The header that marks a transaction's first record in each partition."""
 
 import re
 from collections.abc import Iterable
@@ -20,16 +20,16 @@ __all__ = [
 _VALUE = re.compile(r"(\d+)\.(\d+)", re.ASCII)
 
 ABORT_ONLY_ID = TransactionId(0, 0)
-"""Names records that are written only to be aborted; no producer has this number."""
+"""Marks records that are written only to be aborted; no producer has this number."""
 
 
 def transaction_header(id_: TransactionId) -> Header:
-    """The header of the first record that a transaction writes to a partition."""
+    """Return the header for a transaction's first record in a partition."""
     return TRANSACTION_HEADER, f"{id_.producer}.{id_.number}"
 
 
 def transaction_of(headers: Iterable[Header]) -> TransactionId | None:
-    """The transaction that begins with a record of these headers; None: none does."""
+    """Return the transaction that starts at a record with these headers, if any."""
     for name, value in headers:
         if name == TRANSACTION_HEADER and (found := _VALUE.fullmatch(str(value))):
             return TransactionId(int(found[1]), int(found[2]))
@@ -37,7 +37,7 @@ def transaction_of(headers: Iterable[Header]) -> TransactionId | None:
 
 
 def without_transaction(record: OutboundRecord) -> OutboundRecord:
-    """The record as it was before a transaction began with it."""
+    """Return the record without its transaction header."""
     return record._replace(
         headers=[header for header in record.headers if header[0] != TRANSACTION_HEADER]
     )
@@ -46,22 +46,22 @@ def without_transaction(record: OutboundRecord) -> OutboundRecord:
 def with_transaction_header(
     record: OutboundRecord, begins: Header, begun: set[tuple[str, int]]
 ) -> OutboundRecord:
-    """The record, with the transaction's header if it is the first one in its partition.
+    """Add the transaction header if this is the transaction's first record in its partition.
 
     Args:
-        begun: partitions in which the transaction has begun; the record's is added.
+        begun: the partitions that the transaction has written to; the record's is added.
     """
-    place = (record.topic, record.partition)
-    if place in begun:
+    partition = (record.topic, record.partition)
+    if partition in begun:
         return record
-    begun.add(place)
+    begun.add(partition)
     return record._replace(headers=[*record.headers, begins])
 
 
 def records_with_transaction_header(
     rows: Iterable[EncodedRow[OutboundRecord]], begins: Header, begun: set[tuple[str, int]]
 ) -> list[OutboundRecord]:
-    """The same for the records of many rows, nearly all of which are not the first ones."""
+    """Apply `with_transaction_header` to many rows, with a fast path for begun partitions."""
     found: list[OutboundRecord] = []
     for row in rows:
         if begun.issuperset(row.partitions):

@@ -1,4 +1,4 @@
-"""The tables of journals that exist in the field, by their names in the configuration."""
+"""The table layouts of third-party journals, by their names in the configuration."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -43,4 +43,4 @@ THIRD_PARTY_LAYOUTS: Final[Mapping[str, Layout]] = {
     "pekko-jdbc": PEKKO_JDBC,
     "pekko-r2dbc": AKKA_R2DBC,
 }
-"""Layouts that somebody else writes; layout `bridge`, our own, is not among them."""
+"""Every built-in layout except `bridge`."""

@@ -1,7 +1,7 @@
 """Akka and Apache Pekko: the JDBC, R2DBC and Cassandra plug-ins of their persistence modules.
 
-Payloads are what the serializer made; `event_ser_id` tells which one. When all events of an entity
-are deleted, a marked row keeps its highest number.
+Payloads are serializer output, and `event_ser_id` identifies the serializer. When all events of an
+entity are deleted, a row marked as deleted keeps its highest sequence number.
 """
 
 from dataclasses import replace
@@ -56,4 +56,4 @@ AKKA_CASSANDRA = Layout(
     tags=TagColumn("tags"),
     databases=frozenset({"cassandra"}),
 )
-"""As much as the configuration needs; `bridge.journals.cassandra.table` knows how it is read."""
+"""Only the fields that the configuration needs; the backend defines how the table is read."""

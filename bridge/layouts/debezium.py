@@ -1,6 +1,6 @@
-"""The outbox table that Debezium's outbox event router reads, with its default column names.
+"""The outbox table of Debezium's outbox event router, with its default column names.
 
-It has no numbers: events are numbered as they come in. They are routed by their aggregate's type.
+It has no sequence numbers, so events are numbered on arrival. The aggregate type is their tag.
 """
 
 from bridge.layouts.model import Layout, TagColumn

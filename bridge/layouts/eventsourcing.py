@@ -1,4 +1,4 @@
-"""The Python library `eventsourcing`: a topic names an event's class, its time is in its state."""
+"""The Python library `eventsourcing`. `topic` is the event's class; its time is inside `state`."""
 
 from bridge.layouts.model import FixedTags, Layout
 

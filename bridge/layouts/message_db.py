@@ -1,5 +1,7 @@
-"""Message DB, an event store in PostgreSQL. Positions begin at 0; a stream `order-7` is of category
-`order`."""
+"""Message DB, an event store in PostgreSQL.
+
+Positions start at 0. The tag is the stream's category: `order` for the stream `order-7`.
+"""
 
 from bridge.layouts.model import Layout, TagColumn
 

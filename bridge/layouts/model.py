@@ -1,8 +1,8 @@
-"""What the table of a journal looks like, as data.
+"""A declarative description of a journal's table.
 
-Everything that reads a table which somebody else writes derives its statements from such a
-description: the adapters of each database, the triggers of an outbox, `verify`, and the readers of
-transaction logs. Names are those of the table; nothing here is quoted or executed.
+All code that reads a third-party table derives its statements from a `Layout`: the backends, the
+outbox triggers, `verify`, and the WAL and binlog readers. Names are unquoted, and nothing here is
+executed.
 """
 
 from collections.abc import Mapping
@@ -12,19 +12,20 @@ from typing import Literal
 __all__ = ["FixedTags", "Layout", "TagColumn", "TagFormat", "TagTable", "Tags", "TimeFormat"]
 
 TimeFormat = Literal["ms", "s", "time"]
-"""Milliseconds or seconds since 1970-01-01 UTC, or a date with time (without a zone: UTC)."""
+"""Milliseconds or seconds since 1970-01-01 UTC, or a timestamp (UTC unless it has a zone)."""
 
 TagFormat = Literal["value", "json", "commas", "category"]
-"""How a column holds tags: one tag, or an array of the database's own; JSON, a text or a list of
-texts; joined by commas; or, as the one tag, what comes before the first hyphen."""
+"""How a column holds tags. ``value``: one tag or a native array. ``json``: a string or a list of
+strings. ``commas``: comma-separated. ``category``: one tag, the part before the first hyphen.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class TagColumn:
-    """Tags in a column of the journal; NULL is none.
+    """Tags in a column of the journal; NULL means no tags.
 
     Attributes:
-        path: where they are in a column that holds JSON, as ``$.name.name``; None: the whole value.
+        path: their location in a JSON column, as ``$.name.name``; None for the whole value.
     """
 
     column: str
@@ -34,12 +35,12 @@ class TagColumn:
 
 @dataclass(frozen=True, slots=True)
 class TagTable:
-    """Tags in a table of their own, a row for each, written after the event in its transaction.
+    """Tags in a separate table, one row each, written after the event in the same transaction.
 
     Attributes:
-        table: in the journal's schema.
-        column: holds the tag.
-        keys: column of `table` → column of the journal that it refers to.
+        table: a table in the journal's schema.
+        column: the column that holds the tag.
+        keys: maps columns of `table` to the journal's columns that they refer to.
     """
 
     table: str
@@ -59,32 +60,27 @@ Tags = TagColumn | TagTable | FixedTags
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The columns of a journal. Further ones do not matter.
+    """The columns of a journal. Other columns are ignored.
 
     Attributes:
-        table: the journal's usual name.
-        persistence_id: columns that make up the id, joined by ``/`` where there are several. Text,
-            or what the database writes as text (`uuid`).
-        sequence_nr: number of an event in its entity; None: there is none, and events are numbered
-            as they come in.
-        payload: the event; `binary`: it holds bytes, else text or JSON.
-        content_type: media type of the payload; None: whatever the application has chosen.
-        typed_payload: the event's type is in the payload, as actor-ts writes it there.
-        timestamp: the event's own time; None: there is none, and the time of reading or copying
-            stands in for it.
-        event_type: becomes ``ce_type``; NULL and empty ones are unknown.
-        headers: columns with single values that travel as headers of the same names.
-        metadata: column with a JSON object whose members travel as headers.
-        skip: a column and the value with which a row is no event: a mark that events were deleted,
-            or a filler.
-        id: column that rises with each insert over the whole table, unique, if there is one.
-        id_at_insert: the `id` is taken in the transaction that inserts the row, so that the
-            ordering `gaps` may read by it.
+        table: the default table name.
+        persistence_id: the columns of the id, joined by ``/``. They are strings, or types that the
+            database can write as a string, such as `uuid`.
+        sequence_nr: the event's number within its entity; if None, events are numbered on arrival.
+        payload: the event body: bytes if `binary` is set, else a string or JSON.
+        content_type: the media type of the payload; None if the application chooses it.
+        typed_payload: the event type is inside the payload, as actor-ts writes it.
+        timestamp: the event time; if None, the time of reading or copying is used.
+        event_type: becomes ``ce_type``; NULL and the empty string mean unknown.
+        headers: scalar columns that become headers of the same names.
+        metadata: a column with a JSON object whose members become headers.
+        skip: a column and value that mark a row as not an event: a deletion marker or a filler.
+        id: a unique column that increases with each insert into the table, if there is one.
+        id_at_insert: the inserting transaction allocates `id`, as the ordering `gaps` requires.
         event_id: identifies an event that has no sequence number; see `identity`.
-        binary_payload: a column of bytes that replaces `payload` unless it is NULL. The table need
-            not have it.
+        binary_payload: an optional column of bytes that replaces `payload` unless it is NULL.
         updates_rows: the framework updates or moves rows after it has written them.
-        databases: where such a journal can be, as the configuration names them.
+        databases: the databases that support this layout, as the configuration names them.
     """
 
     table: str
@@ -119,7 +115,7 @@ class Layout:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The columns of the journal that are read, each once; without `binary_payload`."""
+        """The distinct columns that are read, except `binary_payload`."""
         tags = self.tags.column if isinstance(self.tags, TagColumn) else None
         single = (self.sequence_nr, self.payload, tags, self.timestamp, self.event_type)
         more = (self.metadata, self.skip[0] if self.skip else None, self.id, self.identity)

@@ -22,7 +22,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "gave_up": "The shard was revoked and goes to another relay.",
     "gave_way": "Another relay has taken over the shard.",
     "not_released_in_time": "Revoked shards have not ended in time; their next leader fences them.",
-    "group_trouble": "The relay group reports an error.",
+    "group_trouble": "The relays' consumer group reports an error.",
     "assignment_outdated": "The group has changed again before its assignment was applied.",
     "throttled": "A broker throttles this client.",
     "kafka_insecure": "The connection to Kafka is not fully protected.",
@@ -37,15 +37,15 @@ MESSAGES: Final[Mapping[str, str]] = {
     "restored": "Committed records that lacked their transaction marker were written again.",
     "rows_out_of_the_ordinary": "Duplicate rows were dropped, or late rows were published.",
     "parked": "Events were parked or released.",
-    "journal_stalled": "The journal is not read further.",
-    "journal_read_again": "The journal is read again.",
+    "journal_stalled": "Reading the journal is blocked; `why` names the cause.",
+    "journal_read_again": "Reading the journal has resumed.",
     "outbox_not_purged": "Published rows stay in the outbox for now; no event waits for that.",
     # SQL journals
     "transactions_hidden": "Open transactions cannot be listed, so missing ids do not expire.",
-    "install_warning": "`bridge init` goes on despite a risk; `what` and `hint` name it.",
+    "install_warning": "`bridge init` continues despite a risk; `what` and `hint` name it.",
     "purged_rows_left_out": "Rows of the table are not published: their copies were purged.",
     "event_deleted_while_read": "An event was deleted before its payload was read.",
-    # Stores without an order
+    # Stores without a commit order
     "ordering_chosen": "The journal is read by this ordering.",
     "ordering_changed": "The journal is now read by this ordering.",
     "change_stream_lost": "The change stream cannot be resumed.",

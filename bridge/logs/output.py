@@ -1,6 +1,6 @@
-"""The form of log lines, and where they go.
+"""Configure the format and destination of log lines.
 
-Library loggers come out in the same form, so librdkafka can be given
+The loggers of libraries use the same format, so librdkafka can be given
 ``logging.getLogger("bridge.kafka")``.
 """
 
@@ -28,12 +28,12 @@ def bind_process(**fields: str) -> None:
 
 
 def configure_logging(level: str, stream: TextIO | None = None) -> None:
-    """Send all log lines to `stream`: JSON, or for a terminal coloured text.
+    """Send all log lines to `stream`, as JSON or, on a terminal, as coloured text.
 
     Args:
-        level: of this package's loggers: debug, info, warning or error. Other libraries report
-            warnings and errors only, because their debug output may hold payloads.
-        stream: standard error when None.
+        level: the level of bridge's loggers: debug, info, warning or error. Libraries log only
+            warnings and errors, because their debug output may hold payloads.
+        stream: defaults to standard error.
     """
     target = sys.stderr if stream is None else stream
     shared = _shared_processors()
@@ -106,5 +106,5 @@ def _clean(key: str, value: object) -> object:
         case list() | tuple() | set() | frozenset():
             return [_clean("", item) for item in value]
         case _:
-            # Anything else would be rendered by its repr, behind the redaction.
+            # The renderer would print its repr after redaction has run.
             return redact(value if isinstance(value, str) else repr(value))

@@ -22,7 +22,7 @@ _CLIENTS = (
 )
 _PERIOD_S = 30.0
 _MAX_KINDS = 100
-"""Kinds of lines that are told apart; all further ones count as one."""
+"""The most kinds of lines that are tracked separately; all others share one limit."""
 
 _KIND_LENGTH = 120
 _NUMBERS = re.compile(r"0x[0-9a-f]+|\d+")

@@ -1,29 +1,26 @@
-"""Saying the same thing once in a while, however often it happens."""
+"""Rate-limit log lines that would otherwise repeat at every poll."""
 
+import math
+import threading
 import time
 from collections.abc import Callable, Hashable
+
+from cachetools import TTLCache
 
 __all__ = ["LogRateLimiter"]
 
 
 class LogRateLimiter:
-    """Remembers what was said.
-
-    Args:
-        quiet_s: the same is not said again for so long.
-        clock_s: monotonic time in s.
-    """
+    """Allows each key once per `quiet_s` seconds of the monotonic clock `clock_s`."""
 
     def __init__(self, quiet_s: float, clock_s: Callable[[], float] = time.monotonic) -> None:
-        self._quiet_s = quiet_s
-        self._clock_s = clock_s
-        self._until_s: dict[Hashable, float] = {}
+        self._logged = TTLCache[Hashable, None](math.inf, quiet_s, clock_s)
+        self._lock = threading.Lock()
 
-    def due(self, what: Hashable) -> bool:
-        """Whether to say it now; the answer yes counts as saying it."""
-        now_s = self._clock_s()
-        self._until_s = {key: until for key, until in self._until_s.items() if until > now_s}
-        if what in self._until_s:
-            return False
-        self._until_s[what] = now_s + self._quiet_s
-        return True
+    def due(self, key: Hashable) -> bool:
+        """Return whether to log now. True starts a quiet period for `key`."""
+        with self._lock:
+            if key in self._logged:
+                return False
+            self._logged[key] = None
+            return True

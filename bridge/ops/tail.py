@@ -1,4 +1,4 @@
-"""The records of a tag's topic, for a terminal and as JSON."""
+"""`bridge tail`: read and format the records of a tag's topic."""
 
 import base64
 from collections.abc import Generator
@@ -18,12 +18,12 @@ _PREVIEW_CHARACTERS = 120
 def tail_tag(
     config: Config, journal: str, tag: str, *, from_beginning: bool
 ) -> Generator[TailedRecord, None, None]:
-    """Committed records of the tag's topic as they come, without end.
+    """Yield the committed records of the tag's topic as they arrive, forever.
 
     Raises:
         ConfigError: the tag is not relayed.
         SetupError: its topic does not exist.
-        BridgeError: reading has failed.
+        BridgeError: reading failed.
     """
     topic = topic_names(config, journal).of_tag(tag)
     if topic is None:
@@ -32,14 +32,14 @@ def tail_tag(
     if facts is None:
         raise SetupError(
             f"topic {topic} of tag {tag!r} does not exist",
-            "the relay creates it with the first event of this tag; is the tag spelt so?",
+            "the relay creates it with the first event of this tag; check the tag's spelling",
             code="topic-missing",
         )
     yield from tail(kafka_settings(config), topic, facts.partitions, from_beginning=from_beginning)
 
 
 def record_text(record: TailedRecord) -> str:
-    """One line: partition, offset, key, id, type, time, size, beginning of the payload."""
+    """Format a line: partition, offset, key, id, type, time, size and start of the payload."""
     value = record.value
     parts = [
         f"{record.partition}/{record.offset}",
@@ -51,7 +51,7 @@ def record_text(record: TailedRecord) -> str:
 
 
 def record_json(record: TailedRecord) -> dict[str, Any]:
-    """The whole record; bytes that are no UTF-8 as base64 under a key of their own."""
+    """Return the record as JSON. A key or value that is not UTF-8 goes to ``*_base64``."""
     value = record.value
     return {
         "topic": record.topic,
@@ -87,7 +87,7 @@ def _shown(data: bytes) -> str:
 
 
 def _preview(data: bytes) -> str:
-    # Four bytes a character at most; what is cut off is not decoded.
+    # A character has at most four bytes, so the rest need not be decoded.
     text = data[: 4 * _PREVIEW_CHARACTERS].decode(errors="backslashreplace")
     more = "…" if len(text) > _PREVIEW_CHARACTERS or len(data) > 4 * _PREVIEW_CHARACTERS else ""
     return printable(text[:_PREVIEW_CHARACTERS]) + more

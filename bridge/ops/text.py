@@ -1,4 +1,4 @@
-"""Values as people read them on a terminal, which foreign text must not be able to command."""
+"""Format values for a terminal, so that untrusted text cannot inject control sequences."""
 
 __all__ = ["age", "at_least", "printable"]
 
@@ -6,14 +6,14 @@ _STEPS = ((86_400, "d"), (3_600, "h"), (60, "min"))
 
 
 def printable(text: str) -> str:
-    """`text` with everything escaped that is no visible character: controls, bidi marks, breaks."""
+    """Escape every unprintable character: control characters, bidi marks, line breaks."""
     return "".join(
         c if c.isprintable() else c.encode("unicode_escape", "surrogatepass").decode() for c in text
     )
 
 
 def age(seconds: float) -> str:
-    """A duration in its greatest fitting unit."""
+    """Format a duration in the largest unit that fits."""
     for length, unit in _STEPS:
         if abs(seconds) >= 2 * length:
             return f"{seconds / length:.1f} {unit}"
@@ -21,5 +21,5 @@ def age(seconds: float) -> str:
 
 
 def at_least(count: int, limit_reached: bool) -> str:
-    """A count that may have ended at a limit."""
+    """Format a count that may have been capped at a limit."""
     return f"at least {count}" if limit_reached else str(count)

@@ -1,4 +1,4 @@
-"""Read models built from tag topics: a handler is given each event once, in order."""
+"""Build read models from tag topics. A handler receives each event once, in order."""
 
 from bridge.envelope.inbound import Event
 from bridge.projections.projection import Projection

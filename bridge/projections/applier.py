@@ -1,4 +1,4 @@
-"""Records → effects: in order, each event once, what fails is tried again and then named."""
+"""Apply records to the read model: in order, deduplicated, and with retries."""
 
 import asyncio
 from collections import defaultdict
@@ -22,7 +22,7 @@ from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, shortened
 from bridge.projections.handlers import HandlerCaller, RepeatBatchError, cause_of
 from bridge.projections.observer import WorkerObserver
-from bridge.projections.projection import Projection
+from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import ClaimLostError, CommitFailedError, GuardedStore
 
 __all__ = ["Applier"]
@@ -34,13 +34,13 @@ RETRY_PAUSE = Backoff(first_ms=100, max_ms=5_000)
 
 @dataclass(frozen=True, slots=True)
 class _Item:
-    """A record that has an effect.
+    """A record to be passed to the handler.
 
     Attributes:
-        index: of the record in its batch.
-        event: None when the record cannot be understood.
-        seen: what is remembered of it.
-        problem: why it cannot be understood.
+        index: its index in the batch.
+        event: None if the record is malformed.
+        seen: its entry in the dedupe tables.
+        problem: why it is malformed.
     """
 
     index: int
@@ -51,11 +51,11 @@ class _Item:
 
 @dataclass(frozen=True, slots=True)
 class _Failure:
-    """What kept a batch from being applied.
+    """The error that stopped a batch.
 
     Attributes:
-        index: of the record whose event failed; None: the database refused the batch as a whole.
-        gone: the connection is broken, and with it the claim in doubt.
+        index: the index of the failed record; None if the database rejected the whole batch.
+        gone: the connection is broken, so the claim may be lost.
     """
 
     index: int | None
@@ -65,7 +65,7 @@ class _Failure:
 
 @dataclass(frozen=True, slots=True)
 class _Progress:
-    """What a batch has come to: so many of its records are applied."""
+    """The result of a batch, of which the first `applied` records were applied."""
 
     claim: PartitionOwnership
     applied: int
@@ -83,12 +83,12 @@ class Applier:
     """Applies the records of claimed partitions.
 
     Args:
-        pause: waits for so many ms; True when the partition is to be given up meanwhile.
+        pause: waits for the given milliseconds, and returns True if partitions are being revoked.
     """
 
     def __init__(
         self,
-        projection: Projection,
+        projection: ProjectionSpec,
         subscription: Subscription,
         pause: Callable[[float], Awaitable[bool]],
         observer: WorkerObserver | None = None,
@@ -100,20 +100,20 @@ class Applier:
         self._guarded = self._store if isinstance(self._store, GuardedStore) else None
         self._caller = HandlerCaller(projection.handler, projection.store)
         self._pause = pause
-        # Both by partition, and kept across claims: a failure may cost the claim every time.
+        # Both are kept across claims, because each failure may also lose the claim.
         self._attempts: dict[PartitionKey, RetryPolicy] = defaultdict(
             lambda: RetryPolicy(projection.attempts, RETRY_PAUSE)
         )
         self._refused_up_to: dict[PartitionKey, int] = {}
-        self._pace = BatchSizer(projection.batch_max_records)
+        self._sizer = BatchSizer(projection.batch_max_records)
 
     async def apply(
         self, claim: PartitionOwnership, records: Sequence[InboundRecord]
     ) -> PartitionOwnership | None:
-        """Apply records in order; the moved claim, None when it is void or was given up.
+        """Apply records in order. Return the advanced claim, or None if it was lost or revoked.
 
         Raises:
-            OperatorError: an event has failed too often; everything before it is applied.
+            OperatorError: an event has used up its attempts. All earlier events are applied.
         """
         rest, alone = list(records), 0
         while rest:
@@ -122,7 +122,7 @@ class Applier:
             chunk = rest[: alone or self._batch_size(claim.key, rest)]
             alone = 0
             try:
-                progress = await self._take(claim, chunk)
+                progress = await self._apply_batch(claim, chunk)
             except ClaimLostError:
                 _log.warning("claim_lost", **self._where(chunk[0]))
                 return None
@@ -137,17 +137,17 @@ class Applier:
             index = failure.index or 0
             delay_ms = self._failed(claim.key, chunk[index], failure)
             if index > progress.applied and not isinstance(failure.error, SystemExit):
-                alone = index - progress.applied  # what precedes it is applied first, by itself
+                alone = index - progress.applied  # first apply the records before it
                 continue
             if delay_ms is None:
-                raise self._given_up(chunk[index], failure) from failure.error
+                raise self._attempts_exhausted(chunk[index], failure) from failure.error
             if await self._pause(delay_ms) or failure.gone:
                 return None
             alone = 1
         return claim
 
     async def skip(self, claim: PartitionOwnership, to: int) -> PartitionOwnership | None:
-        """Move the offset past what has no effect; None when the claim is void."""
+        """Advance the offset without applying events. Return None if the claim was lost."""
         try:
             async with self._store.advance(claim, to, ()):
                 pass
@@ -157,23 +157,25 @@ class Applier:
         return replace(claim, next_offset=to)
 
     def _batch_size(self, key: PartitionKey, rest: Sequence[InboundRecord]) -> int:
-        """Halve a batch that the database refused as a whole, until the event is found."""
+        """Return the next batch size, bisecting a rejected batch to find the event at fault."""
         last = self._refused_up_to.get(key, -1)
         if rest[0].offset > last:
-            return self._pace.events
+            return self._sizer.events
         return max(1, sum(record.offset <= last for record in rest) // 2)
 
-    async def _take(self, claim: PartitionOwnership, chunk: Sequence[InboundRecord]) -> _Progress:
+    async def _apply_batch(
+        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord]
+    ) -> _Progress:
         """Apply a batch, or the part of it before the first failure."""
         clock = asyncio.get_running_loop().time
         started = clock()
-        items = await self._sift(claim, chunk)
+        items = await self._new_items(claim, chunk)
         if self._projection.delivery == "exactly_once":
-            progress = await self._together(claim, chunk, items)
+            progress = await self._exactly_once(claim, chunk, items)
         else:
-            progress = await self._offset_after(claim, chunk, items)
+            progress = await self._at_least_once(claim, chunk, items)
         took_s = clock() - started
-        self._pace.took(len(chunk), took_s)
+        self._sizer.took(len(chunk), took_s)
         if progress.applied:
             done = [item.event for item in items if item.event and item.index < progress.applied]
             self._observer.committed(done, took_s)
@@ -181,10 +183,10 @@ class Applier:
             self._observer.failed()
         return progress
 
-    async def _together(
+    async def _exactly_once(
         self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], items: Sequence[_Item]
     ) -> _Progress:
-        """Effects and offset in one transaction."""
+        """Commit the handler's changes and the offset in one transaction."""
         to = chunk[-1].offset + 1
         try:
             async with self._store.advance(claim, to, _seen(items)) as tx:
@@ -205,10 +207,10 @@ class Applier:
             return _Progress(claim, 0, _Failure(None, e))
         return _Progress(replace(claim, next_offset=to), len(chunk), None)
 
-    async def _offset_after(
+    async def _at_least_once(
         self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], items: Sequence[_Item]
     ) -> _Progress:
-        """Effects one by one, then the offset behind those that succeeded."""
+        """Call the handler for each event, then store the offset after the last success."""
         applied, failure = len(chunk), None
         for item in items:
             try:
@@ -221,7 +223,7 @@ class Applier:
         to = chunk[applied - 1].offset + 1
         done = [item for item in items if item.index < applied]
         async with self._store.advance(claim, to, _seen(done)):
-            pass  # the effects are elsewhere
+            pass  # the handler has no part in this transaction
         return _Progress(replace(claim, next_offset=to), applied, failure)
 
     async def _handle(self, item: _Item, tx: Any) -> None:
@@ -233,7 +235,7 @@ class Applier:
             else:
                 await self._caller.without_transaction(item.event)
         except BaseException as e:
-            if _passes_through(e):
+            if _propagates(e):
                 raise
             raise _HandlerError(item, e) from e
 
@@ -247,8 +249,10 @@ class Applier:
         if self._guarded is not None:
             await self._guarded.after_handler(tx, failed=False)
 
-    async def _sift(self, claim: PartitionOwnership, chunk: Sequence[InboundRecord]) -> list[_Item]:
-        """The records that have an effect: taken from this topic, and not applied before."""
+    async def _new_items(
+        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord]
+    ) -> list[_Item]:
+        """Drop duplicates, and events that the projection takes from another topic."""
         items = [item for i, record in enumerate(chunk) if (item := self._item(i, record))]
         entities = {item.seen.key for item in items if item.seen is not None}
         if not entities:
@@ -286,7 +290,7 @@ class Applier:
             return None
         return self._attempts[key].failed(record.topic, record.partition, record.offset)
 
-    def _given_up(self, record: InboundRecord, failure: _Failure) -> OperatorError:
+    def _attempts_exhausted(self, record: InboundRecord, failure: _Failure) -> OperatorError:
         malformed = isinstance(failure.error, MalformedRecordError)
         why = str(failure.error) if malformed else cause_of(failure.error)
         return OperatorError(
@@ -306,8 +310,8 @@ class Applier:
         }
 
 
-def _passes_through(error: BaseException) -> bool:
-    """Whether an exception from a handler concerns the worker, and is no failure of the event."""
+def _propagates(error: BaseException) -> bool:
+    """Return whether a handler's exception concerns the worker rather than the event."""
     if isinstance(error, asyncio.CancelledError):
         task = asyncio.current_task()
         return task is None or task.cancelling() > 0  # else it awaited something that was cancelled
@@ -319,9 +323,9 @@ def _seen(items: Sequence[_Item]) -> list[IncomingEvent]:
 
 
 def _name(record: InboundRecord) -> str:
-    """The event of a record as well as it can be told."""
+    """Describe a record's event for a message."""
     number = dict(record.headers).get("ce_sequence")
     if record.key is None or number is None:
-        return "a record that is no event"
+        return "a record that is not an event"
     entity, digits = record.key.decode(errors="replace"), number.decode(errors="replace")
     return f"event {shortened(entity)!r}/{digits.lstrip('0')}"

@@ -1,4 +1,4 @@
-"""Configuration and projection → worker: every part wired, nothing started."""
+"""Build a projection's worker from the configuration."""
 
 from bridge.config import Config
 from bridge.envelope.subscription import Subscription
@@ -10,22 +10,22 @@ from bridge.kafka.consume.group_consumer import GroupConsumer
 from bridge.kafka.factory import topic_names
 from bridge.projections.claimer import PartitionClaimer
 from bridge.projections.observer import WorkerObserver
-from bridge.projections.projection import Projection
+from bridge.projections.spec import ProjectionSpec
 from bridge.projections.worker import Worker
 
 __all__ = ["assemble_worker", "subscription_of"]
 
 
 def assemble_worker(
-    projection: Projection,
+    projection: ProjectionSpec,
     config: Config,
     brokers: Brokers | None = None,
     observer: WorkerObserver | None = None,
 ) -> Worker:
-    """Make the worker of a projection.
+    """Create the worker of a projection, without starting it.
 
     Args:
-        brokers: in place of the configured ones.
+        brokers: overrides the configured brokers.
     """
     brokers = brokers or brokers_of(config)
     topics, logs = brokers.topics, LogRangeReader(brokers.settings)
@@ -40,8 +40,8 @@ def assemble_worker(
     )
 
 
-def subscription_of(projection: Projection, config: Config) -> Subscription:
-    """The topics of a projection's tags in all journals.
+def subscription_of(projection: ProjectionSpec, config: Config) -> Subscription:
+    """Return the topics of a projection's tags in all journals.
 
     Raises:
         ConfigError: a tag has no topic.

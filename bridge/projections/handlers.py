@@ -34,7 +34,7 @@ class HandlerCaller:
         """Apply an event for ``at_least_once``."""
         if self._is_async:
             await _finish(self._handler(event))
-        else:  # A handler that waits must not keep the consumer from its group's heartbeats.
+        else:  # A blocking handler must not stop the consumer's heartbeats.
             await _finish(await asyncio.to_thread(self._on_thread, event))
 
     async def in_transaction(self, event: Event, tx: Any) -> None:
@@ -52,9 +52,9 @@ class HandlerCaller:
             if plain is tx:
                 results.append(self._handler(event, tx))
             elif self._returned_awaitable:
-                either = _Either(plain)
-                results.append(self._handler(event, either))
-                either.bridge_target = tx
+                proxy = _ConnectionProxy(plain)
+                results.append(self._handler(event, proxy))
+                proxy.bridge_target = tx
             else:
                 results.append(self._call_plain(event, plain))
 
@@ -79,10 +79,10 @@ class HandlerCaller:
             raise RuntimeError("the handler raised StopIteration") from e
 
 
-class _Either:
-    """Stands for the synchronous connection during a plain call, then for the asynchronous one.
+class _ConnectionProxy:
+    """Proxies the synchronous connection during a plain call, and the asynchronous one afterwards.
 
-    One function may pass some events on to plain functions, and others to coroutine functions.
+    A handler may dispatch some events to plain functions and others to coroutine functions.
     """
 
     def __init__(self, target: Any) -> None:
@@ -122,7 +122,7 @@ def is_generator(handler: _Handler) -> bool:
 
 
 def cause_of(error: BaseException) -> str:
-    """Type and place of an error. Its text is left out: it may quote the payload."""
+    """Return an error's type and location. Its message is omitted: it may quote the payload."""
     if isinstance(error, HandlerMisuseError):
         return str(error)
     trace = error.__traceback__

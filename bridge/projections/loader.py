@@ -1,4 +1,4 @@
-"""MODULE:NAME → projection."""
+"""Import a projection given as ``MODULE:NAME``."""
 
 import importlib
 import sys
@@ -11,10 +11,10 @@ __all__ = ["load_projection"]
 
 
 def load_projection(target: str) -> Projection:
-    """Import a projection; modules are looked for in the working directory first.
+    """Import a projection, searching the working directory first.
 
     Raises:
-        ConfigError: there is no such module, or no projection of that name in it.
+        ConfigError: the module does not exist, or has no such projection.
     """
     module_name, _, name = target.partition(":")
     if not module_name or not name:
@@ -29,7 +29,7 @@ def load_projection(target: str) -> Projection:
     except ModuleNotFoundError as e:
         raise ConfigError(
             f"module {module_name!r} cannot be imported: there is no {e.name!r}",
-            "start where the module is, or install it",
+            "run the command in the module's directory, or install the module",
         ) from e
     found = getattr(module, name, None)
     if not isinstance(found, Projection):

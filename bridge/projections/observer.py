@@ -1,4 +1,4 @@
-"""A worker's reports to the service port."""
+"""The hooks through which a worker reports to the service port."""
 
 from collections.abc import Sequence
 
@@ -8,13 +8,13 @@ __all__ = ["WorkerObserver"]
 
 
 class WorkerObserver:
-    """Receives the events of a worker, in its event loop; it must not block. Ignores them."""
+    """A no-op base class. Its methods run in the worker's event loop and must not block."""
 
     def committed(self, events: Sequence[Event], duration_s: float) -> None:
-        """Take note of a stored offset; `events` is empty when only markers were passed."""
+        """Record a stored offset. `events` is empty if only transaction markers were skipped."""
 
     def failed(self) -> None:
-        """Take note of a batch that the handler or the read model refused."""
+        """Record a batch that failed in the handler or the read model."""
 
     def dropped(self, duplicates: int) -> None:
-        """Take note of records that had been applied before."""
+        """Record duplicates that were dropped."""

@@ -1,4 +1,4 @@
-"""What a worker needs from Kafka."""
+"""The Kafka interfaces that a worker uses. They raise only errors of :mod:`bridge.errors`."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Protocol
@@ -13,30 +13,30 @@ __all__ = ["Consumer", "LogInspector", "PartitionId", "TopicAdmin"]
 
 
 class TopicAdmin(Protocol):
-    """The topics as an administrator sees them; calls block, errors are those of the package."""
+    """Blocking queries of topic metadata."""
 
     def identities(self, names: Iterable[str]) -> Mapping[str, TopicIdentity]:
-        """Ids and partitions of the topics that exist."""
+        """Return the ids and partition counts of the topics that exist."""
 
     def await_visible(self, names: Iterable[str]) -> None:
-        """Return once `read_committed` readers can see the topics to their ends."""
+        """Wait until `read_committed` consumers can read the topics to their high watermarks."""
 
 
 class LogInspector(Protocol):
-    """The logs of partitions; calls block, errors are those of the package."""
+    """Blocking queries of partition logs."""
 
     def ranges(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogRange]:
-        """Beginning and end of each partition."""
+        """Return the log start offset and high watermark of each partition."""
 
     def leader_epochs(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, int | None]:
-        """Epoch of each partition's leader."""
+        """Return the leader epoch of each partition."""
 
     def was_truncated(self, place: PartitionId, offset: int, leader_epoch: int) -> bool:
-        """Whether records below `offset` are others than the leader of `leader_epoch` had."""
+        """Return whether the log below `offset` has diverged since `leader_epoch`."""
 
 
 class Consumer(Protocol):
-    """A member of the projection's group; errors are those of the package."""
+    """A member of the projection's consumer group."""
 
     async def start(self, listener: RebalanceListener) -> None:
         """Connect."""
@@ -45,18 +45,18 @@ class Consumer(Protocol):
         """Leave the group."""
 
     def subscribe(self, topics: Collection[str]) -> None:
-        """Read these topics from now on, and no others."""
+        """Replace the subscription with these topics."""
 
     def assigned(self) -> Collection[PartitionId]:
-        """The partitions that the group has given to this member."""
+        """Return the partitions assigned to this member."""
 
     def seek(self, place: PartitionId, offset: int) -> bool:
-        """Read on from there; False: the partition is not assigned any more."""
+        """Continue at `offset`. Return False if the partition is no longer assigned."""
 
     async def fetch(
         self, places: Collection[PartitionId], max_records: int
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
-        """Committed records of these partitions, in order; nothing after a short wait."""
+        """Return committed records of these partitions, or none after a short wait."""
 
     async def position(self, place: PartitionId) -> int | None:
-        """Behind what was fetched, aborted records and transaction markers included."""
+        """Return the next offset to fetch, past aborted records and transaction markers."""

@@ -1,4 +1,4 @@
-"""A projection that runs as a task beside other code."""
+"""Run a projection's worker as a background task."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -10,44 +10,41 @@ from bridge.errors import OperatorError
 __all__ = ["Runnable", "Running", "run_in_background"]
 
 _LAST_BATCH_S = 15.0
-"""How long the end waits for the batch in flight; after that it is broken off, and rolls back."""
+"""How long shutdown waits for the batch in flight before it is cancelled and rolled back."""
 
 
 class Runnable(Protocol):
-    """What can be run beside other code."""
+    """The part of a worker that `run_in_background` uses."""
 
     async def run(self) -> None:
         """Work until asked to stop."""
 
     def stop(self) -> None:
-        """Ask for a clean end."""
+        """Request a clean shutdown."""
 
     async def caught_up(self) -> bool:
-        """True once everything is applied that was committed when this was called.
-
-        False when the work ends before.
-        """
+        """Wait until all events committed before this call are applied; False if stopped first."""
 
 
 class Running:
-    """A projection at work."""
+    """A handle on a running projection."""
 
     def __init__(self, worker: Runnable, task: "asyncio.Task[None]") -> None:
         self._worker = worker
         self._task = task
 
     def stop(self) -> None:
-        """Ask for a clean end."""
+        """Request a clean shutdown."""
         self._worker.stop()
 
     async def ended(self) -> None:
-        """Return when it has come to its end, after `stop`; raises why it cannot go on."""
+        """Wait until the projection has stopped. Raises the error that stopped it, if any."""
         await asyncio.shield(self._task)
 
     async def until_caught_up(self) -> None:
-        """Return once everything is applied that was committed when this was called.
+        """Wait until all events committed before this call are applied.
 
-        Returns as well when the projection is stopped meanwhile; raises why it cannot go on.
+        Also returns if the projection is stopped first, and raises its error if it fails.
         """
         waiting = asyncio.create_task(self._worker.caught_up())
         try:
@@ -61,7 +58,7 @@ class Running:
 
 @asynccontextmanager
 async def run_in_background(worker: Runnable) -> AsyncIterator[Running]:
-    """Run a worker as a task; its failure cancels the block and is raised in its place."""
+    """Run a worker as a task. If it fails, cancel the block and raise its error."""
     block = asyncio.current_task()
     if block is None:
         raise RuntimeError("a projection runs inside a task")
@@ -77,7 +74,7 @@ async def run_in_background(worker: Runnable) -> AsyncIterator[Running]:
     task.add_done_callback(interrupt)
     try:
         yield Running(worker, task)
-        # A failure in the very moment in which the block ends is delivered here.
+        # Deliver a failure that coincides with the end of the block.
         await asyncio.sleep(0)
     except asyncio.CancelledError:
         if not interrupted or block.uncancel() > 0:

@@ -1,4 +1,4 @@
-"""One member of a projection's group: topics, partitions, claims, batches."""
+"""The main loop of a projection: subscribe, claim partitions, fetch and apply batches."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -16,37 +16,34 @@ from bridge.projections.applier import Applier
 from bridge.projections.claimer import PartitionClaimer
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.ports import Consumer, PartitionId, TopicAdmin
-from bridge.projections.projection import Projection
+from bridge.projections.spec import ProjectionSpec
 
 __all__ = ["Worker"]
 
 _log = structlog.get_logger("bridge.projection")
 
 REVOCATION_S = 8.0
-"""How long the group waits for the batch in flight; its effects are fenced afterwards."""
+"""How long a rebalance waits for the batch in flight; after that the batch is fenced."""
 
 _TOPICS_EVERY_S = 2.0
 _WARN_EVERY_S = 60.0
 _CAUGHT_UP_PAUSE_S = 0.05
 _RECLAIM_S = 1.0
-"""Pause before a lost partition is claimed again: the group may be about to take it away."""
+"""Pause before a lost partition is claimed again, because the group may be about to revoke it."""
 
 _RETRY_PAUSE = Backoff(first_ms=200, max_ms=5_000)
 
 
 class Worker:
-    """Runs one projection as a member of its group.
-
-    Args:
-        claims: takes partitions over.
+    """Runs one projection as a member of its consumer group.
 
     Attributes:
-        error: why its latest round failed; None when it did not.
+        error: the error of the latest iteration, or None if it succeeded.
     """
 
     def __init__(
         self,
-        projection: Projection,
+        projection: ProjectionSpec,
         subscription: Subscription,
         consumer: Consumer,
         topics: TopicAdmin,
@@ -59,22 +56,22 @@ class Worker:
         self._subscription = subscription
         self._consumer = consumer
         self._topics = topics
-        self._claiming = claims
+        self._claimer = claims
         self._applier = Applier(projection, subscription, self._pause, observer)
         self._claims: dict[PartitionId, PartitionOwnership] = {}
         self._not_before: dict[PartitionId, float] = {}
         self._batch = asyncio.Lock()
-        self._looking = asyncio.Lock()
-        self._give_up = asyncio.Event()
+        self._querying = asyncio.Lock()
+        self._releasing = asyncio.Event()
         self._ready = asyncio.Event()
         self._assignment = 0
         self._stopping = self._has_read = False
         self._subscribed: frozenset[str] = frozenset()
-        self._next_look_s = self._next_warning_s = 0.0
+        self._next_refresh_s = self._next_warning_s = 0.0
 
     @property
     def stopping(self) -> bool:
-        """Whether it was asked to stop, or has ended."""
+        """Whether it is stopping or has stopped."""
         return self._stopping
 
     @property
@@ -83,17 +80,17 @@ class Worker:
         return frozenset(self._consumer.assigned() if self._subscribed else ())
 
     def stop(self) -> None:
-        """Ask for a clean end: the batch in flight is finished, and no other begun."""
+        """Request a clean shutdown: finish the batch in flight, and start no other."""
         self._stopping = True
-        self._give_up.set()
+        self._releasing.set()
 
     async def run(self) -> None:
-        """Work until stopped.
+        """Run until stopped.
 
         Raises:
-            BridgeError: why it cannot go on.
+            BridgeError: the projection has failed permanently.
         """
-        # A topic that was just made is not known to every broker at once: no reason to warn.
+        # A new topic takes a moment to reach every broker's metadata, so do not warn yet.
         self._next_warning_s = _now_s() + _TOPICS_EVERY_S
         try:
             await self._store.open()
@@ -111,18 +108,19 @@ class Worker:
                     _log.warning(
                         "unavailable", projection=self._projection.name, code=e.code, error=e.what
                     )
-                    # What was fetched may have been passed over: everything is sought again.
+                    # Fetched records may not have been applied, so claim and seek every partition
+                    # again.
                     self._claims.clear()
                     await self._pause(_RETRY_PAUSE.delay_ms(failures))
         finally:
             self._stopping = True
             await self._consumer.stop()
-            async with self._looking:  # whose connection would be left open
+            async with self._querying:  # a running query would leave its connection open
                 await self._store.close()
 
     async def revoked(self) -> None:
-        """Give up all partitions; waits for the batch in flight, but not for ever."""
-        self._give_up.set()
+        """Drop all claims, after waiting up to `REVOCATION_S` for the batch in flight."""
+        self._releasing.set()
         try:
             async with asyncio.timeout(REVOCATION_S), self._batch:
                 pass
@@ -130,32 +128,29 @@ class Worker:
             _log.warning("revoked_during_batch", projection=self._projection.name)
         self.assigned()
         if not self._stopping:
-            self._give_up.clear()
+            self._releasing.clear()
 
     def assigned(self) -> None:
-        """Claim anew whatever is assigned now: the consumer has forgotten where it was."""
+        """Drop all claims, so that they are renewed: the consumer has lost its positions."""
         self._assignment += 1
         self._claims.clear()
 
     async def caught_up(self) -> bool:
-        """True once everything is applied that was committed when this was called.
-
-        False when the work ends before.
-        """
+        """Wait until all events committed before this call are applied; False if stopped first."""
         await self._ready.wait()
         found = await asyncio.to_thread(self._topics.identities, self._subscription.topics)
         await asyncio.to_thread(self._topics.await_visible, found)
-        ends = await self._claiming.ends(found.values())
+        ends = await self._claimer.ends(found.values())
         while True:
-            async with self._looking:
+            async with self._querying:
                 if self._stopping:
                     return False
-                if not await self._claiming.is_behind(found, ends):
+                if not await self._claimer.is_lagging(found, ends):
                     return True
             await asyncio.sleep(_CAUGHT_UP_PAUSE_S)
 
     async def lag(self) -> Mapping[PartitionId, int]:
-        """Return, for every partition, the offsets between the stored one and the end of the log.
+        """Return each partition's lag: the high watermark minus the stored offset.
 
         It waits until the worker has started, and queries both the brokers and the read model.
 
@@ -164,45 +159,45 @@ class Worker:
         """
         await self._ready.wait()
         found = await asyncio.to_thread(self._topics.identities, self._subscription.topics)
-        ranges = await self._claiming.ranges(found.values())
-        async with self._looking:
+        ranges = await self._claimer.ranges(found.values())
+        async with self._querying:
             stored = {} if self._stopping else await self._store.stored(self._projection.name)
         return {
-            place: max(0, log.end - (stored[place].next_offset if place in stored else log.start))
-            for place, log in ranges.items()
+            tp: max(0, log.end - (stored[tp].next_offset if tp in stored else log.start))
+            for tp, log in ranges.items()
         }
 
     async def _pause(self, ms: float) -> bool:
-        """Wait; True, and at once, when partitions are to be given up."""
-        if ms > 0 and not self._give_up.is_set():
+        """Wait for `ms`. Return True, at once, if the worker must release its partitions."""
+        if ms > 0 and not self._releasing.is_set():
             try:
                 async with asyncio.timeout(ms / 1000):
-                    await self._give_up.wait()
+                    await self._releasing.wait()
             except TimeoutError:
                 return False
-        return self._give_up.is_set()
+        return self._releasing.is_set()
 
     async def _round(self) -> None:
-        await self._look_for_topics()
+        await self._refresh_subscription()
         if not self._subscribed:
             await self._pause(_TOPICS_EVERY_S * 1000)
             return
         await self._claim_assigned()
         fetched = await self._consumer.fetch(list(self._claims), self._projection.batch_max_records)
-        # Between the fetch and this line nothing else ran: these claims are those of the records.
-        owned = {place: self._claims[place] for place in fetched if place in self._claims}
+        # No other task ran since the fetch, so these claims belong to these records.
+        owned = {tp: self._claims[tp] for tp in fetched if tp in self._claims}
         if owned:
             self._has_read = True
-            await self._take(owned, fetched)
+            await self._apply(owned, fetched)
         else:
-            await self._pass_markers()
+            await self._skip_markers()
 
-    async def _look_for_topics(self) -> None:
-        """Subscribe to the topics that exist: one that does not would keep all others waiting."""
+    async def _refresh_subscription(self) -> None:
+        """Subscribe only to topics that exist: a missing topic would block all the others."""
         now = _now_s()
-        if now < self._next_look_s:
+        if now < self._next_refresh_s:
             return
-        self._next_look_s = now + _TOPICS_EVERY_S
+        self._next_refresh_s = now + _TOPICS_EVERY_S
         wanted = self._subscription.topics
         found = frozenset(await asyncio.to_thread(self._topics.identities, wanted))
         if found < wanted and now >= self._next_warning_s:
@@ -210,82 +205,84 @@ class Worker:
             missing = sorted(wanted - found)
             _log.warning("topics_missing", projection=self._projection.name, topics=missing)
         if not found <= self._subscribed:
-            # A topic that is gone stays subscribed: its claims tell what it means.
+            # A deleted topic stays subscribed, so that checking its claims reports it.
             self._subscribed |= found
             self._consumer.subscribe(self._subscribed)
 
     async def _claim_assigned(self) -> None:
         now = _now_s()
         wanted = [
-            place
-            for place in self._consumer.assigned()
-            if place not in self._claims and self._not_before.get(place, 0.0) <= now
+            tp
+            for tp in self._consumer.assigned()
+            if tp not in self._claims and self._not_before.get(tp, 0.0) <= now
         ]
-        if not wanted or self._give_up.is_set():
+        if not wanted or self._releasing.is_set():
             return
         async with self._batch:
             assignment = self._assignment
-            for place, claim in (await self._claiming.take(wanted)).items():
+            for tp, claim in (await self._claimer.take(wanted)).items():
                 if assignment != self._assignment:
-                    return  # the claims are void, or somebody else's to make
-                if not self._give_up.is_set() and self._consumer.seek(place, claim.next_offset):
-                    self._claims[place] = claim
+                    return  # a rebalance has invalidated these claims
+                if not self._releasing.is_set() and self._consumer.seek(tp, claim.next_offset):
+                    self._claims[tp] = claim
                     _log.info("claimed", offset=claim.next_offset, **_where(claim))
 
-    async def _take(
+    async def _apply(
         self,
         owned: Mapping[PartitionId, PartitionOwnership],
         fetched: Mapping[PartitionId, Sequence[InboundRecord]],
     ) -> None:
-        moved = await self._claiming.check(owned)
-        for place, claim in owned.items():
+        moved = await self._claimer.check(owned)
+        for tp, claim in owned.items():
             async with self._batch:
-                if self._claims.get(place) is not claim:
-                    continue  # taken away meanwhile, or claimed anew and sought: not ours to apply
-                records = fetched[place]
-                await self._move(place, moved, partial(self._applier.apply, claim, records))
+                if self._claims.get(tp) is not claim:
+                    continue  # revoked or claimed again since the fetch
+                records = fetched[tp]
+                await self._move(tp, moved, partial(self._applier.apply, claim, records))
 
     async def _move(
         self,
-        place: PartitionId,
+        tp: PartitionId,
         moved: set[PartitionId],
         move: Callable[[], Awaitable[PartitionOwnership | None]],
     ) -> None:
-        """Keep what becomes of a claim, unless the group has moved partitions meanwhile.
+        """Run `move` and keep the resulting claim, unless a rebalance has happened meanwhile.
 
         Args:
-            moved: partitions whose leader has changed; they are claimed anew at once.
+            moved: partitions whose leader has changed; they are claimed again instead.
         """
-        del self._claims[place]
+        del self._claims[tp]
         assignment = self._assignment
-        if place in moved:
+        if tp in moved:
             return
         claim = await move()
         if assignment != self._assignment:
             return
         if claim is None:
-            self._not_before[place] = _now_s() + _RECLAIM_S
+            self._not_before[tp] = _now_s() + _RECLAIM_S
         else:
-            self._claims[place] = claim
+            self._claims[tp] = claim
 
-    async def _pass_markers(self) -> None:
-        """Store that markers and aborted records were passed: retention may delete them now."""
+    async def _skip_markers(self) -> None:
+        """Store offsets past transaction markers and aborted records, which retention may
+        delete.
+        """
         ahead: dict[PartitionId, tuple[PartitionOwnership, int]] = {}
-        for place, claim in list(self._claims.items()):
-            position = await self._consumer.position(place)
+        for tp, claim in list(self._claims.items()):
+            position = await self._consumer.position(tp)
             if position is not None and position > claim.next_offset:
-                ahead[place] = (claim, position)
+                ahead[tp] = (claim, position)
         if not ahead:
             return
-        moved = await self._claiming.check({place: claim for place, (claim, _) in ahead.items()})
-        for place, (claim, position) in ahead.items():
+        moved = await self._claimer.check({tp: claim for tp, (claim, _) in ahead.items()})
+        for tp, (claim, position) in ahead.items():
             async with self._batch:
-                if self._claims.get(place) is claim:
-                    await self._move(place, moved, partial(self._applier.skip, claim, position))
+                if self._claims.get(tp) is claim:
+                    await self._move(tp, moved, partial(self._applier.skip, claim, position))
 
 
 def _now_s() -> float:
-    """The event loop's clock: it is the one that pauses go by."""
+    """Return the time of the event loop's clock, which also times the pauses."""
     return asyncio.get_running_loop().time()
 
 

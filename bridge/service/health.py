@@ -49,15 +49,15 @@ class Health:
 
 
 class Monitor(Protocol):
-    """One process as the service port shows it.
+    """The view of a relay or projection process that the service port serves.
 
-    Every method answers from memory, on the port's thread: a request never waits for a server.
+    Every method returns from memory, on the port's thread: a request never waits for a server.
     """
 
     registry: CollectorRegistry
 
     def stuck(self) -> str | None:
-        """Return why only a restart can help; None while the process is alive."""
+        """Return why the process needs a restart, or None while it is alive."""
 
     def health(self) -> Health:
         """Return the current state."""
@@ -88,7 +88,7 @@ class HealthLog:
 
 
 def error_json(error: BridgeError | None) -> dict[str, str | None] | None:
-    """Return an error for a port without authentication.
+    """Format an error for the service port, which has no authentication.
 
     Only the first line is kept, because a database may quote a row in the following ones.
     """

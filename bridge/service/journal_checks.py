@@ -1,4 +1,4 @@
-"""Measurements of a journal for the service port, by queries and connections of their own."""
+"""Background measurements of a journal for the service port, on separate connections."""
 
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -17,20 +17,20 @@ from bridge.ops.status.collect import BYPASSED_LIMIT, open_journal_health, unpub
 __all__ = ["BypassedRows", "JournalFacts", "JournalProbe", "LagMeter", "MeasuredLag"]
 
 _REST_FACTOR = 50
-"""A query is followed by a pause this many times as long, so it takes 2 % of the time at most."""
+"""Pause this many times as long as a query took, so that it uses at most 2 % of the time."""
 
 _FIRST_COUNT_S = 60.0
-"""Bypassed rows are not counted sooner: a process that keeps restarting would scan each time."""
+"""Delay of the first count of bypassed rows, so that a crash loop does not scan on every start."""
 
 
 @dataclass(frozen=True, slots=True)
 class JournalFacts:
-    """A journal that responds.
+    """The result of a successful probe of the journal.
 
     Attributes:
         unfit: the first error that `bridge check --connect` would find in it.
-        blockers: None where open transactions cannot be seen.
-        at_s: when, in seconds since 1970.
+        blockers: None if open transactions cannot be listed.
+        at_s: the time of the probe, in seconds since 1970.
     """
 
     unfit: BridgeError | None
@@ -40,10 +40,10 @@ class JournalFacts:
 
 
 class JournalProbe:
-    """Checks that the journal responds, over one connection that it keeps.
+    """Checks that the journal responds, over one persistent connection.
 
     Args:
-        is_leading: whether the relay shows by its work that the journal is fit.
+        is_leading: whether the relay leads a shard, which makes an inspection unnecessary.
     """
 
     def __init__(self, config: Config, journal: str, is_leading: Callable[[], bool]) -> None:
@@ -54,13 +54,13 @@ class JournalProbe:
         self._fit = False
 
     def measure(self) -> JournalFacts:
-        """Raises BridgeError."""
+        """Probe the journal. Raises BridgeError."""
         health = self._health = self._health or open_health(self._config, self._journal)
         health.ping()
         unfit = None if self._fit or self._is_leading() else self._inspect()
         self._fit = unfit is None
         blockers = kept_log = None
-        # Neither decides readiness: the relay names what it cannot do without.
+        # Neither affects readiness: the relay itself fails if it needs them.
         with suppress(SetupError, OperatorError):
             blockers = health.blockers()
         with suppress(SetupError, OperatorError):
@@ -87,13 +87,13 @@ class MeasuredLag:
 
     @property
     def seconds(self) -> float:
-        """The age of the oldest of them when they were counted; 0 without any."""
+        """The age of the oldest row when they were counted; 0 without rows."""
         oldest_ms = self.lag.oldest_ms
         return 0.0 if oldest_ms is None else max(0.0, self.at_s - oldest_ms / 1000)
 
 
 class LagMeter:
-    """Counts unpublished rows in the journal, at a pace that suits the cost of counting.
+    """Counts unpublished rows in the journal; the slower the count, the rarer it runs.
 
     Args:
         config: returns the current configuration.
@@ -161,10 +161,10 @@ class LagMeter:
 
 
 class BypassedRows:
-    """Counts rows that the trigger did not see. A count reads the whole journal, so it is rare.
+    """Counts rows that the trigger missed. A count scans the whole journal, so it runs rarely.
 
     Args:
-        is_responsible: whether this process is to count.
+        is_responsible: whether this process should count.
     """
 
     def __init__(self, config: Config, journal: str, is_responsible: Callable[[], bool]) -> None:
@@ -183,7 +183,7 @@ class BypassedRows:
             self._rows = None
             try:
                 self._rows = open_installer(self._config, self._journal).bypassed(BYPASSED_LIMIT)
-            finally:  # a count that runs into a time-out has cost as much
+            finally:  # a count that timed out was just as expensive
                 took_s = time.monotonic() - began_s
                 self._due_s = time.monotonic() + max(self._interval_s, _REST_FACTOR * took_s)
         return self._rows

@@ -1,4 +1,4 @@
-"""The parts that the metrics of relays and projections share."""
+"""Prometheus helpers shared by relays and projections."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
@@ -15,7 +15,7 @@ LATENCY_BUCKETS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 15, 60, 
 TRANSACTION_BUCKETS = (0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 15)
 
 Sample = tuple[Mapping[str, object], float | None]
-"""Labels and value. None leaves the series out: a value that is not known is not 0."""
+"""Labels and value. None omits the series, because an unknown value is not 0."""
 
 
 class _Gauges(Collector):

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 __all__ = ["render_page", "stylesheet"]
 
 _MAX_TEXT = 1_000
-"""Characters of one value: an id or a tag can have any length."""
+"""The most characters shown of a value: an id or a tag can have any length."""
 
 
 def render_page(status: Mapping[str, Any]) -> str:

@@ -1,4 +1,4 @@
-"""Queries of the database and the brokers that repeat in the background."""
+"""Periodic background checks of the database and the brokers."""
 
 import threading
 import time
@@ -18,11 +18,12 @@ _log = structlog.get_logger("bridge.service")
 T = TypeVar("T")
 
 OVERDUE_S = 20.0
-"""A reachability check that takes longer has failed. Above the clients' own 10 to 15 s, so that
-their more exact error comes first."""
+"""Time-out of a reachability check. It exceeds the clients' own 10 to 15 s, so that their more
+specific error comes first.
+"""
 
 _END_S = 2.0
-"""How long the end of the process waits for checks that are in a call to a server."""
+"""How long shutdown waits for checks that are blocked on a server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +35,7 @@ class CheckOutcome(Generic[T]):
 
 
 class PeriodicCheck(Generic[T]):
-    """Repeats one measurement on a thread of its own, so that a slow server delays no other.
+    """Repeats a measurement on its own thread, so that a slow server delays no other check.
 
     Args:
         subject: what is queried, for messages.
@@ -63,7 +64,7 @@ class PeriodicCheck(Generic[T]):
 
     @property
     def result(self) -> CheckOutcome[T]:
-        """The latest result. A server that never answers must not leave a good one standing."""
+        """The latest result, or an error if the current run is overdue."""
         began_s, limit_s, result = self._began_s, self._limit_s, self._result
         if began_s is None or limit_s is None or self._clock_s() - began_s <= limit_s:
             return result
@@ -114,7 +115,7 @@ def overdue(subject: str, limit_s: float) -> BridgeError:
 
 
 def failure_of(subject: str, raised: Exception, previous: BridgeError | None) -> BridgeError:
-    """Return what a failed check reports; it is logged unless the previous run failed alike."""
+    """Convert a check's exception, and log it unless the previous run had the same error code."""
     if isinstance(raised, BridgeError):
         error = raised.detached()
     else:

@@ -1,4 +1,4 @@
-"""A projection process as the service port shows it."""
+"""Health, metrics and status of a projection process."""
 
 import asyncio
 import time
@@ -27,7 +27,7 @@ from bridge.service.periodic import OVERDUE_S, CheckOutcome, failure_of, overdue
 __all__ = ["STUCK_S", "ProjectionMonitor"]
 
 STUCK_S = 240.0
-"""An event loop that has not turned for this long is stuck, probably in a blocking handler."""
+"""An event loop that is blocked for this long is stuck, probably in a blocking handler."""
 
 _TICK_S = 0.5
 _SUBJECT = "the brokers and the read model"
@@ -41,7 +41,7 @@ _STATES: Sequence[ProcessState] = (
 
 
 class ProjectionMonitor(WorkerObserver):
-    """Counts what a worker applies, and measures its lag by queries of its own."""
+    """Counts the events that a worker applies, and measures its lag with separate queries."""
 
     def __init__(self, projection: Projection, config: Config) -> None:
         self._projection = projection
@@ -130,12 +130,12 @@ class ProjectionMonitor(WorkerObserver):
             "lag": None if lags is None else sum(lags.values()),
             "partitions": [
                 {
-                    "topic": place[0],
-                    "partition": place[1],
+                    "topic": partition_id[0],
+                    "partition": partition_id[1],
                     "lag": lag,
-                    "owned": place in self._owned,
+                    "owned": partition_id in self._owned,
                 }
-                for place, lag in sorted((lags or {}).items())
+                for partition_id, lag in sorted((lags or {}).items())
             ],
         }
 
@@ -153,7 +153,7 @@ class ProjectionMonitor(WorkerObserver):
 
     async def _measure(self, worker: Worker) -> None:
         while True:
-            # It is not cancelled when it is overdue: its threads would pile up.
+            # Do not cancel an overdue measurement: its threads would pile up.
             measuring = asyncio.create_task(worker.lag())
             try:
                 await asyncio.wait({measuring}, timeout=OVERDUE_S)

@@ -1,7 +1,7 @@
-"""What a relay process has done: counters, histograms, and the latest commit of each shard."""
+"""The counters and histograms of a relay process, and each shard's latest commit."""
 
+import collections
 import time
-from collections import Counter as Tally
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain, islice
@@ -41,7 +41,7 @@ class LastCommit:
 
 
 class RelayActivity(ShardObserver):
-    """Counts for all relay instances of the process, once per transaction.
+    """Updates the metrics once per transaction, for all relay instances of the process.
 
     Attributes:
         commits: by shard.
@@ -90,7 +90,7 @@ class RelayActivity(ShardObserver):
     def committed(self, commit: CommitReport) -> None:
         shard = commit.after.shard
         labels = (self._journal, shard)
-        for topic, count in Tally(map(attrgetter("topic"), _records(commit))).items():
+        for topic, count in collections.Counter(map(attrgetter("topic"), _records(commit))).items():
             self._records.labels(*labels, topic).inc(count)
         late = sum(LATE_HEADER in r.headers for r in _records(commit)) if commit.may_be_late else 0
         filled, expired = _closed_gaps(commit.before.position, commit.after.position)

@@ -40,12 +40,12 @@ class RelayFacts:
 
 
 def relay_health(facts: RelayFacts) -> Health:
-    """Return the state; the relay's own error goes before that of a check, as it is more exact."""
+    """Return the state. The relay's own error takes precedence, because it is more specific."""
     if facts.stopping:
         return Health("stopping")
     report = facts.report or InstanceReport()
     shards = report.shards.values()
-    # A held error stands through the next try, or alerts would reset at each one.
+    # Keep a held error during the next attempt, or alerts would reset at each one.
     recovered = any(shard.proven for shard in shards) or (facts.waiting_in_group and not shards)
     leading = any(shard.claimed for shard in shards)
     errors = (
@@ -53,8 +53,8 @@ def relay_health(facts: RelayFacts) -> Health:
         report.error,
         None if recovered and facts.report else facts.held,
         facts.unreachable,
-        # A standby has not tried the journal. Were it ready with a wrong table, a rolling upgrade
-        # would replace the last working relay.
+        # A standby has not read the journal yet. If it were ready despite a wrong table, a rolling
+        # upgrade would replace the last working relay.
         None if leading else facts.unfit,
     )
     if error := next((error for error in errors if error is not None), None):

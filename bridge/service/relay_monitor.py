@@ -1,4 +1,4 @@
-"""A relay process as the service port shows it."""
+"""Health, metrics and status of a relay process."""
 
 import threading
 import time
@@ -35,10 +35,10 @@ _BETWEEN_HOLDS_S = 60.0
 
 
 class RelayMonitor:
-    """Joins the relay's own reports with independent checks of the journal and the group.
+    """Combines the relay's own reports with independent checks of the journal and the group.
 
     Attributes:
-        activity: to be given to the relay as its observer.
+        activity: the observer to pass to the relay.
     """
 
     def __init__(self, process: RelaySupervisor) -> None:
@@ -70,7 +70,7 @@ class RelayMonitor:
         """Run the checks while the block runs."""
         state = PeriodicCheck(
             "the state", self.health, _LOG_INTERVAL_S
-        )  # logs changes that nobody probes
+        )  # logs changes even without probes
         return run_checks(self._contact, self._members, self._lag, self._bypassed, state)
 
     def stuck(self) -> str | None:
@@ -164,7 +164,7 @@ class RelayMonitor:
         )
         yield by_shard(
             "watermark_timestamp_seconds",
-            "Event time up to which the index of a store without an order was read.",
+            "Event time up to which the index of a store without a commit order was read.",
             {s: (ms := _watermark_ms(last.cursor)) and ms / 1000 for s, last in led.items()},
         )
         yield by_shard(
@@ -199,7 +199,11 @@ class RelayMonitor:
         return {shard: self.activity.commits[shard] for shard, one in shards if one.claimed}
 
     def _counts_bypassed(self) -> bool:
-        """The leader of shard 0 counts, and a held relay: a lost trigger leaves no leader."""
+        """Return whether this process counts bypassed rows.
+
+        The leader of shard 0 does. So does a blocked relay, because a lost trigger leaves no
+        leader.
+        """
         now_s = time.monotonic()
         if self._process.held is not None:
             self._held_at_s = now_s
@@ -222,7 +226,7 @@ class RelayMonitor:
         return None if last is None or last is self._outdated.get(shard) else last.cursor
 
     def _read_members(self) -> Sequence[GroupMember] | None:
-        """During a rebalance the previous members stand: readiness must not flap with each one."""
+        """Return the group's members; during a rebalance the previous ones, so readiness holds."""
         self._group = self._group or relay_group(self._process.config, self._journal)
         members = self._group.members()
         return self._members.result.value if members is None else members

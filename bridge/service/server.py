@@ -1,4 +1,4 @@
-"""The HTTP server of the service port. It runs on its own thread and only reads."""
+"""The read-only HTTP server of the service port, which runs on its own thread."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""`append`: events into `bridge_events`, inside the caller's transaction."""
+"""Append events to `bridge_events` through SQLAlchemy, inside the caller's transaction."""
 
 from collections.abc import Callable, Sequence
 from typing import Any, TypeAlias
@@ -33,31 +33,32 @@ def append(
     counted: bool = False,
     now_ms: Callable[[], int] = wall_clock_ms,
 ) -> int:
-    """Append events to one entity, in the caller's transaction; never commits.
+    """Append events to one entity in the caller's transaction, without committing.
 
-    All events are stored or none. Two appends to one entity at the same time: the later one waits
-    for the earlier one's transaction and then conflicts, unless that was rolled back. Without
-    events the expectation is still checked.
+    All events are stored or none. Of two concurrent appends to one entity, the second waits for the
+    first one's transaction, and conflicts unless that rolls back. `expected_sequence_nr` is checked
+    even if `events` is empty.
 
     Args:
-        target: connection or session of the journal's database, not in AUTOCOMMIT.
-        persistence_id: the entity, 1 to 255 characters, any but NUL.
-        events: stored in this order under consecutive sequence numbers.
-        expected_sequence_nr: last number that the caller has seen of the entity, 0 for a new one.
-            None appends after whatever is there; a writer that is faster still is a conflict.
-        schema: of the table; None: what the connection finds (its `schema_translate_map`, its
-            search path).
-        counted: the journal has `ordering: counter`. From here to the end of the transaction no
-            other one can append: do it last.
-        now_ms: clock for events without a time of their own, ms since 1970-01-01 UTC.
+        target: a connection or session of the journal's database, not in AUTOCOMMIT.
+        persistence_id: the entity's id: 1 to 255 characters, none of them NUL.
+        events: stored in this order, with consecutive sequence numbers.
+        expected_sequence_nr: the entity's last sequence number as the caller knows it, or 0 for a
+            new entity. None appends after the current last event; a concurrent append can still
+            conflict.
+        schema: the table's schema; None uses the connection's `schema_translate_map` or search
+            path.
+        counted: the journal has `ordering: counter`. This blocks all other appends until the
+            transaction ends, so append last.
+        now_ms: the clock for events without a timestamp, in ms since 1970-01-01 UTC.
 
     Returns:
-        The entity's last sequence number afterwards.
+        The entity's new last sequence number.
 
     Raises:
-        InvalidEventError: an event or argument is refused; nothing was sent to the database.
-        SequenceConflictError: somebody else has appended; the transaction can go on.
-        ConfigError: `target` is nothing that can be appended to in a transaction.
+        InvalidEventError: an event or argument is invalid; nothing was sent to the database.
+        SequenceConflictError: another writer has appended; the transaction remains usable.
+        ConfigError: `target` is not a transactional connection or session.
     """
     check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
@@ -73,7 +74,7 @@ def append(
         raise InvalidEventError(
             f"append to {persistence_id!r}: {len(encoded)} more events after {head} exceed the "
             "largest sequence number",
-            "an entity's numbers start at 1; see how its last one came to be",
+            "sequence numbers start at 1; check why this entity's last one is so high",
             field="events",
             index=None,
         )
@@ -96,7 +97,7 @@ async def append_async(
     counted: bool = False,
     now_ms: Callable[[], int] = wall_clock_ms,
 ) -> int:
-    """`append` for SQLAlchemy's asyncio connections and sessions; the same in all else."""
+    """Run `append` on an asyncio connection or session of SQLAlchemy."""
     if not isinstance(target, AsyncConnection | AsyncSession):
         raise _unusable(target, "AsyncConnection or AsyncSession")
 
@@ -116,7 +117,7 @@ async def append_async(
 
 def _unusable(target: object, wanted: str) -> ConfigError:
     return ConfigError(
-        f"append got {type(target).__name__}, which is no {wanted}",
+        f"append got {type(target).__name__}, not {wanted}",
         "pass the connection or session that holds the transaction of your own changes",
     )
 
@@ -130,7 +131,7 @@ def _connection(target: SyncTarget) -> Connection:
 
 
 def _enter_transaction(connection: Connection, options: dict[str, Any]) -> None:
-    """Make sure that a transaction is open in the database, not only in SQLAlchemy's books."""
+    """Ensure that a transaction is open in the database, and not only in SQLAlchemy."""
     if connection.dialect.name == "sqlite":
         # Taking the write lock before reading the head makes the head final: SQLite has one writer
         # at a time. Python's sqlite3 begins a transaction only at a writing statement; without
@@ -145,12 +146,12 @@ def _enter_transaction(connection: Connection, options: dict[str, Any]) -> None:
         dbapi_connection: Any = connection.connection.dbapi_connection
         try:
             autocommit = connection.dialect.detect_autocommit_setting(dbapi_connection)
-        except NotImplementedError:  # SQLAlchemy cannot tell of every driver
+        except NotImplementedError:  # not every dialect supports it
             autocommit = connection.get_execution_options().get("isolation_level") == "AUTOCOMMIT"
     if autocommit:
         raise ConfigError(
-            "append got a connection in AUTOCOMMIT mode: its events would not share the fate of "
-            "the changes they tell of",
+            "append got a connection in AUTOCOMMIT mode: its events would not commit together "
+            "with your own changes",
             "use a connection with transactions (leave isolation_level at its default)",
         )
 
@@ -192,7 +193,7 @@ def _insert(
 
 
 def _take_ids(connection: Connection, count: int, options: dict[str, Any]) -> int:
-    """The first of `count` ids; others who want some wait for the end of the transaction."""
+    """Allocate `count` ids and return the first. The counter stays locked until the commit."""
     last = bridge_counter.c.last
     taken = connection.execute(
         update(bridge_counter).values(last=last + count), execution_options=options
@@ -204,7 +205,7 @@ def _take_ids(connection: Connection, count: int, options: dict[str, Any]) -> in
 
 
 def _is_duplicate(error: BaseException | None) -> bool:
-    """Whether a row with this key is there already, in the words of the driver."""
+    """Return whether a driver's error is a unique violation."""
     if getattr(error, "sqlstate", None) == _UNIQUE_VIOLATION:
         return True
     return error is not None and error.args[:1] == (_DUPLICATE_ENTRY,)

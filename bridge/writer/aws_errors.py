@@ -1,4 +1,4 @@
-"""What boto3's errors mean, for those who write to DynamoDB or object storage and who read."""
+"""Translate boto3's errors, for writers and readers of DynamoDB and object storage."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -31,7 +31,7 @@ __all__ = [
 ]
 
 APPEND_AGAIN = "append again with the same expected_sequence_nr; after a conflict load the entity"
-"""What to do about an append without an answer: the conflict may be with it, or with a rival."""
+"""The hint after an append with an unknown outcome: a conflict may be with the append itself."""
 
 THROTTLED = frozenset(
     [
@@ -42,10 +42,10 @@ THROTTLED = frozenset(
         "ThrottlingException",
     ]
 )
-"""Codes of errors that ask for fewer requests."""
+"""The error codes for throttling."""
 
 AWS = "aws"
-"""Stands for all endpoints in `mark_reached`: a request may also involve those for credentials."""
+"""The `mark_reached` key of all endpoints: a request may also contact a credentials endpoint."""
 
 _REFUSALS: Mapping[str, Refusal] = {
     "IncompleteSignature": "database-login",
@@ -69,32 +69,32 @@ _HINTS: Mapping[Refusal, str] = {
 
 
 def error_code(error: ClientError) -> str:
-    """What the service calls an error.
+    """Return the service's error code.
 
-    Threads must go by this: the classes in `client.exceptions` are made at first use, without a
-    lock, so the one that is raised may not be the one that is caught.
+    Threaded code must match on this: the classes in `client.exceptions` are created lazily without
+    a lock, so the class that is raised may differ from the class that is caught.
     """
     return str(error.response.get("Error", {}).get("Code", ""))
 
 
 def require_client(target: object, service: str) -> None:
-    """Raise `ConfigError` unless what `append` got is boto3's client of a service."""
+    """Raise `ConfigError` unless `target` is a boto3 client for `service`."""
     if not isinstance(target, BaseClient) or target.meta.service_model.service_name != service:
         raise ConfigError(
-            f"append got {type(target).__name__}, which is no client of boto3 for {service}",
+            f"append got {type(target).__name__}, not a boto3 client for {service}",
             f'pass boto3.client("{service}")',
         )
 
 
 @dataclass(frozen=True, slots=True)
 class ServiceErrors:
-    """Turns boto3's errors into those of :mod:`bridge.errors`.
+    """A context manager that turns boto3's errors into those of :mod:`bridge.errors`.
 
     Attributes:
-        service: as errors name it.
-        not_set_up: codes of other errors that no further try will cure.
-        set_up: what to do about those.
-        relief: what to do about throttling.
+        service: the service's name in messages.
+        not_set_up: further error codes that a retry cannot fix.
+        set_up: the hint for those errors.
+        relief: the hint for throttling.
     """
 
     service: str
@@ -104,32 +104,32 @@ class ServiceErrors:
 
     @contextmanager
     def __call__(self, doing: str, hint: str | None = None) -> Iterator[None]:
-        """Translate what a block raises.
+        """Translate the errors that a block raises.
 
         Args:
-            doing: says what failed.
-            hint: what an application does after an append with an unknown outcome. With it, every
-                network failure is an outage: an earlier attempt may have been stored.
+            doing: the operation, for the message.
+            hint: the hint for an append with an unknown outcome. If it is given, every network
+                failure counts as an outage, because an earlier attempt may have been stored.
         """
         try:
             yield
         except (BotoCoreError, ClientError) as e:
-            raise self._meaning(f"{self.service}: {doing}", hint, e) from e
+            raise self._translate(f"{self.service}: {doing}", hint, e) from e
 
-    def _meaning(self, where: str, hint: str | None, error: Exception) -> BridgeError:
+    def _translate(self, where: str, hint: str | None, error: Exception) -> BridgeError:
         what = f"{where}: {error}"
         if isinstance(error, NoCredentialsError | PartialCredentialsError | ProfileNotFound):
             ways = "one of the ways that boto3 knows: environment, file or role"
             return refused("database-login", what, f"give credentials in {ways}")
         if isinstance(error, NoRegionError | ParamValidationError):
-            return ConfigError(what, "correct the journal's address")
+            return ConfigError(what, "correct the journal's URL")
         if not isinstance(error, ClientError):
             if hint is not None:
                 return outage(what, f"check region and endpoint; {hint}")
             return _network_error(error, what)
         code = error_code(error)
         if code in THROTTLED:
-            what = f"{where}: throttled again and again: {error}"
+            what = f"{where}: still throttled after retries: {error}"
             return outage(what, f"{self.relief}; {hint}" if hint else self.relief)
         if code in _REFUSALS:
             return refused(_REFUSALS[code], what, _HINTS.get(_REFUSALS[code], self.set_up))
@@ -150,7 +150,7 @@ def _network_error(error: Exception, what: str) -> BridgeError:
 dynamodb_errors = ServiceErrors(
     "DynamoDB",
     ("ValidationException",),
-    set_up="run `bridge init`, or correct region, table, credentials and rights",
+    set_up="run `bridge init`, or correct region, table, credentials and permissions",
     relief="raise the table's capacity",
 )
 s3_errors = ServiceErrors(
@@ -166,6 +166,6 @@ s3_errors = ServiceErrors(
         "NotImplemented",
         "PermanentRedirect",
     ),
-    set_up="make the bucket, or correct its name, region, endpoint, credentials and rights",
+    set_up="make the bucket, or correct its name, region, endpoint, credentials and permissions",
     relief="append more events at once",
 )

@@ -1,7 +1,7 @@
-"""`append` for journals in Cassandra: the same call and the same errors as on SQL databases.
+"""`append` for Cassandra, with the same arguments and errors as for SQL databases.
 
-There are no transactions to share: the append is one of its own, a conditional batch in the
-entity's partition. It is stored as a whole, or not at all.
+It cannot join a transaction of the application. Each append is one atomic conditional batch in the
+entity's partition.
 """
 
 import uuid
@@ -46,22 +46,21 @@ def append(
     schema: str | None = None,
     now_ms: Callable[[], int] = wall_clock_ms,
 ) -> int:
-    """Append events to one entity; see :func:`bridge.writer.append`.
+    """Append events to one entity; see :func:`bridge.writer.append` for the common arguments.
 
     Args:
-        target: a session of the driver, on the journal's keyspace or any other.
-        persistence_id, events, expected_sequence_nr, now_ms: as there.
-        schema: the keyspace; None: the session's.
+        target: a driver session, on any keyspace.
+        schema: the journal's keyspace; None uses the session's.
 
     Returns:
-        The entity's last sequence number afterwards.
+        The entity's new last sequence number.
 
     Raises:
-        InvalidEventError, SequenceConflictError: as there.
-        ConfigError: no keyspace is named.
-        SetupError: the table is not there, may not be written, or the append is too large.
-        UnavailableError: it is not known whether the events are stored. Call it again with the same
-            `expected_sequence_nr`: if they are, that is a conflict.
+        InvalidEventError, SequenceConflictError: as for SQL databases.
+        ConfigError: no keyspace is given.
+        SetupError: the table is missing or not writable, or the append is too large.
+        UnavailableError: the outcome is unknown. Retry with the same `expected_sequence_nr`: if the
+            events were stored, that raises a conflict.
     """
     check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
@@ -82,13 +81,13 @@ def append(
     except RequestValidationException as e:
         raise SetupError(
             f"append to {persistence_id!r}: Cassandra refuses it: {e}",
-            "run `bridge init`, or correct keyspace and rights; if it is too large, append less",
+            "run `bridge init`, or correct keyspace and permissions; if too large, append less",
             code="journal-unfit",
         ) from e
     except DRIVER_ERRORS as e:
         raise UnavailableError(
-            f"append to {persistence_id!r}: Cassandra does not say whether it is stored: {e}",
-            "append again with the same expected_sequence_nr: a conflict means that it was",
+            f"append to {persistence_id!r}: the outcome in Cassandra is unknown: {e}",
+            "append again with the same expected_sequence_nr: a conflict means that it was stored",
             code="database-unavailable",
         ) from e
 
@@ -100,19 +99,19 @@ class _Table:
         profile = session.get_execution_profile(EXEC_PROFILE_DEFAULT)
         everywhere = profile.serial_consistency_level == ConsistencyLevel.SERIAL
         self._serial = ConsistencyLevel.SERIAL if everywhere else ConsistencyLevel.LOCAL_SERIAL
-        # Not the session's own level, which is ONE unless it was set: relays would not see it.
+        # The session's own level defaults to ONE, at which relays might not see the write.
         self._quorum = ConsistencyLevel.QUORUM if everywhere else ConsistencyLevel.LOCAL_QUORUM
 
     def head(self, persistence_id: str) -> int:
-        """The last number, also of an append that is in progress."""
+        """Return the last sequence number, including that of an append in progress."""
         found = self._session.execute(self._bound(_HEAD, (persistence_id,), self._serial)).one()
         return found[0] or 0 if found else 0
 
     def store(self, persistence_id: str, encoded: Sequence[EventFields], expected: int) -> None:
-        """Store events behind the expected number.
+        """Store events after the expected sequence number.
 
         Raises:
-            SequenceConflictError: it is not the last one.
+            SequenceConflictError: `expected` is not the last sequence number.
         """
         append_id = uuid.uuid4()
         batch = self._batch(persistence_id, encoded, expected, append_id)
@@ -120,18 +119,19 @@ class _Table:
             if self._session.execute(batch).was_applied:
                 return
         except DRIVER_ERRORS:
-            # It may have been stored. A serial read ends what is in progress, one way or the other.
+            # It may have been stored. A serial read completes or aborts a write in progress.
             if self.head(persistence_id) == expected:
                 raise
-        # The rival may be this very append: the driver sends it again when a connection breaks.
+        # The conflict may be with this very append, which the driver resends if a connection
+        # breaks.
         if not self._is_mine(persistence_id, expected + 1, append_id):
             found = self.head(persistence_id)
             raise SequenceConflictError(persistence_id, expected=expected, found=found)
 
     def index(self, persistence_id: str, last: int, now_ms: int) -> None:
-        """Help relays to find the events soon; without it they find them late, and surely."""
+        """Index the append, best effort: without the entry, relays still find it, but later."""
         where = (now_ms // HOUR_MS, slot_of(persistence_id), now_ms, persistence_id)
-        # The last number is enough: a relay reads all before it.
+        # The last sequence number is enough, because a relay reads all events before it.
         with suppress(*DRIVER_ERRORS):
             self._session.execute(self._bound(_INDEX, (*where, last), self._quorum))
 

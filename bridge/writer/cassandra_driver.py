@@ -1,4 +1,4 @@
-"""What writers and readers of a journal in Cassandra both need of the driver."""
+"""Helpers for the Cassandra driver, shared by writers and readers."""
 
 from collections.abc import Mapping, Sequence
 from weakref import WeakKeyDictionary
@@ -12,7 +12,7 @@ from cassandra.query import BoundStatement, PreparedStatement
 __all__ = ["DRIVER_ERRORS", "bound"]
 
 DRIVER_ERRORS = (DriverException, NoHostAvailable, ConnectionException, ErrorMessage)
-"""What a request can fail with; they have no common base."""
+"""The exceptions that a request can raise; they have no common base class."""
 
 _prepared: WeakKeyDictionary[Session, dict[str, PreparedStatement]] = WeakKeyDictionary()
 
@@ -23,10 +23,10 @@ def bound(
     values: Sequence[object] | Mapping[str, object] = (),
     consistency: int | None = None,
 ) -> BoundStatement:
-    """A statement with its values, prepared once for each session: that takes a request.
+    """Bind values to a statement, which is prepared once per session to save a round trip.
 
     Args:
-        consistency: None: the session's.
+        consistency: None uses the session's level.
     """
     known = _prepared.setdefault(session, {})
     if text not in known:

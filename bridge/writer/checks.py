@@ -1,4 +1,4 @@
-"""Checks of single values; each names what is wrong, never which event it is in."""
+"""Validate single values. Errors name the field; the caller adds the event."""
 
 import re
 
@@ -7,18 +7,18 @@ from bridge.writer.events import BIGINT_MAX, BIGINT_MIN, NAME_MAX_CHARACTERS
 __all__ = ["FaultError", "check_bigint", "check_metadata_key", "check_name", "check_text"]
 
 _SHOWN_CHARACTERS = 60
-# RFC 9110 token: what every header-carrying protocol accepts as a name.
+# An RFC 9110 token, which every protocol with headers accepts as a name.
 _HEADER_TOKEN = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
 _RESERVED_KEY = re.compile(r"ce_.*|bridge_.*|content-type", re.IGNORECASE)
 
 
 class FaultError(Exception):
-    """A value is refused; the caller adds where it was found.
+    """A value is invalid; the caller adds its location.
 
     Args:
-        field: the field at fault.
-        why: what is wrong with it, continuing a sentence.
-        hint: what to do instead.
+        field: the invalid field.
+        why: the problem, as the end of a sentence.
+        hint: how to fix it.
     """
 
     def __init__(self, field: str, why: str, hint: str | None = None) -> None:
@@ -34,7 +34,7 @@ def _shown(value: str) -> str:
 
 
 def check_text(field: str, what: str, value: object) -> str:
-    """A str that every store in the path can hold; `what` names it in the refusal."""
+    """Return `value` if it is a string that every store can hold. `what` names it in errors."""
     if not isinstance(value, str):
         raise FaultError(field, f"{what} is {type(value).__name__}, not str")
     if "\0" in value:
@@ -51,7 +51,7 @@ def check_text(field: str, what: str, value: object) -> str:
 
 
 def check_name(field: str, what: str, value: object) -> str:
-    """A text that identifies something: not empty, of limited length (in characters)."""
+    """Return `value` if it is a non-empty string of at most `NAME_MAX_CHARACTERS`."""
     name = check_text(field, what, value)
     if not name:
         raise FaultError(field, f"{what} is empty")
@@ -65,7 +65,7 @@ def check_name(field: str, what: str, value: object) -> str:
 
 
 def check_metadata_key(value: object) -> str:
-    """A metadata key that can be a record header and does not pose as one of the relay's."""
+    """Return `value` if it is a valid header name that the relay does not reserve."""
     key = check_name("metadata", "metadata key", value)
     if not _HEADER_TOKEN.fullmatch(key):
         raise FaultError(
@@ -83,7 +83,7 @@ def check_metadata_key(value: object) -> str:
 
 
 def check_bigint(field: str, value: object, minimum: int = BIGINT_MIN) -> int:
-    """A whole number (not a bool) between `minimum` and the largest bigint."""
+    """Return `value` if it is an int, not a bool, between `minimum` and the largest bigint."""
     if not isinstance(value, int) or isinstance(value, bool):
         raise FaultError(field, f"{field} is {type(value).__name__}, not int")
     if not minimum <= value <= BIGINT_MAX:

@@ -1,7 +1,6 @@
-"""`append` for journals in DynamoDB: the same call and the same errors as on SQL databases.
+"""`append` for DynamoDB, with the same arguments and errors as for SQL databases.
 
-There is no transaction of the application's to share: the append is one of its own. It is stored as
-a whole, or not at all.
+It cannot join a transaction of the application. Each append is its own atomic transaction.
 """
 
 import uuid
@@ -19,7 +18,7 @@ from bridge.writer.events import Event
 __all__ = ["EVENTS_MAX", "append"]
 
 EVENTS_MAX = 99
-"""Of one append: DynamoDB changes 100 items at once, and the entity's first one is among them."""
+"""Events per append: a transaction writes up to 100 items, including the entity's head item."""
 
 _ITEM_BYTES_MAX = 400 * 1024
 _APPEND_BYTES_MAX = 4 * 1024 * 1024
@@ -35,24 +34,23 @@ def append(
     table: str = "bridge_events",
     now_ms: Callable[[], int] = wall_clock_ms,
 ) -> int:
-    """Append events to one entity; see :func:`bridge.writer.append`.
+    """Append events to one entity; see :func:`bridge.writer.append` for the common arguments.
 
     Args:
-        target: a client of boto3, `boto3.client("dynamodb")`.
-        persistence_id, events, expected_sequence_nr, now_ms: as there.
+        target: `boto3.client("dynamodb")`.
         table: the journal's table.
 
     Returns:
-        The entity's last sequence number afterwards.
+        The entity's new last sequence number.
 
     Raises:
-        InvalidEventError: as there; also for more than `EVENTS_MAX` events, one of more than
-            400 KB, or more than 4 MB of them.
-        SequenceConflictError: as there.
-        ConfigError: `target` is no such client.
-        UnavailableError: it is not known whether the events are stored. Call it again with the same
-            `expected_sequence_nr`: if they are, that is a conflict.
-        SetupError: there is no such table, or no right to write to it.
+        InvalidEventError: as for SQL databases, and for more than `EVENTS_MAX` events, an event
+            over 400 KB, or an append over 4 MB.
+        SequenceConflictError: as for SQL databases.
+        ConfigError: `target` is not such a client.
+        UnavailableError: the outcome is unknown. Retry with the same `expected_sequence_nr`: if the
+            events were stored, that raises a conflict.
+        SetupError: the table is missing or not writable.
     """
     check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
@@ -90,7 +88,7 @@ def _check_sizes(persistence_id: str, items: Sequence[Item]) -> None:
             raise InvalidEventError(
                 f"event {index} of append to {persistence_id!r}: {size} bytes with tags and "
                 f"metadata, DynamoDB stores {_ITEM_BYTES_MAX}",
-                "store what is large elsewhere, and its address in the event",
+                "store large data elsewhere, and a reference to it in the event",
                 field="payload",
                 index=index,
             )
@@ -120,10 +118,10 @@ def _number(head: Item | None) -> int:
 def _store(
     client: Any, table: str, persistence_id: str, items: Sequence[Item], expected: int
 ) -> None:
-    """Store events behind the expected number.
+    """Store events after the expected sequence number.
 
     Raises:
-        SequenceConflictError: it is not the last one.
+        SequenceConflictError: `expected` is not the last sequence number.
     """
     append_id = uuid.uuid4().hex
     values = {
@@ -149,10 +147,10 @@ def _store(
         if error_code(e) != "TransactionCanceledException":
             raise
         reason = e.response.get("CancellationReasons", [{}])[0]
-        rival = reason.get("Item") or None
-        if rival is not None and rival["append_id"]["S"] == append_id:
-            return  # it was stored by a try whose answer was lost
-        found = _number(rival) if rival else _last(client, table, persistence_id)
+        current = reason.get("Item") or None
+        if current is not None and current["append_id"]["S"] == append_id:
+            return  # stored by an earlier attempt whose response was lost
+        found = _number(current) if current else _last(client, table, persistence_id)
         if reason.get("Code") != "ConditionalCheckFailed" and found == expected:
-            raise  # a rival came to nothing, or the table cannot take so much now
+            raise  # a concurrent append was aborted, or the table is throttled
         raise SequenceConflictError(persistence_id, expected=expected, found=found) from None

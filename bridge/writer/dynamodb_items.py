@@ -1,4 +1,4 @@
-"""How a journal of layout `bridge` in DynamoDB is made: its table, its items, their sizes."""
+"""The items of a DynamoDB journal of layout `bridge`, and their sizes."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -8,14 +8,14 @@ from bridge.writer.encoding import EventFields
 __all__ = ["HEADS_INDEX", "Item", "attribute_size", "event_item", "item_size"]
 
 Item = Mapping[str, Mapping[str, Any]]
-"""Attributes as DynamoDB has them: name → kind → value."""
+"""Attributes in DynamoDB's format: name → type → value."""
 
 HEADS_INDEX = "bridge_heads"
-"""An index of entities only: their first items, numbered 0, alone have the attribute `head_of`."""
+"""A sparse index of entities: only their head items, numbered 0, have the attribute `head_of`."""
 
 
 def event_item(persistence_id: str, sequence_nr: int, event: EventFields) -> Item:
-    """An event as it is stored."""
+    """Return the item that stores an event."""
     return {
         "persistence_id": {"S": persistence_id},
         "sequence_nr": {"N": str(sequence_nr)},
@@ -29,12 +29,12 @@ def event_item(persistence_id: str, sequence_nr: int, event: EventFields) -> Ite
 
 
 def item_size(item: Item) -> int:
-    """Bytes of an item as DynamoDB counts them, or a few more."""
+    """Return an upper bound on an item's size as DynamoDB counts it."""
     return sum(len(name.encode()) + attribute_size(value) for name, value in item.items())
 
 
 def attribute_size(attribute: Mapping[str, Any]) -> int:
-    """Bytes of one value; a number is taken for one of 38 digits."""
+    """Return the size of a value, assuming 38 digits for a number."""
     [(kind, value)] = attribute.items()
     match kind:
         case "S":

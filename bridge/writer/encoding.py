@@ -1,4 +1,4 @@
-"""Events into rows of `bridge_events`: everything that can be refused is refused here."""
+"""Validate events and encode them as rows of `bridge_events`."""
 
 import json
 import time
@@ -31,14 +31,14 @@ class EventFields(TypedDict):
 
 
 class EventRow(EventFields):
-    """What a writer supplies of a row; the server adds the rest."""
+    """The columns that a writer supplies; the server adds the rest."""
 
     persistence_id: str
     sequence_nr: int
 
 
 def wall_clock_ms() -> int:
-    """This machine's time in ms since 1970-01-01 UTC."""
+    """Return the current time in ms since 1970-01-01 UTC."""
     return time.time_ns() // 1_000_000
 
 
@@ -53,10 +53,10 @@ def _located(where: str, index: int | None) -> Iterator[None]:
 
 
 def check_append(persistence_id: object, expected: object, count: int) -> None:
-    """Check what concerns the append as a whole; `count` is the number of events.
+    """Validate the arguments of an append of `count` events.
 
     Raises:
-        InvalidEventError: the persistence id or the expected number cannot be.
+        InvalidEventError: the persistence id or the expected sequence number is invalid.
     """
     with _located("append", None):
         check_name("persistence_id", "persistence id", persistence_id)
@@ -73,12 +73,12 @@ def check_append(persistence_id: object, expected: object, count: int) -> None:
 def encode_events(
     persistence_id: str, events: Sequence[Event], now_ms: Callable[[], int]
 ) -> list[EventFields]:
-    """Columns of each event that do not depend on its sequence number, in the given order.
+    """Return each event's columns, except the persistence id and sequence number.
 
-    The clock is asked once, so that events appended together bear the same time.
+    The clock is read once, so that events appended together get the same timestamp.
 
     Raises:
-        InvalidEventError: names the first event at fault and why.
+        InvalidEventError: names the first invalid event and the reason.
     """
     append_ms = now_ms()
     encoded = []
@@ -146,11 +146,11 @@ def _json(payload: dict[object, object]) -> bytes:
             f"payload cannot be written as JSON: {error}",
             "convert it to JSON values first, or encode it yourself and pass bytes",
         ) from error
-    _refuse_foreign_keys(payload)
+    _require_string_keys(payload)
     return _utf8(text)
 
 
-def _refuse_foreign_keys(payload: dict[object, object]) -> None:
+def _require_string_keys(payload: dict[object, object]) -> None:
     # json writes the keys 1, 1.0, True, None as strings: {1: "a", "1": "b"} would lose a value.
     # The encoder ran before, so that there is no cycle here.
     pending: list[object] = [payload]

@@ -1,4 +1,4 @@
-"""What a writer has to expect: data that cannot be an event, and somebody else being faster."""
+"""The errors of an append: invalid events and concurrent writers."""
 
 from bridge.errors import BridgeError
 
@@ -8,12 +8,12 @@ __all__ = ["InvalidEventError", "SequenceConflictError"]
 class InvalidEventError(BridgeError):
     """The application's data cannot be stored or relayed: fix the data, a retry will not help.
 
-    Raised before anything was sent to the database. Messages never contain payloads.
+    Raised before anything is sent to the database. Messages never contain payloads.
 
     Attributes:
-        field: the argument or event field at fault, for example ``tags``.
-        index: place of the event in the list given to `append`, from 0; None when the fault is
-            not in one event (persistence id, expected number).
+        field: the invalid argument or event field, for example ``tags``.
+        index: the event's index in the list given to `append`; None if the error is not in an
+            event.
     """
 
     def __init__(self, what: str, hint: str | None, *, field: str, index: int | None) -> None:
@@ -25,12 +25,12 @@ class InvalidEventError(BridgeError):
 class SequenceConflictError(BridgeError):
     """Another writer has appended to this entity: read it again, decide again, append again.
 
-    Nothing of this append was stored; the caller's transaction can go on.
+    Nothing of this append was stored; the caller's transaction remains usable.
 
     Attributes:
         persistence_id: the entity.
         expected: last sequence number the append was based on.
-        found: last sequence number in the journal; equal to `expected` when the rival event is
+        found: last sequence number in the journal; equal to `expected` when the other event is
             committed but invisible to this transaction's snapshot (REPEATABLE READ and stricter),
             in which case only a new transaction can see it.
     """

@@ -1,4 +1,4 @@
-"""The event as an application states it, and the limits that hold for it.
+"""The event that an application appends, and its limits.
 
 Limits are checked when writing, because a relay that meets a bad row later can only stop or park.
 """
@@ -16,11 +16,12 @@ __all__ = [
 ]
 
 NAME_MAX_CHARACTERS = 255
-"""Of a persistence id, a tag, an event type, a content type, a metadata key: keeps index rows
-(a third of an 8 KiB page) and record headers small, and other journals have the same limit."""
+"""The limit for a persistence id, tag, event type, content type or metadata key. It keeps index
+rows (a third of an 8 KiB page) and record headers small, and other journals have it too.
+"""
 
 TAGS_MAX = 64
-"""Of one event: every tag is one more record in the relay's transaction."""
+"""Tags per event: each one adds a record to the relay's transaction."""
 
 BIGINT_MIN, BIGINT_MAX = -(2**63), 2**63 - 1
 

@@ -1,6 +1,6 @@
-"""`append` for journals in MongoDB: the same call and the same errors as on SQL databases.
+"""`append` for MongoDB, with the same arguments and errors as for SQL databases.
 
-An append is one document: it is stored as a whole or not at all, with or without a transaction.
+An append is one document, so it is atomic with or without a transaction.
 """
 
 from collections.abc import Callable, Sequence
@@ -33,29 +33,28 @@ def append(
     session: ClientSession | None = None,
     now_ms: Callable[[], int] = wall_clock_ms,
 ) -> int:
-    """Append events to one entity; see :func:`bridge.writer.append`.
+    """Append events to one entity; see :func:`bridge.writer.append` for the common arguments.
 
     Args:
         target: the journal's database.
-        persistence_id, events, expected_sequence_nr, now_ms: as there.
-        session: with a transaction of your own changes, which the events become part of. Any
-            conflict ends it: MongoDB has no savepoints.
+        session: a session whose transaction the events join. A conflict aborts that transaction,
+            because MongoDB has no savepoints.
 
     Returns:
-        The entity's last sequence number afterwards.
+        The entity's new last sequence number.
 
     Raises:
-        InvalidEventError, SequenceConflictError: as there.
-        ConfigError: `target` is no database.
-        UnavailableError: it is not known whether the events are stored. Call it again with the same
-            `expected_sequence_nr`: if they are, that is a conflict. In a transaction the driver's
-            own error comes instead, by which `with_transaction` knows whether to try again.
+        InvalidEventError, SequenceConflictError: as for SQL databases.
+        ConfigError: `target` is not a database.
+        UnavailableError: the outcome is unknown. Retry with the same `expected_sequence_nr`: if the
+            events were stored, that raises a conflict. In a transaction the driver's own error is
+            raised instead, so that `with_transaction` can decide whether to retry.
     """
     check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
     if not isinstance(target, Database):
         raise ConfigError(
-            f"append got {type(target).__name__}, which is no pymongo Database",
+            f"append got {type(target).__name__}, not a pymongo Database",
             "pass the journal's database, and a session for a transaction of your own changes",
         )
     journal = _Journal(target, persistence_id, session)
@@ -71,8 +70,8 @@ def append(
         if journal.in_transaction:
             raise
         raise UnavailableError(
-            f"append to {persistence_id!r}: MongoDB does not say whether it is stored: {e}",
-            "append again with the same expected_sequence_nr: a conflict means that it was",
+            f"append to {persistence_id!r}: the outcome in MongoDB is unknown: {e}",
+            "append again with the same expected_sequence_nr: a conflict means that it was stored",
             code="database-unavailable",
         ) from e
 
@@ -86,8 +85,8 @@ class _Journal:
         self._pid = persistence_id
         self._session = session
         self.in_transaction = session is not None and session.in_transaction
-        # Less than a majority may be rolled back, and relays would never see it. In a transaction
-        # the driver leaves these out: the transaction's own hold.
+        # A write below majority may be rolled back, and relays would never see it. In a transaction
+        # the driver uses the transaction's concerns instead.
         self._documents: Collection[Any] = database.get_collection(
             "bridge_events",
             read_concern=ReadConcern("majority"),
@@ -96,20 +95,20 @@ class _Journal:
         )
 
     def head(self) -> int:
-        """The entity's last number."""
+        """Return the entity's last sequence number."""
         found = self._documents.find_one(
             {"persistence_id": self._pid}, {"last": 1}, sort=[("last", -1)], session=self._session
         )
         return int(found["last"]) if found else 0
 
     def store(self, encoded: Sequence[EventFields], first: int, appended_ms: int) -> None:
-        """Store events from the number behind the head.
+        """Store events, numbered from `first`.
 
-        Who else has seen the same head begins with the same number, and the `_id` is unique: of two
-        rivals one fails, whatever indexes there are.
+        Concurrent writers that saw the same head compute the same `_id`, so one of them fails,
+        whatever other indexes exist.
 
         Raises:
-            SequenceConflictError: somebody else was faster.
+            SequenceConflictError: another writer appended first.
         """
         document = {
             "_id": f"{self._pid}/{first}",
@@ -117,7 +116,7 @@ class _Journal:
             "first": first,
             "last": first + len(encoded) - 1,
             "appended_ms": appended_ms,
-            # Names of metadata may be none that a field can have.
+            # A metadata key may not be a valid field name.
             "events": [
                 {
                     **event,
@@ -131,7 +130,8 @@ class _Journal:
         try:
             self._documents.insert_one(document, session=self._session)
         except DuplicateKeyError:
-            # Not chained: the driver's text quotes the document. A transaction cannot look again.
+            # Not chained: the driver's message quotes the document. An aborted transaction cannot
+            # query again.
             found = first - 1 if self.in_transaction else self.head()
             raise SequenceConflictError(self._pid, expected=first - 1, found=found) from None
         except DocumentTooLarge:

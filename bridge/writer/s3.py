@@ -1,7 +1,7 @@
-"""`append` for journals in object storage: the same call and the same errors as on SQL databases.
+"""`append` for object storage, with the same arguments and errors as for SQL databases.
 
-An append is one object, named by its first number and written only if there is none of this name:
-it is stored as a whole or not at all, and of rivals that saw the same last number one succeeds.
+An append is one object, named after its first sequence number and written only if that key is free.
+So it is atomic, and of concurrent writers that saw the same head only one succeeds.
 """
 
 import json
@@ -24,10 +24,10 @@ from bridge.writer.s3_objects import JournalObjects
 __all__ = ["BYTES_MAX", "EVENTS_MAX", "append"]
 
 EVENTS_MAX = SIZE_UNIT - 1
-"""Of one append."""
+"""Events per append."""
 
 BYTES_MAX = 8 * 1024 * 1024
-"""Of one append, with payloads in Base64: a relay holds several whole objects in memory."""
+"""Bytes per append, with payloads in Base64: a relay holds several whole objects in memory."""
 
 _log = structlog.get_logger("bridge.s3")
 
@@ -42,23 +42,23 @@ def append(
     prefix: str,
     now_ms: Callable[[], int] = wall_clock_ms,
 ) -> int:
-    """Append events to one entity; see :func:`bridge.writer.append`.
+    """Append events to one entity; see :func:`bridge.writer.append` for the common arguments.
 
     Args:
-        target: a client of boto3, `boto3.client("s3")`.
-        persistence_id, events, expected_sequence_nr, now_ms: as there.
-        bucket, prefix: as in the journal's url, ``s3://bucket/prefix``.
+        target: `boto3.client("s3")`.
+        bucket, prefix: as in the journal's URL, ``s3://bucket/prefix``.
 
     Returns:
-        The entity's last sequence number afterwards.
+        The entity's new last sequence number.
 
     Raises:
-        InvalidEventError: as there; also for more than `EVENTS_MAX` events or `BYTES_MAX` bytes.
-        SequenceConflictError: as there.
-        ConfigError: `target` is no such client, or no journal can have this bucket or prefix.
-        UnavailableError: it is not known whether the events are stored. Call it again with the same
-            `expected_sequence_nr`: if they are, that is a conflict.
-        SetupError: `bridge init` has made no journal there, or a right is missing.
+        InvalidEventError: as for SQL databases, and for more than `EVENTS_MAX` events or
+            `BYTES_MAX` bytes.
+        SequenceConflictError: as for SQL databases.
+        ConfigError: `target` is not such a client, or the bucket or prefix is invalid.
+        UnavailableError: the outcome is unknown. Retry with the same `expected_sequence_nr`: if the
+            events were stored, that raises a conflict.
+        SetupError: `bridge init` has not created a journal there, or a permission is missing.
     """
     check_append(persistence_id, expected_sequence_nr, len(events))
     body = _body(persistence_id, encode_events(persistence_id, events, now_ms))
@@ -75,10 +75,10 @@ def append(
 
 
 def _body(persistence_id: str, events: Sequence[EventFields]) -> bytes:
-    """JSON, with as many spaces behind it as make its size tell the number of events."""
+    """Return the JSON, padded with spaces so that its size encodes the number of events."""
     document = {
         "persistence_id": persistence_id,
-        "append_id": uuid.uuid4().hex,  # no rival has the same bytes, though it has the same events
+        "append_id": uuid.uuid4().hex,  # makes the bytes unique, even for equal events
         "events": [{**one, "payload": b64encode(one["payload"]).decode()} for one in events],
     }
     text = json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()
@@ -96,7 +96,7 @@ def _body(persistence_id: str, events: Sequence[EventFields]) -> bytes:
 def _last(objects: JournalObjects, name: str) -> int:
     newest = objects.newest(name)
     if newest is None:
-        objects.journal_id()  # else a mistyped prefix would take events that nobody reads
+        objects.journal_id()  # else a mistyped prefix would accept events that no relay reads
         return 0
     return newest.last
 
@@ -110,12 +110,12 @@ def _store(objects: JournalObjects, persistence_id: str, body: bytes, expected: 
     if there is None:
         what = f"append to {persistence_id!r}: another write of {objects.url(key)} is under way"
         raise UnavailableError(what, APPEND_AGAIN, code="database-unavailable")
-    if there.body != body:  # else it was stored by a try whose answer was lost
+    if there.body != body:  # else an earlier attempt stored it and its response was lost
         raise SequenceConflictError(persistence_id, expected=expected, found=_last(objects, name))
 
 
 def _announce(objects: JournalObjects, entry: IndexEntry) -> None:
-    """Tell relays of a stored append. It has succeeded whatever comes of this: sweeps find it."""
+    """Write the index entry, best effort: without it, a sweep still finds the append."""
     try:
         objects.put(entry.key, b"")
     except (BotoCoreError, ClientError) as e:

@@ -1,11 +1,11 @@
-"""Where a journal of layout `bridge` has its objects, and what a listing says of them.
+"""The object keys of a journal of layout `bridge`, and how to parse a listing of them.
 
-Keys here are those below the journal's prefix::
+Keys are relative to the journal's prefix::
 
     journal.json                          format and id of the journal
     events/{entity}/{countdown}.json      one append; an entity's newest one is listed first
     index/{100 s}/{ms},{entity},{last}    empty; there was an append at this time
-    state/…                               what relays write
+    state/…                               the relays' state
 """
 
 import hashlib
@@ -29,9 +29,9 @@ __all__ = [
 MANIFEST, EVENTS, INDEX, STATE = "journal.json", "events/", "index/", "state/"
 
 SIZE_UNIT = 1_000
-"""An append's size in bytes, modulo this, is the number of its events: so a listing tells it.
+"""An append's size modulo this is its number of events, so that a listing shows that number.
 
-The key cannot: rivals must come to the same key, however many events each of them has.
+The key cannot hold it: concurrent appends must collide on one key, whatever their event counts.
 """
 
 _NAME_MAX = 200
@@ -46,26 +46,26 @@ _INDEX_KEY = re.compile(rf"{INDEX}([0-9]{{8}})/([0-9]{{5}}),{_NAME},([0-9]{{19}}
 
 
 def entity_name(persistence_id: str) -> str:
-    """What stands for an id in keys: itself with unusual bytes as ``=hh``, or if long its hash."""
+    """Return an id's form in keys: unusual bytes escaped as ``=hh``, or a hash if it is long."""
     raw = persistence_id.encode()
     name = re.sub(rb"[^A-Za-z0-9_-]", lambda found: b"=%02x" % ord(found[0]), raw).decode()
     return name if len(name) <= _NAME_MAX else _HASHED + hashlib.sha256(raw).hexdigest()
 
 
 def persistence_id_of(name: str) -> str | None:
-    """The other way round; None: only the entity's objects can tell."""
+    """Invert `entity_name`. Return None for a hash: only the objects hold that id."""
     raw = re.sub(rb"=([0-9a-f]{2})", lambda found: bytes([int(found[1], 16)]), name.encode())
     persistence_id = raw.decode(errors="replace")
     return persistence_id if entity_name(persistence_id) == name else None
 
 
 def entity_folder(name: str) -> str:
-    """What the keys of an entity's appends begin with."""
+    """Return the key prefix of an entity's appends."""
     return f"{EVENTS}{name}/"
 
 
 def append_key(name: str, first: int) -> str:
-    """Key of the append that begins with a number. That of number 0 sorts behind all others."""
+    """Return the key of the append that starts at `first`. Number 0 sorts after all others."""
     return f"{entity_folder(name)}{_COUNTDOWN_FROM - first:019d}.json"
 
 
@@ -74,7 +74,7 @@ class ListedAppend(NamedTuple):
 
     Attributes:
         name: see `entity_name`.
-        first, last: numbers of its events.
+        first, last: the sequence numbers of its events.
         size: in bytes.
     """
 
@@ -85,7 +85,7 @@ class ListedAppend(NamedTuple):
 
     @classmethod
     def of(cls, key: str, size: int) -> "ListedAppend | None":
-        """None if no append has such a key. A damaged one has an event: reading it tells more."""
+        """Parse a key, or return None. A corrupt append counts as one event, so it is read."""
         found = _APPEND_KEY.fullmatch(key)
         if found is None:
             return None
@@ -94,12 +94,12 @@ class ListedAppend(NamedTuple):
 
 
 class IndexEntry(NamedTuple):
-    """An append as the index has it. Entries sort as their keys do: a comma precedes every name.
+    """An index entry. Entries sort like their keys, because a comma sorts before every name.
 
     Attributes:
-        time_ms: by its writer's clock, since 1970-01-01 UTC.
+        time_ms: the writer's clock, since 1970-01-01 UTC.
         name: see `entity_name`.
-        last: number of its last event.
+        last: the sequence number of the append's last event.
     """
 
     time_ms: int
@@ -108,12 +108,12 @@ class IndexEntry(NamedTuple):
 
     @classmethod
     def of(cls, key: str, size: int) -> "IndexEntry | None":
-        """None if the object is no entry."""
+        """Parse a key, or return None if the object is not an index entry."""
         found = None if size else _INDEX_KEY.fullmatch(key)
         return None if found is None else cls(int(found[1] + found[2]), found[3], int(found[4]))
 
     @property
     def key(self) -> str:
-        """Times before 1970 and after 2286 are at the index's ends."""
+        """The entry's key. Times before 1970 or after 2286 are clamped."""
         bucket, rest_ms = divmod(min(max(self.time_ms, 0), _TIME_MAX_MS), 100_000)
         return f"{INDEX}{bucket:08d}/{rest_ms:05d},{self.name},{self.last:019d}"

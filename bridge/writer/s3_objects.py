@@ -1,4 +1,4 @@
-"""The few requests to object storage that writers and readers of a journal share."""
+"""The object storage requests that writers and readers of a journal share."""
 
 import json
 import re
@@ -15,10 +15,10 @@ from bridge.writer.s3_keys import MANIFEST, ListedAppend, entity_folder
 __all__ = ["FORMAT", "LISTED_MAX", "JournalObjects", "StoredObject"]
 
 FORMAT = 1
-"""Of keys and objects; the journal's manifest names it."""
+"""The version of the key and object format, stored in the journal's manifest."""
 
 LISTED_MAX = 1_000
-"""Most keys that one request lists."""
+"""The most keys that one request lists."""
 
 _PREFIX = re.compile(r"[\w=-][\w.=-]*(/[\w=-][\w.=-]*)*", re.ASCII)
 _PREFIX_MAX = 200
@@ -30,7 +30,7 @@ T = TypeVar("T")
 
 
 class StoredObject(NamedTuple):
-    """An object's bytes, and the tag of this version of them."""
+    """An object's bytes and ETag."""
 
     body: bytes
     etag: str
@@ -39,13 +39,13 @@ class StoredObject(NamedTuple):
 class JournalObjects:
     """The objects below one prefix, by the keys of :mod:`bridge.writer.s3_keys`.
 
-    Threads may share it. Errors of requests are boto3's.
+    It is thread-safe. Failed requests raise boto3's errors.
 
     Attributes:
-        root: what all whole keys begin with.
+        root: the prefix of all full keys.
 
     Raises:
-        ConfigError: the prefix is none that all servers take as it is.
+        ConfigError: the prefix is not valid on all servers.
     """
 
     def __init__(self, client: Any, bucket: str, prefix: str) -> None:
@@ -60,11 +60,11 @@ class JournalObjects:
         self.root = f"{prefix}/"
 
     def url(self, key: str = "") -> str:
-        """An object or a folder, as people and the AWS CLI name it."""
+        """Return the ``s3://`` URL of an object or folder."""
         return f"s3://{self.bucket}/{self.root}{key}"
 
     def get(self, key: str) -> StoredObject | None:
-        """An object, or None if there is none."""
+        """Return an object, or None if it does not exist."""
         try:
             found = self.client.get_object(Bucket=self.bucket, Key=self.root + key)
         except ClientError as e:
@@ -74,11 +74,11 @@ class JournalObjects:
         return StoredObject(found["Body"].read(), found["ETag"])
 
     def put(self, key: str, body: bytes, replaces: str | None = None) -> bool:
-        """Store an object where there is none, or in place of the one with the ETag `replaces`.
+        """Create an object, or replace the version with the ETag `replaces`.
 
         Returns:
-            False if something else is there, or is being written at this moment. That may be this
-            very object: the client repeats a request whose answer was lost.
+            False if the condition failed or a concurrent write is in progress. The conflict may be
+                with this very object, because the client repeats a request whose response was lost.
         """
         condition = {"IfNoneMatch": "*"} if replaces is None else {"IfMatch": replaces}
         try:
@@ -92,7 +92,7 @@ class JournalObjects:
     def keys(
         self, folder: str, after: str = "", at_once: int = LISTED_MAX
     ) -> Iterator[tuple[str, int]]:
-        """Rising keys behind `after`, with sizes; `at_once` are asked for as they are needed."""
+        """Yield the keys after `after` in order, with sizes, listing `at_once` per request."""
         pages = self.client.get_paginator("list_objects_v2").paginate(
             Bucket=self.bucket,
             Prefix=self.root + folder,
@@ -101,13 +101,13 @@ class JournalObjects:
         )
         for page in pages:
             for one in page.get("Contents", ()):
-                if not one["Key"].endswith("/"):  # consoles and some servers show folders so
+                if not one["Key"].endswith("/"):  # a folder placeholder of a console or server
                     yield one["Key"].removeprefix(self.root), one["Size"]
 
     def listed(
         self, read: Callable[[str, int], T | None], folder: str, after: str, at_once: int
     ) -> Iterator[T]:
-        """What `read` makes of the `keys`; the log names those of which it makes nothing."""
+        """Yield the keys as parsed by `read`, and log those for which it returns None."""
         for key, size in self.keys(folder, after, at_once):
             if (found := read(key, size)) is None:
                 _log.warning("object_is_not_of_the_journal", object=self.url(key))
@@ -115,14 +115,14 @@ class JournalObjects:
                 yield found
 
     def newest(self, name: str) -> ListedAppend | None:
-        """The last append of an entity, if it has any."""
+        """Return the last append of an entity, if it has any."""
         return next(self.listed(ListedAppend.of, entity_folder(name), "", 1), None)
 
     def journal_id(self) -> str:
-        """What tells this journal from one that was made anew.
+        """Return the journal's id, which changes if the journal is recreated.
 
         Raises:
-            SetupError: there is no journal here, or none that this version knows.
+            SetupError: there is no journal here, or its format is unknown.
         """
         found = self.get(MANIFEST)
         if found is None:
@@ -140,6 +140,6 @@ class JournalObjects:
                 return journal_id
         raise SetupError(
             f"{self.url(MANIFEST)} does not describe a journal of format {FORMAT}",
-            "correct bucket and prefix, or run the version of bridge that made it",
+            "correct bucket and prefix, or run the version of bridge that created it",
             code="journal-unfit",
         )

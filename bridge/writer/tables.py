@@ -1,7 +1,7 @@
 """The columns of `bridge_events` that a writer supplies, for SQLAlchemy Core.
 
-`txid` and `ordering` are absent on purpose: only the server may fill them, or commit order could
-not be told from the rows. The full DDL belongs to `bridge init`.
+`txid` and `ordering` are absent on purpose: only the server may fill them, or the rows would not
+show the commit order. The full DDL belongs to `bridge init`.
 """
 
 import json
@@ -14,7 +14,7 @@ from sqlalchemy.types import TypeDecorator
 __all__ = ["MYSQL_DIALECTS", "bridge_counter", "bridge_events", "counted_events", "metadata"]
 
 MYSQL_DIALECTS: Final = ("mysql", "mariadb")
-"""As SQLAlchemy names them, by the scheme of the URL."""
+"""SQLAlchemy's dialect names, which follow the URL's scheme."""
 
 
 class _JsonText(TypeDecorator[Any]):
@@ -31,7 +31,7 @@ class _JsonText(TypeDecorator[Any]):
 
 
 metadata = MetaData()
-"""Without a schema: a schema is a matter of the statement (`schema_translate_map`)."""
+"""It has no schema; each statement sets one with `schema_translate_map`."""
 
 bridge_events = Table(
     "bridge_events",
@@ -47,7 +47,7 @@ bridge_events = Table(
 )
 
 counted_events = bridge_events.to_metadata(MetaData())
-"""The same table where its ids are taken from `bridge_counter`, which locks out other writers."""
+"""The same table with an id from `bridge_counter`, whose lock serializes writers."""
 counted_events.append_column(Column("ordering", BigInteger, nullable=False))
 
 bridge_counter = Table(
@@ -56,4 +56,4 @@ bridge_counter = Table(
     Column("id", Integer, primary_key=True, autoincrement=False),
     Column("last", BigInteger, nullable=False),
 )
-"""One row: the last id that a committed event has."""
+"""One row, with the id of the last committed event."""

@@ -144,7 +144,7 @@ def test_config_show_masks_secrets_and_names_origins(
         "mongodb://bridge@localhost/shop",
     ],
 )
-def test_shown_text_is_yaml_that_means_the_same(
+def test_shown_text_is_equivalent_yaml(
     url: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = tmp_path / "bridge.yaml"

@@ -8,7 +8,7 @@ import pytest
 from bridge.cli.entry_point import run
 
 
-def test_without_a_terminal_it_has_to_be_told(
+def test_without_a_terminal_it_requires_yes(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -1,13 +1,13 @@
-"""What `bridge verify` takes and prints; the comparison itself is in tests/ops/verify."""
+"""The options and output of `bridge verify`; tests/ops/verify tests the comparison."""
 
 import json
 
 import pytest
 
 from bridge.cli.entry_point import run
-from bridge.cli.progress import progress_of
-from bridge.cli.verify_watch import json_lines, text_lines
+from bridge.cli.progress import progress_bar
 from bridge.ops.verify.report import EXAMPLES, Example, FindingKind, Report, ReportedFindings
+from bridge.ops.verify.view import json_lines, text_lines
 from bridge.ops.verify.watch import Round
 
 
@@ -19,7 +19,7 @@ from bridge.ops.verify.watch import Round
         (["--sample", "x%"], "is not a percentage"),
         (["--sample", "nan%"], "is not a percentage"),
         (["--sample", "0%"], "compares nothing"),
-        (["--interval", "5"], "--interval belongs to --watch"),
+        (["--interval", "5"], "--interval requires --watch"),
     ],
 )
 def test_options_that_make_no_sense_are_refused(
@@ -29,9 +29,9 @@ def test_options_that_make_no_sense_are_refused(
     assert said in capsys.readouterr().err
 
 
-def test_a_round_tells_each_difference_once_and_counts_all_that_are_new() -> None:
-    told: ReportedFindings = set()
-    report = Report("orders", told)
+def test_a_round_reports_each_difference_once_and_counts_all_new_ones() -> None:
+    reported: ReportedFindings = set()
+    report = Report("orders", reported)
     lost = [Example("shop.red", None, None, "a", number) for number in range(EXAMPLES + 2)]
     for example in [*lost, *lost]:
         report.add(FindingKind.MISSING, example)
@@ -42,22 +42,22 @@ def test_a_round_tells_each_difference_once_and_counts_all_that_are_new() -> Non
     text = list(text_lines(Round(3, 0, 102, report)))
     assert text[0] == "missing: 'a'/0 in shop.red"
     assert text[EXAMPLES] == "missing: 2 more"
-    assert text[-1].endswith("share 1 of 102: journal and topics differ")
-    again = Report("orders", told)
+    assert text[-1].endswith("bucket 1 of 102: journal and topics differ")
+    again = Report("orders", reported)
     again.add(FindingKind.MISSING, lost[0])
     assert again.clean
 
 
 @pytest.mark.parametrize(
-    ("done", "of", "seconds", "text"),
+    ("done", "total", "elapsed_s", "text"),
     [
-        (0, 10, 0.0, "x: [--------------------] 0 of 10, 0/s"),
-        (2_500, 10_000, 5.0, "x: [#####---------------] 2,500 of 10,000, 500/s, 0:15 left"),
-        (100, 1_000_000, 1.0, "x: [--------------------] 100 of 1,000,000, 100/s, 2:46:39 left"),
-        (1_000, 0, 2.0, "x: 1,000, 500/s"),
+        (0, 10, 0.0, "x:   0%|          | 0/10 [00:00<?, ?/s]"),
+        (2_500, 10_000, 5.0, "x:  25%|##5       | 2500/10000 [00:05<00:15, 500.00/s]"),
+        (1_000, 0, 2.0, "x: 1000 [00:02, 500.00/s]"),
+        (1_000, 999, 2.0, "x: 1000 [00:02, 500.00/s]"),
     ],
 )
 def test_progress_has_position_rate_and_remaining_time(
-    done: int, of: int, seconds: float, text: str
+    done: int, total: int, elapsed_s: float, text: str
 ) -> None:
-    assert progress_of("x", done, of, seconds) == text
+    assert progress_bar("x", done, total, elapsed_s) == text

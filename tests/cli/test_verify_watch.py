@@ -1,4 +1,4 @@
-"""`verify --watch` ends when it is told to, wherever the signal strikes."""
+"""`verify --watch` stops at a signal, wherever the signal arrives."""
 
 import signal
 from collections.abc import Iterator
@@ -7,7 +7,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from bridge.cli import verify_watch as watching
+from bridge.cli.verify import watch_journal
 
 
 @pytest.fixture(autouse=True)
@@ -18,7 +18,7 @@ def _own_signals() -> Iterator[None]:
         signal.signal(number, handler)
 
 
-def test_an_interrupt_that_is_swallowed_ends_it_behind_the_round(
+def test_a_swallowed_interrupt_stops_it_after_the_round(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def signalled() -> MagicMock:
@@ -31,5 +31,5 @@ def test_an_interrupt_that_is_swallowed_ends_it_behind_the_round(
     watch.__enter__.return_value = watch
     watch.round.side_effect = signalled
     monkeypatch.setattr("bridge.ops.verify.watch.VerifyWatcher", lambda *_, **__: watch)
-    monkeypatch.setattr(watching, "json_lines", lambda _: [])
-    assert watching.watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)
+    monkeypatch.setattr("bridge.ops.verify.view.json_lines", lambda _: [])
+    assert watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)

@@ -1,4 +1,4 @@
-"""Running the demonstration as its users do."""
+"""Run the demo as its users do."""
 
 import os
 import signal
@@ -12,7 +12,7 @@ from tests.hostile.relays import Ended
 __all__ = ["PROGRESS", "environment", "interrupt", "run_demo", "start_demo", "without_warnings"]
 
 PROGRESS = " s  appended "
-"""A part of each line that tells how far it has come."""
+"""A part of every progress line."""
 
 
 def environment(folder: Path) -> Mapping[str, str]:
@@ -43,7 +43,7 @@ def run_demo(folder: Path, *arguments: str) -> Ended:
 
 
 def interrupt(process: "subprocess.Popen[str]", number: signal.Signals) -> None:
-    """It ends at a signal, and says no more than that and how far it has come."""
+    """Send the signal, and require that the demo prints only progress and the interruption."""
     process.send_signal(number)
     _, err = process.communicate(timeout=60)
     said = [line for line in without_warnings(err) if PROGRESS not in line]
@@ -51,5 +51,5 @@ def interrupt(process: "subprocess.Popen[str]", number: signal.Signals) -> None:
 
 
 def without_warnings(err: str) -> list[str]:
-    """Lines of its standard error but for warnings of the log, which a busy machine causes."""
+    """Return the lines of stderr without log warnings, which a busy machine causes."""
     return [line for line in err.splitlines() if '"level": "warning"' not in line]

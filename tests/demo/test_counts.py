@@ -1,4 +1,4 @@
-"""Counting, by hand."""
+"""The demo's delivery counts and balances."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def _keys(text: str) -> list[RowKey]:
         ("c1", DeliveryCounts(0, 3, 0, 0, 1)),
     ],
 )
-def test_arrivals_are_judged_by_the_journal(arrivals: str, expected: DeliveryCounts) -> None:
+def test_arrivals_are_compared_with_the_journal(arrivals: str, expected: DeliveryCounts) -> None:
     assert count_deliveries(_keys("a1 a2 b1"), _keys(arrivals)) == expected
     assert expected.clean == (expected == DeliveryCounts(3, 0, 0, 0, 0))
 

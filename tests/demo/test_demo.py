@@ -26,7 +26,7 @@ PROMISE = {"lost": 0, "duplicated": 0, "inverted": 0, "unexpected": 0, "verified
 
 
 def _require_kept(found: Any) -> None:
-    """The promise of bridge, and numbers that fit together."""
+    """Require that bridge kept its guarantee and that the numbers are consistent."""
     appended, models = found["appended"], found["read_model"]
     assert found["bridge"] == {"delivered": appended, **PROMISE}
     assert models["bridge"] == {**models["journal"], "differing": 0}
@@ -66,14 +66,14 @@ def test_without_a_terminal_there_are_plain_lines(tmp_path: Path) -> None:
     lines = without_warnings(answer.err)
     assert all(PROGRESS in line for line in lines)
     assert 1 <= len(lines) <= 2 + float(lines[-1].split()[0]), "less than one a second"
-    (usual,) = [line for line in answer.out.splitlines() if line.endswith("0          0")][:1]
+    (usual,) = [line for line in answer.out.splitlines() if line.split()[-2:] == ["0", "0"]][:1]
     assert usual.split()[:3] == ["the", "usual", "way"]
     assert "test cluster, inside this process: volatile, and\nwithout fencing" in answer.out
     assert max(map(len, answer.out.splitlines())) <= 92
 
 
 def _all_shown(terminal: int) -> str:
-    """A read gives 4 KiB at most; behind the last one comes an error, not an empty one."""
+    """Read until the terminal closes. A read returns up to 4 KiB, and the end raises an error."""
     shown = b""
     with suppress(OSError):
         while more := os.read(terminal, 4_096):
@@ -93,7 +93,7 @@ def test_a_terminal_shows_one_moving_line(tmp_path: Path) -> None:
     )
     os.close(theirs)
     try:
-        shown = _all_shown(ours)  # while it runs: a terminal that nobody reads holds it up
+        shown = _all_shown(ours)  # while it runs: an unread terminal would block it
         assert process.wait(60) == 0, shown
     finally:
         process.kill()

@@ -27,7 +27,7 @@ def brokers() -> Iterator[Brokers]:
         yield cluster.brokers(CONFIG)
 
 
-def test_topics_come_into_being_when_they_are_ensured(brokers: Brokers) -> None:
+def test_ensure_creates_topics(brokers: Brokers) -> None:
     topics = brokers.topics
     assert topics.facts(["shop.red"]) == {}
     assert topics.existing() == []
@@ -39,7 +39,7 @@ def test_topics_come_into_being_when_they_are_ensured(brokers: Brokers) -> None:
     assert topics.first_with_records(["shop.red", "shop.blue"]) is None
 
 
-def test_readers_get_by_the_control_batches(brokers: Brokers) -> None:
+def test_consumers_skip_the_control_batches(brokers: Brokers) -> None:
     brokers.topics.ensure(["shop.red", "shop--orders--cursors"])
     publisher = brokers.publisher(brokers.settings, "shop", "shop--orders--cursors", 0, b"shop")
     assert _ok(publisher.open(1_000_000))

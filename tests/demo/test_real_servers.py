@@ -1,4 +1,4 @@
-"""The same story on PostgreSQL and Kafka, where it leaves nothing."""
+"""The demo on PostgreSQL and Kafka, which it leaves clean."""
 
 import signal
 from collections.abc import Iterator
@@ -42,7 +42,7 @@ def _nothing_is_left_on_the_brokers(kafka: KafkaBroker) -> Iterator[None]:
 @pytest.mark.parametrize(
     "fair", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["skewed", "fair"]
 )
-def test_the_same_story_is_told(
+def test_the_result_is_the_same(
     tmp_path: Path, database_url: str, kafka: KafkaBroker, fair: bool
 ) -> None:
     servers = ["--journal", database_url, "--kafka", kafka.bootstrap_servers]
@@ -59,7 +59,7 @@ def test_the_same_story_is_told(
     assert _schemas(database_url) == []
 
 
-def test_an_interrupted_one_leaves_nothing_on_the_servers(
+def test_an_interrupted_demo_leaves_nothing_on_the_servers(
     tmp_path: Path, database_url: str, kafka: KafkaBroker
 ) -> None:
     servers = ["--journal", database_url, "--kafka", kafka.bootstrap_servers]
@@ -74,7 +74,7 @@ def test_an_interrupted_one_leaves_nothing_on_the_servers(
 
 
 @pytest.mark.slow
-def test_brokers_that_are_not_there_are_named(tmp_path: Path, database_url: str) -> None:
+def test_unreachable_brokers_are_named(tmp_path: Path, database_url: str) -> None:
     answer = run_demo(tmp_path, "--journal", database_url, "--kafka", "127.0.0.1:1")
     assert answer.code == 4
     assert "Kafka" in answer.err

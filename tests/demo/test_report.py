@@ -1,4 +1,4 @@
-"""What is said at the end, and the exit code."""
+"""The demo's final report and exit code."""
 
 import json
 import signal
@@ -29,7 +29,7 @@ BROKEN = {
     "inverted": replace(RESULT, bridge=ReaderResult(DeliveryCounts(3, 0, 0, 1, 0), WHOLE)),
     "unexpected": replace(RESULT, bridge=ReaderResult(DeliveryCounts(3, 0, 0, 0, 1), WHOLE)),
     "not verified": replace(RESULT, verified=False),
-    "read model wrong": replace(RESULT, bridge=ReaderResult(GOOD.tally, {"a": Balance(3, 31)})),
+    "read model wrong": replace(RESULT, bridge=ReaderResult(GOOD.counts, {"a": Balance(3, 31)})),
 }
 
 
@@ -45,7 +45,7 @@ def _command(monkeypatch: pytest.MonkeyPatch, result: DemoResult, *arguments: st
     return run(["demo", *arguments])
 
 
-def test_what_the_usual_way_loses_does_not_fail_the_command(
+def test_losses_of_the_usual_way_do_not_fail_the_command(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert _command(monkeypatch, RESULT) == 0
@@ -57,16 +57,16 @@ def test_what_the_usual_way_loses_does_not_fail_the_command(
 
 
 @pytest.mark.parametrize("how", BROKEN)
-def test_whatever_bridge_has_not_kept_ends_with_1(
+def test_any_violation_by_bridge_exits_with_code_1(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], how: str
 ) -> None:
     assert _command(monkeypatch, BROKEN[how]) == 1
-    assert "BRIDGE HAS NOT KEPT ITS PROMISE" in capsys.readouterr().out
+    assert "BRIDGE VIOLATED ITS GUARANTEE" in capsys.readouterr().out
     assert _command(monkeypatch, BROKEN[how], "--json") == 1
     assert json.loads(capsys.readouterr().out)["clean"] is False
 
 
-def test_a_usual_way_without_loss_is_not_accused() -> None:
+def test_no_loss_is_reported_as_such() -> None:
     fair = replace(OPTIONS, fair=True)
     text = report_text(fair, replace(RESULT, usual=GOOD, example=None))
     assert "The usual way has lost nothing this time under --fair." in text

@@ -19,7 +19,7 @@ def row(
     content_type: str | None = None,
     metadata: tuple[tuple[str, str], ...] = (),
 ) -> JournalRow:
-    """A row at place (sequence_nr,)."""
+    """Return a row with the sort key (sequence_nr,)."""
     return JournalRow(
         persistence_id,
         sequence_nr,

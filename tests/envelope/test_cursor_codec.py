@@ -1,4 +1,4 @@
-"""Cursor ⇔ bytes: round trips, bytes of every version, and what is refused."""
+"""Cursor encoding: round trips, bytes of every schema version, and invalid input."""
 
 from collections import Counter
 from dataclasses import replace
@@ -237,15 +237,15 @@ def test_a_truncated_cursor_is_refused_wherever_it_ends(kind: str) -> None:
             decode_cursor(data[:length])
 
 
-def test_a_cursor_with_bytes_behind_it_is_refused() -> None:
-    with pytest.raises(OperatorError, match="left over"):
+def test_a_cursor_with_trailing_bytes_is_refused() -> None:
+    with pytest.raises(OperatorError, match="trailing bytes"):
         decode_cursor(encode_cursor(_GOLDEN_CURSORS["window"]) + b"\0")
 
 
 @given(body=st.binary(max_size=200))
 @example(body=b"\xff" * 9 + b"\x01")
 @example(body=b"\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01")
-def test_garbage_behind_a_known_header_is_refused_or_a_cursor(body: bytes) -> None:
+def test_garbage_after_a_known_header_is_refused_or_a_cursor(body: bytes) -> None:
     header = encode_cursor(_GOLDEN_CURSORS["window"])[:_HEADER_LENGTH]
     _refused_or_read(header + body)
 
@@ -277,7 +277,7 @@ def test_a_record_that_is_not_as_the_schema_says_is_never_written(
         encode_cursor(_GOLDEN_CURSORS["window"])
 
 
-def test_a_place_beyond_64_bits_is_never_written() -> None:
+def test_a_sort_key_beyond_64_bits_is_never_written() -> None:
     cursor = _fixed(SequencePosition(2**63), SequencePosition(1), None)
     with pytest.raises(OverflowError):
         encode_cursor(cursor)

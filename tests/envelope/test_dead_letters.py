@@ -1,4 +1,4 @@
-"""Records of parked entities: dead letters, state, and what they leave out when they must."""
+"""Dead letters and parked state, and the parts that are dropped to fit a topic's limit."""
 
 import pytest
 from hypothesis import given
@@ -59,7 +59,7 @@ def _park(event: JournalRow) -> EncodedRow[OutboundRecord]:
     return _records().park(_encoded(event), _change(event.persistence_id))
 
 
-def test_a_dead_letter_is_the_record_that_could_not_be_and_says_why() -> None:
+def test_a_dead_letter_holds_the_event_and_the_reason() -> None:
     event = row("order-1", 3, payload=b"x" * 1_500, metadata=(("trace", "t"),))
     parked = _park(event)
     assert parked.problem is None
@@ -91,7 +91,7 @@ def test_an_event_whose_id_alone_is_too_large_cannot_be_parked() -> None:
     assert "cannot even be parked" in str(_park(row("x" * 5_000)).problem)
 
 
-def test_later_events_say_what_holds_up_their_entity() -> None:
+def test_later_events_name_the_event_that_blocks_their_entity() -> None:
     (letter, _) = _park(row(payload=b"small")).records
     assert dict(letter.headers)["bridge_dlq_reason"] == "the first one's reason"
     assert letter.value == b"small"
@@ -111,7 +111,7 @@ def test_an_event_without_topics_is_only_noted() -> None:
         row(payload=None),
     ],
 )
-def test_what_no_record_can_hold_is_escaped_or_left_out(event: JournalRow) -> None:
+def test_invalid_text_is_escaped_or_omitted(event: JournalRow) -> None:
     encoded = _encoded(event)
     assert encoded.problem is not None
     letter = _records().park(encoded, _change(event.persistence_id)).records[0]
@@ -142,7 +142,7 @@ def test_a_release_publishes_the_row_and_ends_state_and_request_together() -> No
     reason=_TEXT,
     discard=st.none() | _NUMBERS,
 )
-def test_what_is_written_is_read_back(
+def test_state_round_trips(
     pid: str, runs: list[tuple[int, int]], reason: str, discard: int | None
 ) -> None:
     entity = ParkedEntity(pid, tuple(runs), 5, reason, 1_700_000_000_000)

@@ -18,7 +18,7 @@ FAR_MS = 253_402_300_800_000  # the year 10000, which ce_time cannot express
 def _records(
     tags: tuple[str, ...] = ("a",), timestamp_ms: int = 1_234, late: bool = False
 ) -> list[InboundRecord]:
-    """What a consumer gets of one row."""
+    """Return the records that a consumer gets for one row."""
     row = JournalRow(
         "ключ", 7, b"{}", tags, timestamp_ms, "Happened", "text/x", (("trace", "1"),), ()
     )
@@ -73,13 +73,13 @@ def test_late_and_far_events() -> None:
         ({"value": None}, "no value"),
         ({"key": b"\xff"}, "not UTF-8"),
         ({"headers": []}, "no header ce_source"),
-        ({"ce_sequence": b"seven"}, "means nothing"),
-        ({"ce_tags": b'"a"'}, "no JSON array"),
-        ({"ce_tags": b"["}, "means nothing"),
-        ({"ce_time": b"yesterday"}, "means nothing"),
+        ({"ce_sequence": b"seven"}, "is invalid"),
+        ({"ce_tags": b'"a"'}, "not a JSON array"),
+        ({"ce_tags": b"["}, "is invalid"),
+        ({"ce_time": b"yesterday"}, "is invalid"),
     ],
 )
-def test_a_record_of_somebody_else_is_told(change: dict[str, Any], what: str) -> None:
+def test_a_record_of_another_producer_is_detected(change: dict[str, Any], what: str) -> None:
     [record] = _records()
     fields: dict[str, Any] = {k: v for k, v in change.items() if not k.startswith("ce_")}
     headers = [(k, change.get(k, v)) for k, v in record.headers]

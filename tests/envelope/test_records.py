@@ -73,7 +73,7 @@ _EVENTS = st.builds(
 
 
 @given(event=_EVENTS)
-def test_the_size_reckoned_is_enough_and_exact_at_the_limit(event: JournalRow) -> None:
+def test_the_estimated_size_is_an_upper_bound_and_exact_at_the_limit(event: JournalRow) -> None:
     encoded = _encode(event)
     needed = [_batch_size(record) for record in encoded.records]
     assert len(needed) == len(event.tags)
@@ -88,7 +88,7 @@ def test_the_size_reckoned_is_enough_and_exact_at_the_limit(event: JournalRow) -
 
 
 @given(event=_EVENTS)
-def test_the_size_is_the_one_of_another_client(event: JournalRow) -> None:
+def test_the_size_matches_another_client(event: JournalRow) -> None:
     record = _encode(event).records[0]
     builder = DefaultRecordBatchBuilder(
         magic=2,
@@ -148,7 +148,7 @@ def test_the_record_time_is_the_events_within_what_kafka_takes(
     assert record.timestamp_ms == sent_ms
 
 
-def test_room_is_kept_for_the_mark_of_a_late_record() -> None:
+def test_room_is_reserved_for_the_late_header() -> None:
     event = row(payload=b"x" * 1000)
     [record] = _encode(event, facts("shop.a")).records
     size = exact_size(record)

@@ -123,7 +123,7 @@ def test_ugly_tags_get_the_documented_names(tag: str, name: str) -> None:
     assert _names("{app}.{tag}").of_tag(tag) == name
 
 
-def test_a_row_goes_to_each_of_its_topics_once_the_complete_topic_last() -> None:
+def test_a_row_goes_to_each_of_its_topics_once_and_to_topics_all_last() -> None:
     names = _names("{app}.{tag}", mapping={"c": "shop.a"}, everything="shop.all")
     assert names.of_tags(("b", "a", "c")) == ("shop.b", "shop.a", "shop.all")
     assert names.of_tags(()) == ("shop.all",)
@@ -136,7 +136,7 @@ def test_a_tag_that_looks_like_a_pattern_is_not_one() -> None:
     assert names.of_tags(tags) == ("User", "a--5bb--5d", "x_")
 
 
-def test_excluding_is_stronger_than_including_and_mapping() -> None:
+def test_exclude_overrides_include_and_map() -> None:
     names = _names("{tag}", include=("a*",), exclude=("ab",), mapping={"ab": "t", "ac": "u"})
     assert [names.of_tag(tag) for tag in ("aa", "ab", "ac", "b")] == ["aa", None, "u", None]
 

@@ -54,7 +54,7 @@ def test_lines_of_libraries_are_json_too() -> None:
     assert line["timestamp"].endswith("Z")
 
 
-def test_debug_is_ours_alone() -> None:
+def test_debug_level_applies_only_to_bridge() -> None:
     out = io.StringIO()
     configure_logging("debug", out)
     structlog.stdlib.get_logger("bridge.relay").debug("ours")

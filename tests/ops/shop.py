@@ -60,7 +60,7 @@ class Shop:
         return Ended(code, *self.capsys.readouterr())
 
     def status(self, code: int = 0) -> dict[str, Any]:
-        """What `status --json` says of the journal, ending with this code."""
+        """Return the journal's `status --json`, which must exit with `code`."""
         answer = self.bridge("status", "--json")
         assert answer.code == code, str(answer)
         [journal] = answer.json["journals"]
@@ -68,14 +68,14 @@ class Shop:
         return journal
 
     def differences(self) -> dict[str, int]:
-        """What a `verify` that finds no fault counts beside the published events."""
+        """Return the informational counts of a `verify` that finds no difference."""
         answer = self.bridge("verify", "--json")
         assert answer.code == 0, str(answer)
         kinds = ("not_published_yet", "before_start", "late")
         return {kind: answer.json[kind] for kind in kinds if answer.json[kind]}
 
     def relay(self, code: int = 0) -> str:
-        """Publish everything that is committed, or end with another code; what it logged."""
+        """Run a relay until it has caught up or exits with `code`, and return its log."""
         bridge = Bridge(self.config, self.folder / "relay.log")
         ended = bridge.end_of_run("relay", "--until-caught-up")
         assert ended.code == code, ended.err
@@ -115,7 +115,7 @@ class Shop:
         self.relay()
 
     def execute(self, *statements: str) -> None:
-        """Statements of the superuser, each on its own."""
+        """Run statements as the superuser, each in its own transaction."""
         with psycopg.connect(self.url, autocommit=True) as conn:
             for statement in statements:
                 conn.execute(statement)

@@ -53,7 +53,7 @@ def test_events_are_published_once_however_late_they_appear(
 def test_heads_and_cursor_belong_together(
     bare_shop: Shop, cassandra: CassandraServer, cassandra_url: str
 ) -> None:
-    """Without heads all would be published twice; without a cursor they would hide all."""
+    """Without heads every event would be published twice; without a cursor, none at all."""
     journal = BridgeSubject(cassandra, cassandra_url)
     bare_shop.configure(journal={"url": cassandra_url, "watermark": _PROMPT})
     journal.commit(("p", 1), ("p", 2))
@@ -74,7 +74,7 @@ def test_heads_and_cursor_belong_together(
 
 
 @pytest.mark.slow
-def test_the_number_of_shards_is_changed_without_losing_or_doubling_events(
+def test_resharding_neither_loses_nor_duplicates_events(
     bare_shop: Shop, cassandra: CassandraServer, cassandra_url: str
 ) -> None:
     journal = BridgeSubject(cassandra, cassandra_url)

@@ -1,4 +1,4 @@
-"""A relay goes on while `status` and `check` look: what they have read first is old by then."""
+"""A relay keeps publishing while `status` and `check` run, so their first reads go stale."""
 
 from collections.abc import Callable
 from typing import Any

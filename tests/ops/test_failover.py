@@ -23,8 +23,8 @@ def _write(url: str, entity: str, count: int, *, after: int = 0) -> None:
         append(connection, entity, [_EVENT] * count, expected_sequence_nr=after)
 
 
-def _require_gone_on(shop: Shop, url: str, problem: str) -> None:
-    """The relay stops with the reason; after re-anchoring nothing is missing or doubled."""
+def _require_recovery(shop: Shop, url: str, problem: str) -> None:
+    """Require that the relay stops, and that re-anchoring leaves no gap or duplicate."""
     assert problem in shop.relay(code=6)
     assert problem in shop.bridge("status").out
     reanchored = shop.bridge("cursors", "reanchor", "--yes")
@@ -58,7 +58,7 @@ def test_a_replica_that_was_promoted_without_the_last_events(
     promoted = replica.url(database_of(url))
     bare_shop.configure(journal={"url": promoted})
     _write(promoted, "q", 3)
-    _require_gone_on(bare_shop, promoted, "timeline is")
+    _require_recovery(bare_shop, promoted, "timeline is")
 
 
 @pytest.mark.slow
@@ -76,4 +76,4 @@ def test_a_file_that_was_copied_back(bare_shop: Shop, tmp_path: Path) -> None:
     bare_shop.relay()
     copy.replace(file)
     _write(url, "q", 3)
-    _require_gone_on(bare_shop, url, "witness")
+    _require_recovery(bare_shop, url, "witness")

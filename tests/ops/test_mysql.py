@@ -55,7 +55,7 @@ def test_every_command_works_on_a_journal_that_is_read_from_the_binary_log(
 
 
 @pytest.mark.parametrize("layout", _SUBJECTS)
-def test_a_late_commit_is_published_by_a_relay_that_has_gone_on(
+def test_a_late_commit_is_published_by_a_relay_that_has_passed_its_id(
     bare_shop: Shop, mysql_url: str, layout: str
 ) -> None:
     journal = MysqlSubject(mysql_url, _SUBJECTS[layout])
@@ -88,7 +88,7 @@ def test_a_late_commit_is_published_by_a_relay_that_has_gone_on(
     assert bare_shop.differences() == {}
 
 
-def test_a_start_from_now_on_leaves_out_what_was_there(bare_shop: Shop, mysql_url: str) -> None:
+def test_start_now_skips_existing_rows(bare_shop: Shop, mysql_url: str) -> None:
     journal = MysqlSubject(mysql_url, ACTOR_TS)
     journal.commit(("old", 1))
     bare_shop.configure(journal={"url": mysql_url, "layout": "actor-ts", "start": "now"})
@@ -100,7 +100,7 @@ def test_a_start_from_now_on_leaves_out_what_was_there(bare_shop: Shop, mysql_ur
     assert bare_shop.differences() == {"before_start": 2}
 
 
-def test_a_user_who_may_not_see_transactions_is_told_so(
+def test_a_missing_privilege_to_list_transactions_is_reported(
     bare_shop: Shop, mysql_url: str, mysql: MysqlServer
 ) -> None:
     user = database_of(mysql_url)
@@ -112,7 +112,7 @@ def test_a_user_who_may_not_see_transactions_is_told_so(
         bare_shop.configure(journal={"url": mysql_url.replace("root@", f"{user}@")})
         assert "GRANT PROCESS" in bare_shop.bridge("check", "--connect").out
         assert bare_shop.status()["blockers"] is None
-        assert "may not be seen" in bare_shop.bridge("status").out
+        assert "cannot list transactions" in bare_shop.bridge("status").out
     finally:
         mysql.run("DROP USER %s", user)
 

@@ -1,4 +1,4 @@
-"""Tail prints what any `read_committed` consumer would get, safely."""
+"""`bridge tail` safely prints the records that a `read_committed` consumer would get."""
 
 import json
 
@@ -40,7 +40,7 @@ def test_shows_committed_records_only(shop: Shop) -> None:
     assert values == ["kept", "kept", '{"nr":1}']
 
 
-def test_an_unknown_topic_is_said_at_once(shop: Shop) -> None:
+def test_an_unknown_topic_is_reported_at_once(shop: Shop) -> None:
     answer = shop.bridge("tail", "nothing")
     assert answer.code == 3
     assert f"{shop.app}.nothing" in answer.err
@@ -54,14 +54,14 @@ def record(value: bytes | None, key: bytes = b"p") -> TailedRecord:
     return TailedRecord("t", 1, 2, 3, key, value, {"ce_id": b"p/\x1b[2J"})
 
 
-def test_foreign_text_cannot_command_the_terminal() -> None:
+def test_untrusted_text_cannot_inject_control_sequences() -> None:
     text = record_text(record("\x1b]0;owned\x07\u202eabc\u009b2J\nnext".encode(), key=b"\x9b\x00"))
     assert text.isprintable()
     assert "next" in text
     assert json.dumps(record_json(record("\u009b\u202e".encode()))).isascii()
 
 
-def test_bytes_that_are_no_text_come_as_base64() -> None:
+def test_bytes_that_are_not_utf8_are_base64() -> None:
     found = record_json(record(b"\xff\x00", key=b"\xfe"))
     assert (found["value_base64"], found["key_base64"], found["size"]) == ("/wA=", "/g==", 2)
     assert "value" not in found
@@ -70,7 +70,7 @@ def test_bytes_that_are_no_text_come_as_base64() -> None:
     assert "null" in record_text(record(None))
 
 
-def test_a_long_payload_is_cut() -> None:
+def test_a_long_payload_is_truncated() -> None:
     text = record_text(record("ä".encode() * 1000))
     assert text.count("ä") == 120
     assert text.endswith("…")

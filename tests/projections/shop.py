@@ -45,7 +45,7 @@ def numbers(entity: str, first: int, last: int) -> list[Applied]:
 
 
 def catch_up(projection: Projection, config: Config) -> None:
-    """One life of a projection, to the end of what is there."""
+    """Run a projection until it has caught up."""
 
     async def live() -> None:
         async with asyncio.timeout(60), projection.running(config) as running:
@@ -55,7 +55,7 @@ def catch_up(projection: Projection, config: Config) -> None:
 
 
 async def soon(predicate: Callable[[], Awaitable[Any]], what: str, timeout_s: float = 30.0) -> Any:
-    """The predicate's truthy value, as soon as it has one."""
+    """Wait for the predicate to be truthy, and return its value."""
     try:
         async with asyncio.timeout(timeout_s):
             while not (value := await predicate()):
@@ -99,7 +99,7 @@ class Shop:
     def publish(
         self, events: Iterable[Applied], tags: Sequence[str] = ("orders",), *, late: bool = False
     ) -> None:
-        """Commit events in one transaction; topics are made as needed."""
+        """Commit events in one transaction, creating topics as needed."""
         rows = [_row(event, tuple(tags)) for event in events]
         facts = self._topics.ensure(self._encoder.topics_of(rows))
         encoded = self._encoder.encode(rows, facts, 0)
@@ -117,18 +117,18 @@ class Shop:
         self._producer.commit_transaction(_TIMEOUT_S)
 
     def publish_raw(self, tag: str, key: bytes, value: bytes) -> None:
-        """Commit a record that no relay has made."""
+        """Commit a record that no relay would write."""
         self._producer.begin_transaction()
         self._producer.produce(self.topic(tag), value, key, 0)
         self._producer.commit_transaction(_TIMEOUT_S)
 
     def delete_records(self, tag: str, below: int) -> None:
-        """What retention does: partition 0 begins at `below` afterwards."""
+        """Delete the records of partition 0 below `below`, as retention does."""
         place = TopicPartition(self.topic(tag), 0, below)
         self._admin.delete_records([place])[place].result(_TIMEOUT_S)
 
     def add_partitions(self, tag: str, total: int) -> None:
-        """Give a topic more partitions, as an operator does who knows no better."""
+        """Add partitions to a topic, as an operator might by mistake."""
         name = self.topic(tag)
         self._admin.create_partitions([NewPartitions(name, total)])[name].result(_TIMEOUT_S)
 
@@ -154,7 +154,7 @@ def _row(event: Applied, tags: tuple[str, ...]) -> JournalRow:
 
 
 class ReadModel:
-    """A list of what was applied, in PostgreSQL; nothing in it refuses a repetition."""
+    """A list of applied events in PostgreSQL, without a constraint against duplicates."""
 
     def __init__(self, url: str) -> None:
         self.url = url

@@ -49,7 +49,7 @@ def project(folder: Path, *arguments: str) -> Iterator["subprocess.Popen[str]"]:
             process.kill()
 
 
-def test_it_ends_by_itself_or_when_it_is_told(folder: Path, shop: Shop, model: ReadModel) -> None:
+def test_it_exits_when_caught_up_or_at_a_signal(folder: Path, shop: Shop, model: ReadModel) -> None:
     shop.publish(numbers("anna", 1, 10))
     with project(folder, "totals:order_totals", "--until-caught-up") as process:
         _, said = process.communicate(timeout=60)
@@ -79,7 +79,7 @@ def _total(model: ReadModel) -> int:
         ("some_totals:store", "has no projection 'store'"),
     ],
 )
-def test_what_is_no_projection_is_refused(
+def test_a_target_that_is_not_a_projection_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str, what: str
 ) -> None:
     (tmp_path / "some_totals.py").write_text("store = 1\n")

@@ -1,4 +1,4 @@
-"""What a projection promises while nothing is wrong, and through restarts."""
+"""A projection's delivery guarantees without failures, and across restarts."""
 
 import asyncio
 from pathlib import Path

@@ -12,7 +12,7 @@ from tests.projections.shop import ReadModel, Shop, catch_up, numbers
 SECRET = "the payload of nobody's business"
 
 
-class Stumbling:
+class FlakyHandler:
     """A handler that fails at number 6 of its entity, so many times."""
 
     def __init__(self, model: ReadModel, failures: int) -> None:
@@ -33,17 +33,17 @@ class Stumbling:
             raise ValueError(SECRET)
 
 
-def test_a_failure_that_passes_leaves_no_trace(shop: Shop, model: ReadModel) -> None:
+def test_a_transient_failure_leaves_no_trace(shop: Shop, model: ReadModel) -> None:
     shop.publish(numbers("anna", 1, 10))
-    handler = Stumbling(model, failures=2)
+    handler = FlakyHandler(model, failures=2)
     catch_up(model.projection(handler), shop.config)
     assert model.applied() == numbers("anna", 1, 10)
     assert handler.tries == 3
 
 
-def test_a_failure_that_stays_stops_before_its_event(shop: Shop, model: ReadModel) -> None:
+def test_a_permanent_failure_stops_before_its_event(shop: Shop, model: ReadModel) -> None:
     shop.publish(numbers("anna", 1, 10))
-    handler = Stumbling(model, failures=100)
+    handler = FlakyHandler(model, failures=100)
     with pytest.raises(OperatorError) as caught:
         catch_up(model.projection(handler, attempts=3), shop.config)
     assert handler.tries == 3
@@ -57,9 +57,11 @@ def test_a_failure_that_stays_stops_before_its_event(shop: Shop, model: ReadMode
     assert model.applied() == numbers("anna", 1, 10)
 
 
-def test_without_a_transaction_what_succeeded_is_not_repeated(shop: Shop, model: ReadModel) -> None:
+def test_without_a_transaction_successful_events_are_not_repeated(
+    shop: Shop, model: ReadModel
+) -> None:
     shop.publish(numbers("anna", 1, 10))
-    stumbling, seen = Stumbling(model, 100), list[int]()
+    stumbling, seen = FlakyHandler(model, 100), list[int]()
 
     async def handle(event: Event) -> None:
         await stumbling.alone(event)
@@ -91,7 +93,7 @@ def test_an_event_that_only_the_commit_refuses_is_named(shop: Shop, model: ReadM
     assert model.applied() == numbers("anna", 1, 10)
 
 
-def test_a_record_that_is_no_event_stops_it(shop: Shop, model: ReadModel) -> None:
+def test_a_malformed_record_stops_it(shop: Shop, model: ReadModel) -> None:
     shop.publish(numbers("anna", 1, 3))
     shop.publish_raw("orders", b"anna", SECRET.encode())
     with pytest.raises(OperatorError, match=r"offset 4\) could not be applied: it has no header"):

@@ -1,4 +1,4 @@
-"""Partitions that move between workers: whoever is late changes nothing."""
+"""Partitions move between workers, and a former owner changes nothing."""
 
 import asyncio
 from contextlib import AsyncExitStack
@@ -19,10 +19,10 @@ from tests.projections.shop import ReadModel, Shop, numbers
 from tests.services import KafkaBroker
 
 
-def test_who_is_held_in_its_handler_is_fenced_by_who_takes_over(
+def test_a_worker_blocked_in_its_handler_is_fenced_by_its_successor(
     shop: Shop, model: ReadModel
 ) -> None:
-    """Both believe that the partition is theirs: the group knows nothing of the other."""
+    """Both believe that they own the partition, because they are in different groups."""
     topic = shop.topic("orders")
 
     async def live() -> None:
@@ -34,7 +34,7 @@ def test_who_is_held_in_its_handler_is_fenced_by_who_takes_over(
                 if event.sequence_nr == 11 and not held.is_set():
                     held.set()
                     await release.wait()
-                    await model.apply(event, tx)  # its transaction is over, and not by its will
+                    await model.apply(event, tx)  # its transaction has been aborted
             except DBAPIError:
                 ended.set()
                 raise
@@ -84,7 +84,8 @@ def test_partitions_that_come_and_go_lose_and_repeat_nothing(
         async with asyncio.timeout(120), model.projection(slowly).running(shop.config) as running:
             for _ in range(2):
                 async with model.projection(slowly).running(shop.config):
-                    await asyncio.sleep(1.0)  # the second member's life; whatever it gets done
+                    # the second member's lifetime; its progress is irrelevant
+                    await asyncio.sleep(1.0)
             await running.until_caught_up()
 
     asyncio.run(live())

@@ -1,4 +1,4 @@
-"""A projection beside a block of code: whichever ends first, nothing is left behind."""
+"""A projection in the background of a block: whichever ends first, nothing leaks."""
 
 import asyncio
 from collections.abc import Callable
@@ -11,7 +11,7 @@ from bridge.projections.running import run_in_background
 
 
 class FakeWorker:
-    """Fails when it is told to; `finished` when it has come to a clean end."""
+    """Fails on request; `finished` is set after a clean stop."""
 
     def __init__(self) -> None:
         self.fail = asyncio.Event()
@@ -45,7 +45,7 @@ def test_the_end_of_the_block_is_the_end_of_the_projection() -> None:
     assert asyncio.run(play()).finished
 
 
-def test_a_failure_takes_the_place_of_the_block() -> None:
+def test_a_failure_cancels_the_block_and_is_raised() -> None:
     async def play() -> None:
         worker = FakeWorker()
         async with run_in_background(worker):
@@ -56,7 +56,7 @@ def test_a_failure_takes_the_place_of_the_block() -> None:
         asyncio.run(asyncio.wait_for(play(), 10))
 
 
-def test_waiting_for_it_tells_why_it_failed() -> None:
+def test_waiting_for_it_raises_its_failure() -> None:
     async def play() -> None:
         worker = FakeWorker()
         async with run_in_background(worker) as running:
@@ -126,7 +126,7 @@ def _one(event: Event) -> None: ...
         ({"delivery": "at_least_once"}, "does not fit delivery=at_least_once"),
     ],
 )
-def test_what_makes_no_projection_is_refused(options: dict[str, object], what: str) -> None:
+def test_invalid_projections_are_refused(options: dict[str, object], what: str) -> None:
     make: Callable[..., Projection] = Projection
     given = {"name": "totals", "tags": ["orders"], "handler": _two, "store": MemoryStore()}
     with pytest.raises(ConfigError, match=what):

@@ -10,7 +10,7 @@ from tests.projections.shop import Applied, ReadModel, catch_up
 from tests.services import KafkaBroker, PostgresServer
 
 
-def test_what_commits_late_reaches_the_handler_in_commit_order(
+def test_late_commits_reach_the_handler_in_commit_order(
     tmp_path: Path, postgres: PostgresServer, database_url: str, kafka: KafkaBroker, app: str
 ) -> None:
     """The order of commits is the reverse of that of timestamps, numbers and transaction ids."""
@@ -24,7 +24,7 @@ def test_what_commits_late_reaches_the_handler_in_commit_order(
         stage.bridge.run("relay", "--until-caught-up")
         catch_up(model.projection(), config)
         assert model.applied() == [Applied("late", 1)]
-    # Both have ended and begin anew; the early event lies behind everything that they have seen.
+    # Both restart; the early event sorts before everything that they have seen.
     stage.bridge.run("relay", "--until-caught-up")
     catch_up(model.projection(), config)
     assert model.applied() == [Applied("late", 1), Applied("early", 1)]

@@ -1,4 +1,4 @@
-"""Topics that are missing, made anew or cut short; records that retention has taken."""
+"""Topics that are missing, recreated or truncated, and records that retention has deleted."""
 
 import asyncio
 
@@ -25,7 +25,7 @@ def test_an_offset_below_the_log_stops_with_the_lost_range(shop: Shop, model: Re
     assert model.applied() == numbers("anna", 1, 10)
 
 
-def test_a_first_start_behind_lost_records_has_to_be_asked_for(
+def test_a_first_start_after_deleted_records_needs_earliest_available(
     shop: Shop, model: ReadModel
 ) -> None:
     shop.publish(numbers("anna", 1, 10))
@@ -37,7 +37,7 @@ def test_a_first_start_behind_lost_records_has_to_be_asked_for(
     assert model.applied() == numbers("anna", 6, 10)
 
 
-def test_retention_may_take_everything_that_was_applied(shop: Shop, model: ReadModel) -> None:
+def test_retention_may_delete_everything_that_was_applied(shop: Shop, model: ReadModel) -> None:
     """Its last record is a transaction's marker, which has no effect of its own."""
     shop.publish(numbers("anna", 1, 10))
     catch_up(model.projection(), shop.config)
@@ -48,7 +48,7 @@ def test_retention_may_take_everything_that_was_applied(shop: Shop, model: ReadM
     assert model.applied() == numbers("anna", 1, 12)
 
 
-def test_a_missing_topic_keeps_nobody_waiting(shop: Shop, model: ReadModel) -> None:
+def test_a_missing_topic_blocks_no_other(shop: Shop, model: ReadModel) -> None:
     async def live() -> None:
         projection = model.projection(tags=["absent", "orders"])
         async with asyncio.timeout(60), projection.running(shop.config):
@@ -61,7 +61,7 @@ def test_a_missing_topic_keeps_nobody_waiting(shop: Shop, model: ReadModel) -> N
     assert model.applied() == [*numbers("anna", 1, 10), *numbers("bert", 1, 3)]
 
 
-def test_a_topic_made_anew_is_noticed_before_anything_of_it_is_applied(
+def test_a_recreated_topic_is_detected_before_its_records_are_applied(
     shop: Shop, model: ReadModel
 ) -> None:
     async def live() -> None:
@@ -72,14 +72,14 @@ def test_a_topic_made_anew_is_noticed_before_anything_of_it_is_applied(
             await running.ended()
 
     shop.publish(numbers("anna", 1, 10))
-    with pytest.raises(OperatorError, match="was deleted and made anew"):
+    with pytest.raises(OperatorError, match="was deleted and recreated"):
         asyncio.run(live())
-    with pytest.raises(OperatorError, match="was deleted and made anew"):
+    with pytest.raises(OperatorError, match="was deleted and recreated"):
         catch_up(model.projection(), shop.config)
     assert model.applied() == numbers("anna", 1, 10)
 
 
-def test_an_offset_behind_the_end_is_no_place_to_wait_at(shop: Shop, model: ReadModel) -> None:
+def test_an_offset_above_the_high_watermark_is_an_error(shop: Shop, model: ReadModel) -> None:
     shop.publish(numbers("anna", 1, 10))
     catch_up(model.projection(), shop.config)
     with psycopg.connect(model.url, autocommit=True) as connection:

@@ -21,7 +21,7 @@ _CONFIG = {
 }
 
 
-def test_a_check_survives_failures_and_does_not_vouch_for_a_silent_server():
+def test_a_check_survives_failures_and_fails_for_a_silent_server():
     replies, clock, closed = queue.SimpleQueue(), [0.0], []
 
     def measure():
@@ -61,7 +61,7 @@ def test_a_relay_is_stuck_only_after_its_longest_wait(silent_ms, stuck):
     assert (monitor.stuck() is not None) is stuck
 
 
-def test_a_projection_is_stuck_when_its_event_loop_does_not_turn(monkeypatch):
+def test_a_projection_is_stuck_when_its_event_loop_is_blocked(monkeypatch):
     projection = Projection("seen", ["orders"], lambda _event, _tx: None, MemoryStore())
     monitor = ProjectionMonitor(projection, Config.model_validate(_CONFIG))
     assert monitor.stuck() is None

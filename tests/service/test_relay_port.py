@@ -104,7 +104,7 @@ def test_standby_with_a_wrong_schema_is_not_ready(make_stage, database_url):
             assert not any(line["ready"] for line in second.lines("state_changed"))
 
 
-def test_rows_out_of_the_ordinary_are_counted(make_stage):
+def test_duplicate_late_and_parked_rows_are_counted(make_stage):
     stage = make_stage(ordering="gaps", on_inversion="late")
     with served(stage.bridge, "relay") as relay, stage.connect() as slow:
         relay.wait_for_state("leading")

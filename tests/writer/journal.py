@@ -77,12 +77,12 @@ def postgres_journal(database_url: str) -> Iterator[WriterJournal]:
 
 @contextmanager
 def mysql_journal(database_url: str, product: str) -> Iterator[WriterJournal]:
-    """A journal in an empty database of ``mariadb`` or ``mysql``, made by `bridge init`."""
+    """A journal in an empty database of ``mariadb`` or ``mysql``, created by `bridge init`."""
     MysqlInstaller(
         "shop", "orders", database_url, MysqlTable("bridge", None, "bridge_events")
     ).install(None)
     url = make_url(database_url).set(drivername=f"{product}+pymysql")
-    # As the guide advises: a conflict then sees what the rival has committed.
+    # As the guide advises: a conflict then sees the other writer's commit.
     engine = create_engine(url, poolclass=NullPool, isolation_level="READ COMMITTED")
     with engine.begin() as connection:
         connection.exec_driver_sql("CREATE TABLE orders (id VARCHAR(255) PRIMARY KEY)")

@@ -42,7 +42,7 @@ def test_every_field_is_stored_as_stated(journal: WriterJournal) -> None:
     }
 
 
-def test_payload_kinds_have_their_content_types_and_the_clock_is_asked_once(
+def test_payload_kinds_have_their_content_types_and_the_clock_is_read_once(
     journal: WriterJournal,
 ) -> None:
     ticks = iter([1000, 2000])
@@ -63,7 +63,7 @@ def test_payload_kinds_have_their_content_types_and_the_clock_is_asked_once(
 
 @pytest.mark.parametrize("kind", ["connection", "session", "scoped"])
 @pytest.mark.parametrize("commit", [True, False])
-def test_events_share_the_fate_of_the_callers_transaction(
+def test_events_commit_and_roll_back_with_the_callers_transaction(
     journal: WriterJournal, kind: str, commit: bool
 ) -> None:
     makers: dict[str, Callable[[], Any]] = {
@@ -111,7 +111,7 @@ def test_an_unmet_expectation_is_typed_and_leaves_the_transaction_usable(
     assert journal.orders() == ["kept"]
 
 
-def test_without_expectation_events_follow_whatever_is_there(journal: WriterJournal) -> None:
+def test_without_expectation_events_follow_the_last_one(journal: WriterJournal) -> None:
     with journal.engine.begin() as connection:
         assert append(connection, "x", [PLACED], expected_sequence_nr=None) == 1
         assert append(connection, "x", [PAID, PAID], expected_sequence_nr=None) == 3

@@ -32,7 +32,7 @@ def _target(engine: AsyncEngine, kind: str) -> AsyncConnection | AsyncSession:
 
 @pytest.mark.parametrize("kind", ["connection", "session"])
 @pytest.mark.parametrize("commit", [True, False])
-def test_events_share_the_fate_of_the_callers_transaction(
+def test_events_commit_and_roll_back_with_the_callers_transaction(
     journal: WriterJournal, kind: str, commit: bool
 ) -> None:
     async def work(engine: AsyncEngine) -> None:

@@ -50,7 +50,7 @@ def test_two_writers_with_the_same_expectation_have_one_winner_per_number(
 
 @dataclass(frozen=True)
 class _Server:
-    """How a database tells who waits."""
+    """The database-specific query for waiting sessions."""
 
     session_id: str
     waiting: str

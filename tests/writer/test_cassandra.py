@@ -45,7 +45,7 @@ def _numbers(session: Session, pid: str) -> list[int]:
     return [number for (number,) in rows]
 
 
-def test_events_are_stored_as_a_whole_behind_the_expected_one(session: Session) -> None:
+def test_events_are_stored_atomically_after_the_expected_one(session: Session) -> None:
     event = _event(tags=["red", "blue"], metadata={"traceparent": "00-1"}, timestamp_ms=7)
     assert append(session, "a", [event, _event(2)], expected_sequence_nr=0) == 2
     assert append(session, "a", [_event(3)], expected_sequence_nr=None) == 3
@@ -60,7 +60,7 @@ def test_events_are_stored_as_a_whole_behind_the_expected_one(session: Session) 
     assert dict(row.metadata) == {"traceparent": "00-1"}
 
 
-def test_what_cannot_be_an_event_is_refused_before_anything_is_sent(session: Session) -> None:
+def test_an_invalid_event_is_refused_before_anything_is_sent(session: Session) -> None:
     with pytest.raises(InvalidEventError, match="type is empty"):
         append(session, "b", [_event(), Event(type="", payload={})], expected_sequence_nr=0)
     assert _numbers(session, "b") == []
@@ -68,7 +68,7 @@ def test_what_cannot_be_an_event_is_refused_before_anything_is_sent(session: Ses
         append(session.cluster.connect(), "b", [_event()], expected_sequence_nr=0)
 
 
-def test_of_rivals_one_wins_each_number(session: Session) -> None:
+def test_one_concurrent_writer_wins_each_number(session: Session) -> None:
     def write(_: int) -> int:
         stored = 0
         while stored < 3:
@@ -87,7 +87,7 @@ def test_of_rivals_one_wins_each_number(session: Session) -> None:
 
 
 @pytest.mark.parametrize("stored", [True, False])
-def test_an_append_without_an_answer_is_found_out(
+def test_the_outcome_of_an_append_without_a_response_is_determined(
     session: Session, monkeypatch: pytest.MonkeyPatch, stored: bool
 ) -> None:
     execute = Session.execute
@@ -106,7 +106,7 @@ def test_an_append_without_an_answer_is_found_out(
     if stored:
         assert append(session, pid, [_event()], expected_sequence_nr=0) == 1
         return
-    with pytest.raises(UnavailableError, match="does not say"):
+    with pytest.raises(UnavailableError, match="outcome in Cassandra is unknown"):
         append(session, pid, [_event()], expected_sequence_nr=0)
     assert _numbers(session, pid) == []
 
@@ -116,7 +116,7 @@ def test_events_of_some_size_fit_into_one_append(session: Session) -> None:
     assert append(session, "large", events, expected_sequence_nr=0) == 10
 
 
-def test_an_append_that_the_driver_sends_twice_is_no_rival_of_itself(
+def test_an_append_that_the_driver_resends_does_not_conflict_with_itself(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     execute = Session.execute

@@ -41,7 +41,7 @@ def _events(journal: BridgeSubject, pid: str) -> list[Any]:
     return [journal.table.row(item) for page in pages for item in page["Items"]]
 
 
-def test_events_are_stored_as_a_whole_behind_the_expected_one(journal: BridgeSubject) -> None:
+def test_events_are_stored_atomically_after_the_expected_one(journal: BridgeSubject) -> None:
     event = _event(tags=["red", "blue"], metadata={"traceparent": "00-1"}, timestamp_ms=7)
     assert _append(journal, "a", [event, _event(2)], 0) == 2
     assert _append(journal, "a", [_event(3)]) == 3
@@ -56,7 +56,7 @@ def test_events_are_stored_as_a_whole_behind_the_expected_one(journal: BridgeSub
     assert (first.event_type, first.metadata) == ("Counted", (("traceparent", "00-1"),))
 
 
-def test_what_cannot_be_stored_is_refused_before_anything_is_sent(journal: BridgeSubject) -> None:
+def test_an_oversized_append_is_refused_before_anything_is_sent(journal: BridgeSubject) -> None:
     def large(size: int) -> Event:
         return Event(type="Large", payload=b"x" * size)
 
@@ -73,11 +73,11 @@ def test_what_cannot_be_stored_is_refused_before_anything_is_sent(journal: Bridg
     assert _append(journal, "c", [_event()] * EVENTS_MAX, 0) == EVENTS_MAX
     with pytest.raises(SetupError, match="bridge init"):
         append(journal.client, "b", [_event()], expected_sequence_nr=0, table="missing")
-    with pytest.raises(ConfigError, match="no client of boto3"):
+    with pytest.raises(ConfigError, match="not a boto3 client"):
         append(journal.table, "b", [_event()], expected_sequence_nr=0)
 
 
-def test_a_rival_that_comes_first_is_a_conflict(
+def test_an_earlier_concurrent_append_is_a_conflict(
     journal: BridgeSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One after the other: moto shows others a transaction that is half done."""
@@ -97,7 +97,7 @@ def test_a_rival_that_comes_first_is_a_conflict(
 
 
 @pytest.mark.parametrize("stored", [True, False])
-def test_an_append_without_an_answer_can_be_repeated(
+def test_an_append_without_a_response_can_be_repeated(
     journal: BridgeSubject, monkeypatch: pytest.MonkeyPatch, stored: bool
 ) -> None:
     send = journal.client.transact_write_items
@@ -119,7 +119,7 @@ def test_an_append_without_an_answer_can_be_repeated(
         assert _append(journal, pid, [_event()], 0) == 1
 
 
-def test_a_rival_that_comes_to_nothing_is_no_conflict(
+def test_an_aborted_concurrent_append_is_no_conflict(
     journal: BridgeSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refused(**_: Any) -> None:
@@ -132,7 +132,7 @@ def test_a_rival_that_comes_to_nothing_is_no_conflict(
         _append(journal, "alone", [_event()], 0)
 
 
-def test_a_try_whose_answer_was_lost_is_no_rival(
+def test_an_attempt_whose_response_was_lost_is_no_conflict(
     journal: BridgeSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The driver repeats a request by itself, and DynamoDB may have forgotten the first one."""

@@ -1,4 +1,4 @@
-"""The guide's example works as printed, and the rights that it names are enough."""
+"""The guide's example works as printed, and the privileges that it lists are enough."""
 
 import re
 from pathlib import Path
@@ -15,7 +15,7 @@ EXAMPLE_URL = "postgresql+psycopg://shop@localhost/shop"
 
 
 def _first_block(language: str) -> str:
-    """What is for SQL databases comes first."""
+    """Return the first code block, which is the one for SQL databases."""
     guide = GUIDE.read_text(encoding="utf-8")
     found = re.search(rf"```{language}\n(.*?)```", guide, re.DOTALL)
     assert found is not None
@@ -39,7 +39,7 @@ def test_the_example_runs(journal: WriterJournal, capsys: pytest.CaptureFixture[
     assert capsys.readouterr().out == "order-1: 2 events, not 1\n"
 
 
-def test_the_rights_named_for_mysql_are_enough(
+def test_the_privileges_listed_for_mysql_are_enough(
     mysql: MysqlServer, request: pytest.FixtureRequest
 ) -> None:
     journal = request.getfixturevalue("maria_journal" if mysql.is_mariadb else "my_journal")
@@ -63,7 +63,7 @@ def test_the_rights_named_for_mysql_are_enough(
     assert (journal.numbers("x"), journal.numbers("y")) == ([1], [1])
 
 
-def test_the_named_rights_are_enough(pg_journal: WriterJournal) -> None:
+def test_the_listed_privileges_are_enough(pg_journal: WriterJournal) -> None:
     role = f"shop_{pg_journal.engine.url.database}"
     grants = _first_block("sql").replace("TO shop;", f'TO "{role}";')
     with pg_journal.engine.begin() as connection:

@@ -54,7 +54,7 @@ def test_a_relay_reads_what_was_appended(mongodb: MongodbServer, mongodb_url: st
     subject.close()
 
 
-def test_events_are_stored_as_a_whole_behind_the_expected_one(
+def test_events_are_stored_atomically_after_the_expected_one(
     database: Database[dict[str, Any]],
 ) -> None:
     assert append(database, "b", [_event(), _event(2)], expected_sequence_nr=0) == 2
@@ -67,7 +67,7 @@ def test_events_are_stored_as_a_whole_behind_the_expected_one(
     assert _numbers(database, "b") == [1, 2, 3]
 
 
-def test_what_cannot_be_an_event_is_refused_before_anything_is_sent(
+def test_an_invalid_event_is_refused_before_anything_is_sent(
     database: Database[dict[str, Any]],
 ) -> None:
     with pytest.raises(InvalidEventError, match="type is empty"):
@@ -80,7 +80,7 @@ def test_what_cannot_be_an_event_is_refused_before_anything_is_sent(
         append(database["bridge_events"], "c", [_event()], expected_sequence_nr=0)  # type: ignore[arg-type]
 
 
-def test_of_rivals_one_wins_each_number(database: Database[dict[str, Any]]) -> None:
+def test_one_concurrent_writer_wins_each_number(database: Database[dict[str, Any]]) -> None:
     def write(_: int) -> int:
         stored = 0
         while stored < 3:
@@ -96,7 +96,7 @@ def test_of_rivals_one_wins_each_number(database: Database[dict[str, Any]]) -> N
     assert _numbers(database, "raced") == list(range(1, 25))
 
 
-def test_a_lost_answer_is_no_success_and_the_next_try_tells(
+def test_a_lost_response_is_an_error_and_a_retry_shows_the_outcome(
     database: Database[dict[str, Any]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     insert = Collection.insert_one
@@ -107,19 +107,19 @@ def test_a_lost_answer_is_no_success_and_the_next_try_tells(
 
     with monkeypatch.context() as broken:
         broken.setattr(Collection, "insert_one", losing)
-        with pytest.raises(UnavailableError, match="does not say"):
+        with pytest.raises(UnavailableError, match="outcome in MongoDB is unknown"):
             append(database, "unanswered", [_event()], expected_sequence_nr=0)
     with pytest.raises(SequenceConflictError):
         append(database, "unanswered", [_event()], expected_sequence_nr=0)
     assert _numbers(database, "unanswered") == [1]
 
 
-def test_a_transaction_that_meets_a_rival_is_tried_again_as_a_whole(
+def test_a_conflicting_transaction_is_retried_as_a_whole(
     database: Database[dict[str, Any]],
 ) -> None:
     def order(session: ClientSession) -> int:
         database["orders"].insert_one({}, session=session)
-        if not _numbers(database, "shared"):  # behind the transaction's snapshot
+        if not _numbers(database, "shared"):  # after the transaction's snapshot
             append(database, "shared", [_event()], expected_sequence_nr=0)
         return append(database, "shared", [_event()], expected_sequence_nr=None, session=session)
 

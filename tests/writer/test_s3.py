@@ -27,7 +27,7 @@ def journal(object_storage: S3Server) -> Iterator[S3Subject]:
         yield subject
 
 
-def test_events_are_stored_as_a_whole_behind_the_expected_one(journal: S3Subject) -> None:
+def test_events_are_stored_atomically_after_the_expected_one(journal: S3Subject) -> None:
     event = Event(type="É", payload=b"\xff\0", tags=["r", "b"], metadata={"k": "v"}, timestamp_ms=7)
     assert journal.append("a", [event, event], 0) == 2
     assert journal.append("a", 2) == 4
@@ -50,11 +50,11 @@ def test_the_example_of_the_guide_runs(s3: S3Server, monkeypatch: pytest.MonkeyP
     with closing(S3Subject(s3)) as journal:
         here = example.replace("shop-events", journal.bucket)
         exec(here.replace('prefix="orders"', f"prefix={journal.prefix!r}"), {})
-        # Its time is that of now, and the server's clock tells whole seconds only.
+        # It uses the current time, and the server's clock has only whole seconds.
         assert keys(wait_until(Reading(journal).poll)) == [("order-1", 1)]
 
 
-def test_what_cannot_be_stored_is_refused(journal: S3Subject) -> None:
+def test_an_invalid_append_is_refused(journal: S3Subject) -> None:
     for events in ([Event(type="", payload={})], [Event(type="T", payload=bytes(BYTES_MAX))]):
         with pytest.raises(InvalidEventError):
             journal.append("a", events)
@@ -68,7 +68,7 @@ def test_what_cannot_be_stored_is_refused(journal: S3Subject) -> None:
 
 
 @pytest.mark.parametrize("count", [1, 3], ids=["the same events", "more events"])
-def test_a_rival_that_comes_first_is_a_conflict(journal: S3Subject, count: int) -> None:
+def test_an_earlier_concurrent_append_is_a_conflict(journal: S3Subject, count: int) -> None:
     rivals = [count]
 
     def overtaken(send: Send, request: dict[str, Any]) -> Any:
@@ -82,8 +82,8 @@ def test_a_rival_that_comes_first_is_a_conflict(journal: S3Subject, count: int) 
 
 
 @pytest.mark.slow
-def test_of_rivals_at_the_same_moment_one_succeeds(seaweedfs: S3Server) -> None:
-    """Not on moto, which looks and stores in two steps."""
+def test_one_of_simultaneous_appends_succeeds(seaweedfs: S3Server) -> None:
+    """Not on moto, whose conditional write is not atomic."""
     start = Barrier(8)
 
     def together(send: Send, request: dict[str, Any]) -> Any:
@@ -104,7 +104,7 @@ def test_of_rivals_at_the_same_moment_one_succeeds(seaweedfs: S3Server) -> None:
         assert [row.payload for row in Reading(journal).poll()] == stored
 
 
-def test_an_append_without_an_answer_is_published_and_not_stored_twice(journal: S3Subject) -> None:
+def test_an_append_without_a_response_is_published_and_not_stored_twice(journal: S3Subject) -> None:
     def unanswered(send: Send, request: dict[str, Any]) -> None:
         send(**request)
         raise ReadTimeoutError(endpoint_url="here")
@@ -116,12 +116,12 @@ def test_an_append_without_an_answer_is_published_and_not_stored_twice(journal: 
     assert keys(Reading(journal).poll()) == [("a", 1)]
 
 
-def test_a_try_whose_answer_was_lost_is_no_rival(journal: S3Subject) -> None:
+def test_an_attempt_whose_response_was_lost_is_no_conflict(journal: S3Subject) -> None:
     with intercepted("PutObject", lambda send, request: (send(**request), send(**request))):
         assert journal.append("a", 2, 0) == 2
 
 
-def test_a_rival_that_comes_to_nothing_is_no_conflict(journal: S3Subject) -> None:
+def test_an_aborted_concurrent_append_is_no_conflict(journal: S3Subject) -> None:
     with refused("PutObject", "ConditionalRequestConflict"), pytest.raises(UnavailableError):
         journal.append("a", 1, 0)
     assert journal.append("a", 1, 0) == 1

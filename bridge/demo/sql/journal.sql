@@ -1,4 +1,4 @@
--- The tables of an actor-ts journal, and what its writers and readers do with them.
+-- The tables of an actor-ts journal, and the statements of its writers and readers.
 
 -- name: create_events
 CREATE TABLE {prefix}events (
@@ -27,8 +27,8 @@ VALUES ({mark}, {mark}, {mark}, {mark}, {mark});
 INSERT INTO {prefix}events_tags (persistence_id, sequence_nr, tag, timestamp)
 VALUES ({mark}, {mark}, {mark}, {mark});
 
--- The usual way: everything behind the greatest timestamp seen, ties told apart by the key.
--- name: behind
+-- The timestamp poller: all rows after the latest timestamp seen, with the key as tie-breaker.
+-- name: after
 SELECT t.timestamp, t.persistence_id, t.sequence_nr, e.payload
 FROM {prefix}events_tags AS t
 JOIN {prefix}events AS e

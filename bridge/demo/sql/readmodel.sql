@@ -1,5 +1,5 @@
 -- The read model that the projection builds: one row for each account.
--- `numbers` are the numbers of the account's events in the order in which they were applied.
+-- `numbers` lists the sequence numbers of the account's events in the order they were applied.
 
 -- name: create
 CREATE TABLE balances (

@@ -1,4 +1,4 @@
-"""Does the principal have the ACLs that `bridge acls` prints?"""
+"""Check that the principal has the ACLs that `bridge acls` prints."""
 
 from collections.abc import Collection, Iterator
 
@@ -13,7 +13,7 @@ __all__ = ["check_acls"]
 
 _HINT = "grant it; `bridge acls` prints all ACLs"
 _SAMPLE = "acl-test"
-"""Stands for a tag or a projection whose name is not known yet."""
+"""Placeholder for a tag or projection whose name is not known yet."""
 
 
 def check_acls(
@@ -37,19 +37,19 @@ def check_acls(
         what = optional or f"ACL {acl.operation} on {acl.resource} is missing"
         yield CheckResult("warning" if optional else "error", about, what, _HINT, code="kafka-acl")
     if not denied:
-        yield CheckResult("ok", about, "Kafka allows all that the relay and projections need")
+        yield CheckResult("ok", about, "the relay and projections have all the ACLs they need")
 
 
 def _tests(
     config: Config, journal: str, tag_topics: Collection[str], existing: Collection[str]
 ) -> Iterator[tuple[Acl, str | None]]:
-    """Yield the ACLs by name, each with its warning; None where the relay cannot do without."""
+    """Yield each ACL to probe with its warning text, or with None if the relay requires it."""
     names = topic_names(config, journal)
     for acl in required_acls(config, [journal], ["relay", "projections"]):
         resource, operation = acl
         missing = f"ACL {operation} on {resource} is missing"
         if resource.type == "cluster":
-            continue  # the check of the brokers uses it
+            continue  # covered by the broker check
         if resource.type == "transactionalId":
             for shard in range(config.relay.shards):
                 yield Acl(Resource(resource.type, f"{resource.name}{shard}"), operation), None

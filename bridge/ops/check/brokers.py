@@ -1,4 +1,4 @@
-"""Are the brokers able to keep the promise?"""
+"""Check that the brokers support exactly-once delivery."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -20,7 +20,7 @@ _MAX_TIMEOUT = "transaction.max.timeout.ms"
 
 
 def check_brokers(topics: KafkaTopics) -> Iterator[CheckResult]:
-    """Version and limits of every broker.
+    """Check the version and transaction settings of every broker.
 
     Raises:
         BridgeError: no broker can be reached, or they refuse the connection.
@@ -46,11 +46,11 @@ def check_brokers(topics: KafkaTopics) -> Iterator[CheckResult]:
 
 
 def broker_problems(broker: str, settings: Mapping[str, str]) -> Iterator[CheckResult]:
-    """What is wrong with one broker.
+    """Yield the problems of one broker.
 
-    The protocol tells no version, but this setting came with 3.6 together with what it switches:
-    brokers that verify a partition's transaction before they accept its records. A managed
-    broker may hide it, so its absence alone proves nothing.
+    Kafka does not report its version. But `transaction.partition.verification.enable` came with
+    3.6, whose brokers verify that a partition is part of the transaction before they accept its
+    records. A managed broker may hide the setting, so its absence alone proves nothing.
     """
     verification = settings.get(_VERIFICATION)
     version = re.match(r"(\d+)\.(\d+)", settings.get(_PROTOCOL_VERSION, ""))

@@ -1,4 +1,4 @@
-"""What the configuration says, and where its topic names meet."""
+"""Offline checks: summarize the configuration and find colliding topic names."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
@@ -15,7 +15,7 @@ ABOUT = "configuration"
 
 
 def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[CheckResult]:
-    """Say what will be used; nothing is connected."""
+    """Yield the effective settings and their problems, without connecting."""
     yield CheckResult("ok", ABOUT, f"app {config.app}, brokers {config.kafka.bootstrap_servers}")
     security = KafkaSecurity(config.kafka.properties)
     yield CheckResult("ok", ABOUT, f"Kafka protocol {security}")
@@ -40,7 +40,7 @@ def _topics(topics: Topics) -> str:
 
 
 def colliding_topics(names: Iterable[str]) -> list[tuple[str, str]]:
-    """Pairs of different topic names that a broker cannot hold at once."""
+    """Return the pairs of topic names that differ only in ``.`` and ``_``."""
     ordered = sorted(set(names), key=lambda name: (collision_key(name), name))
     groups = [list(group) for _, group in groupby(ordered, key=collision_key)]
     return [(group[0], other) for group in groups for other in group[1:]]
@@ -63,9 +63,7 @@ def _check_map(topics: Topics, names: TopicNames) -> Iterator[CheckResult]:
     for topic, tags in _by_topic(mapping).items():
         if len(tags) > 1:
             what = f"tags {', '.join(map(repr, tags))} share topic {topic}"
-            yield CheckResult(
-                "warning", ABOUT, what, "give each a topic of its own, unless meant so"
-            )
+            yield CheckResult("warning", ABOUT, what, "map each to its own topic, unless intended")
     for tag in mapping:
         if names.of_tag(tag) is None:
             what = f"topics.map names tag {tag!r}, which is not relayed"

@@ -1,4 +1,4 @@
-"""What a check says: one line each, errors included, so that one failure hides no other."""
+"""The result of a check. Errors are results too, so that one failure does not hide others."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -23,14 +23,14 @@ Level = Literal["ok", "note", "warning", "error"]
 
 @dataclass(frozen=True)
 class CheckResult:
-    """One thing that was looked at.
+    """One line of `bridge check`.
 
     Attributes:
-        level: ``note``: something that a check cannot find out.
+        level: ``note`` marks something that cannot be checked.
         about: ``configuration``, ``kafka`` or ``journal NAME``.
-        hint: what to do about a warning or an error.
-        unreachable: an error because a server cannot be asked, not because something is wrong.
-        code: the stable code of its error, if it has one.
+        hint: how to fix a warning or an error.
+        unreachable: the error is an outage, not a wrong setting.
+        code: the stable error code, if there is one.
     """
 
     level: Level
@@ -42,18 +42,18 @@ class CheckResult:
 
 
 def result_of_finding(about: str, finding: Finding) -> CheckResult:
-    """A finding of a journal's inspection."""
+    """Convert a finding of a journal's inspection."""
     return CheckResult(finding.severity, about, finding.what, finding.hint)
 
 
 def result_of_error(about: str, error: BridgeError) -> CheckResult:
-    """An error that ended a check."""
+    """Convert an error that aborted a check."""
     unreachable = error.exit_code == UnavailableError.exit_code
     return CheckResult("error", about, error.what, error.hint, unreachable, error.code)
 
 
 def catch_errors(about: str, checks: Iterable[CheckResult]) -> Iterator[CheckResult]:
-    """The checks; an error that they raise becomes the last of them."""
+    """Yield the results; if the checks raise an error, yield it as the last result."""
     try:
         yield from checks
     except BridgeError as e:
@@ -61,7 +61,7 @@ def catch_errors(about: str, checks: Iterable[CheckResult]) -> Iterator[CheckRes
 
 
 def exit_code(checks: Iterable[CheckResult]) -> int:
-    """0 without errors, 4 when a server could not be asked, 3 when something is wrong."""
+    """Return 0 without errors, 4 if all errors are outages, and 3 otherwise."""
     errors = [check for check in checks if check.level == "error"]
     if any(not check.unreachable for check in errors):
         return SetupError.exit_code
@@ -69,7 +69,7 @@ def exit_code(checks: Iterable[CheckResult]) -> int:
 
 
 def checks_json(checks: Iterable[CheckResult]) -> list[dict[str, Any]]:
-    """All checks with stable keys."""
+    """Return the results as JSON objects with stable keys."""
     return [
         {"level": c.level, "about": c.about, "what": c.what, "hint": c.hint, "code": c.code}
         for c in checks
@@ -77,6 +77,6 @@ def checks_json(checks: Iterable[CheckResult]) -> list[dict[str, Any]]:
 
 
 def checks_text(check: CheckResult) -> str:
-    """One check: its level, what was found, and on a line of its own what to do."""
+    """Format a result as a line, with its hint on a second line."""
     hint = "" if check.hint is None else f"\n         → {printable(check.hint)}"
     return f"{check.level:8} {check.about}: {printable(check.what)}{hint}"

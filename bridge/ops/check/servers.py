@@ -1,4 +1,4 @@
-"""The checks that ask the servers. They write nothing and create nothing."""
+"""The read-only checks of `bridge check --connect`."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import closing
@@ -45,19 +45,19 @@ from bridge.ops.status.retained_wal import retained_wal_problems
 __all__ = ["check_servers"]
 
 TAG_ROWS = 100_000
-"""Rows whose tags are looked at: all of a large journal's would take too long."""
+"""Rows sampled for their tags; scanning a large journal would take too long."""
 
 
 def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[CheckResult]:
-    """Brokers, then each journal's database, then its topics.
+    """Check the brokers, then each journal's database and topics.
 
     Args:
-        now_ms: the clock that event times are compared with.
+        now_ms: the current time, which event times are compared with.
     """
     topics = kafka_topics(config)
     brokers = list(catch_errors(broker_checks.ABOUT, broker_checks.check_brokers(topics)))
     yield from brokers
-    # An error has a code if it ended the check: an outage or a refused connection.
+    # An error has a code if it aborted the check: an outage or a refused connection.
     reachable = not any(check.level == "error" and check.code for check in brokers)
     for name in journals:
         about = f"journal {name}"
@@ -82,7 +82,7 @@ def _check_database(config: Config, name: str) -> Iterator[CheckResult]:
 
 
 class _JournalTopics:
-    """The cursor and the topics of one journal, against its database."""
+    """Checks the cursors and topics of a journal against its database."""
 
     def __init__(self, config: Config, name: str, topics: KafkaTopics, now_ms: int) -> None:
         self._config = config
@@ -100,7 +100,7 @@ class _JournalTopics:
             yield from acls
             if any(check.level == "error" for check in acls):
                 return  # the checks below would only fail for the same reason
-            yield from self._check_kept_log(health)
+            yield from self._check_retained_wal(health)
             yield from self._check_internal_topics()
             try:
                 found = read_cursors_or_fail(self._config, self._name, self._topics)
@@ -112,7 +112,7 @@ class _JournalTopics:
             cursor = furthest_behind(one.cursor for one in found)
             yield from self._check_tag_topics(cursor, health, tag_topics)
 
-    def _check_kept_log(self, health: JournalHealth) -> Iterator[CheckResult]:
+    def _check_retained_wal(self, health: JournalHealth) -> Iterator[CheckResult]:
         kept, limit = health.kept_log(), self._config.journals[self._name].kept_log_max_bytes
         for what, hint in retained_wal_problems(self._name, kept, limit) if kept else ():
             yield CheckResult("warning", self._about, what, hint)
@@ -135,7 +135,7 @@ class _JournalTopics:
                 yield from self._check_policy(topic, shards, COMPACTED_TOPIC_CONFIG)
         if dead_letters in found:
             yield from check_dead_letter_topic(self._about, *found[dead_letters])
-        else:  # it is created as tag topics are
+        else:  # it is created with the settings of tag topics
             partitions = self._config.topics.partitions
             yield from self._check_policy(dead_letters, partitions, TAG_TOPIC_CONFIG)
 
@@ -152,12 +152,12 @@ class _JournalTopics:
     ) -> Iterator[CheckResult]:
         if not found:
             start = self._config.journals[self._name].start
-            yield CheckResult("ok", self._about, f"no cursor: the relay will begin at: {start}")
+            yield CheckResult("ok", self._about, f"no cursor: the relay will start at: {start}")
             return
         shards = self._config.relay.shards
         if any(one.cursor.shards != shards for one in found):
             what = f"it has {found[0].cursor.shards} shards, the configuration says {shards}"
-            hint = "set relay.shards to that, or change it by `bridge cursors reshard`"
+            hint = "set relay.shards to that, or change it with `bridge cursors reshard`"
             yield CheckResult("error", self._about, what, hint)
         problems = (
             identity_mismatch(self._config, self._name, health, one.cursor) for one in found
@@ -166,7 +166,7 @@ class _JournalTopics:
         if problem is not None:
             yield CheckResult("error", self._about, problem, REANCHOR)
             return
-        yield CheckResult("ok", self._about, "the database is the one that the cursor names")
+        yield CheckResult("ok", self._about, "the database matches the cursor")
         if refusal := id_reuse_problem(self._config, self._name, health, found[0].cursor):
             yield result_of_error(self._about, refusal)
 
@@ -193,7 +193,7 @@ class _JournalTopics:
         for topic, settings in (found[name] for name in sorted(found.keys() - internal)):
             if problem := uneven_partitions(topic, self._config.relay.shards):
                 yield CheckResult(
-                    "error", self._about, problem, "recreate it with other partitions"
+                    "error", self._about, problem, "recreate it with another partition count"
                 )
             yield from check_tag_topic(self._about, topic, settings, waiting, self._now_ms)
 
@@ -211,5 +211,5 @@ class _JournalTopics:
                 )
         if len(wanted) > limit:
             what = f"its tags need {len(wanted)} topics, topics.max_topics is {limit}"
-            hint = "raise topics.max_topics, or choose tags by topics.include and topics.exclude"
+            hint = "raise topics.max_topics, or select tags with topics.include and topics.exclude"
             yield CheckResult("error", self._about, what, hint)

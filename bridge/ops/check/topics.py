@@ -1,4 +1,4 @@
-"""Topics that exist already: will they take and keep what the relay sends?"""
+"""Check that existing topics will accept and retain the relay's records."""
 
 from collections.abc import Iterator, Mapping
 
@@ -20,16 +20,16 @@ __all__ = [
 _DEFAULT_MESSAGE_BYTES = 1_048_588
 _DAY_MS = 86_400_000
 _FAR_MS = 100 * 365 * _DAY_MS
-"""A limit beyond this is as good as none."""
+"""A longer limit counts as unlimited."""
 
 
 def check_compacted_topic(
     about: str, kind: str, facts: TopicFacts, settings: Mapping[str, str], partitions: int
 ) -> Iterator[CheckResult]:
-    """A compacted topic as the relay would have made it.
+    """Check the cleanup policy and partition count of a compacted internal topic.
 
     Args:
-        kind: what each of its records tells: ``cursor`` or ``parked entity``.
+        kind: the content of its records, such as ``cursor`` or ``parked entity``.
     """
     policy = settings.get("cleanup.policy", "unknown")
     if policy != "compact":
@@ -46,10 +46,10 @@ def check_compacted_topic(
 def check_dead_letter_topic(
     about: str, facts: TopicFacts, settings: Mapping[str, str]
 ) -> Iterator[CheckResult]:
-    """The topic of dead letters; the journal keeps the events, so nothing is lost with a letter."""
+    """Check the dead-letter topic. It only warns, because the journal keeps the events."""
     topic, policy = f"dead-letter topic {facts.name}", settings.get("cleanup.policy", "unknown")
     if policy != "delete":
-        what = f"{topic} has cleanup.policy={policy}: only an entity's last letter would be kept"
+        what = f"{topic} has cleanup.policy={policy}: it keeps one dead letter per entity"
         yield CheckResult("warning", about, what, "set cleanup.policy=delete")
     elif facts.retention_ms >= 0:
         what = f"{topic} has retention.ms={facts.retention_ms}: `bridge dlq show` may find nothing"
@@ -61,7 +61,7 @@ def check_dead_letter_topic(
 def check_known_topics(
     about: str, stored: tuple[TopicIdentity, ...], found: Mapping[str, TopicFacts]
 ) -> Iterator[CheckResult]:
-    """The topics that the cursor knows are still the same."""
+    """Check that the topics named in the cursor were not deleted, recreated or repartitioned."""
     for topic in stored:
         try:
             require_same_topic(topic, found.get(topic.name))
@@ -72,10 +72,10 @@ def check_known_topics(
 def check_tag_topic(
     about: str, facts: TopicFacts, settings: Mapping[str, str], waiting: Lag | None, now_ms: int
 ) -> Iterator[CheckResult]:
-    """A tag topic that may have been made by somebody else.
+    """Check the settings of a tag topic, which bridge may not have created.
 
     Args:
-        waiting: the rows that are to be published; None when that is not known.
+        waiting: the unpublished rows; None if unknown.
     """
     findings = list(_findings(about, facts, settings, waiting, now_ms))
     yield from findings
@@ -95,9 +95,11 @@ def _findings(
         what = f"{topic} has max.message.bytes={facts.max_message_bytes}"
         yield CheckResult("warning", about, what, "a larger event cannot be published")
     if settings.get("retention.bytes", "-1") != "-1":
-        what = f"{topic} has retention.bytes={settings['retention.bytes']}: events get lost by size"
+        what = (
+            f"{topic} has retention.bytes={settings['retention.bytes']}: old events will be deleted"
+        )
         yield CheckResult(
-            "warning", about, what, "set retention.bytes=-1 if it is to be rebuilt from"
+            "warning", about, what, "set retention.bytes=-1 if projections rebuild from it"
         )
     yield from _times(about, facts, waiting, now_ms)
 
@@ -105,11 +107,11 @@ def _findings(
 def _times(
     about: str, facts: TopicFacts, waiting: Lag | None, now_ms: int
 ) -> Iterator[CheckResult]:
-    """Limits on record times, which are the events' own."""
+    """Check the topic's timestamp limits. Records carry the event time, not the publish time."""
     bounds = (waiting.oldest_ms, waiting.newest_ms) if waiting else ()
     refusals = [r for ms in bounds if ms is not None and (r := facts.refusal(ms, now_ms))]
     for refusal in refusals:
-        what = f"topic {facts.name}: an event waits that it cannot take, {refusal}"
+        what = f"topic {facts.name}: it would reject an unpublished event, {refusal}"
         yield CheckResult("error", about, what, "raise the topic's limit")
     if refusals or facts.append_time:
         return
@@ -125,7 +127,7 @@ def _times(
 
 
 _UNLIMITED = {
-    "retention.ms": "set it to -1 if the topic is to be rebuilt from",
+    "retention.ms": "set it to -1 if projections rebuild from the topic",
     "message.timestamp.before.max.ms": "set it to its maximum, 9223372036854775807",
     "message.timestamp.after.max.ms": "set it to its maximum, 9223372036854775807",
 }

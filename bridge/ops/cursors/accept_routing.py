@@ -1,4 +1,4 @@
-"""Accept a changed routing: write it into the cursors of a journal."""
+"""`bridge cursors accept-routing`: write a changed routing into a journal's cursors."""
 
 from dataclasses import replace
 
@@ -16,11 +16,11 @@ __all__ = ["RoutingUpdater"]
 
 
 class RoutingUpdater:
-    """Compares the configured routing of a journal with that of its cursors.
+    """Compares the configured routing of a journal with the routing stored in its cursors.
 
     Attributes:
-        routing_changes: the changes that relays refuse.
-        dropped: topics of an earlier routing that have been deleted; cursors stop naming them.
+        moves: the differences, which relays refuse to start with.
+        dropped: deleted topics of an earlier routing, which are removed from the cursors.
 
     Raises:
         BridgeError: the brokers cannot be read.
@@ -39,7 +39,7 @@ class RoutingUpdater:
         self.dropped = self._deleted_old_topics()
 
     def run(self) -> None:
-        """Commit every shard's cursor with the configured routing; it can be run again.
+        """Commit every shard's cursor with the configured routing. Idempotent.
 
         Raises:
             FencedError: relays are running.
@@ -51,7 +51,7 @@ class RoutingUpdater:
     def _accepted(self, cursor: Cursor | None) -> Cursor:
         if cursor is None:
             raise OperatorError(
-                f"journal {self._journal}: a cursor has vanished meanwhile",
+                f"journal {self._journal}: a cursor was deleted while this command ran",
                 "run this again",
                 code="command-refused",
             )

@@ -1,4 +1,4 @@
-"""A cursor committed by a command, in place of the shard's relay."""
+"""Commit a shard's cursor from a command, fencing the shard's relay."""
 
 from collections.abc import Callable, Sequence
 
@@ -16,7 +16,7 @@ from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
 __all__ = ["CursorUpdate", "commit_fenced"]
 
 CursorUpdate = Callable[[Cursor | None], Cursor]
-"""The last committed cursor → the next one."""
+"""Maps the last committed cursor to the next one."""
 
 
 def commit_fenced(
@@ -27,10 +27,10 @@ def commit_fenced(
     change: CursorUpdate,
     records: Sequence[OutboundRecord] = (),
 ) -> None:
-    """Fence the shard; then commit its cursor as changed, and records with it.
+    """Fence the shard's producer, then commit the updated cursor and `records` atomically.
 
     Raises:
-        BridgeError: it is not known whether it was committed.
+        BridgeError: the outcome of the commit is unknown.
     """
     publisher = publisher_of(config, journal, shard, brokers)
     try:

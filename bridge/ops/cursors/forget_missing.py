@@ -1,4 +1,4 @@
-"""Giving up missing ids at an operator's word, where no database tells who may hold them."""
+"""`bridge cursors forget-missing`: expire gaps if the database hides its open transactions."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -19,13 +19,13 @@ __all__ = ["MissingIdExpirer"]
 
 
 class MissingIdExpirer:
-    """Forgets the ids that are missing in one journal, for all of its shards.
+    """Removes the missing ids from the cursors of all shards of a journal.
 
     Attributes:
-        missing: how many ids, by shard.
+        missing: the number of missing ids, by shard.
 
     Raises:
-        OperatorError: the journal is not read by its ids, or no relay has begun.
+        OperatorError: the journal does not use ordering `gaps`, or has no cursor yet.
     """
 
     def __init__(self, config: Config, journal: str) -> None:
@@ -38,17 +38,17 @@ class MissingIdExpirer:
         }
 
     def run(self) -> None:
-        """Commit cursors without missing ids; relays have to be stopped.
+        """Commit the cursors without their missing ids.
 
         Raises:
             FencedError: relays are running.
-            OperatorError: rows wait that no relay has published: they may have these ids.
+            OperatorError: the journal has unpublished rows, which may have these ids.
         """
         require_no_running_relays(self._config, self._journal, self._brokers)
         for shard in self.missing:
             seen = self._cursor(shard)
-            self._require_nothing_waits(seen)
-            change = partial(self._forgotten, seen=seen)
+            self._require_caught_up(seen)
+            change = partial(self._without_missing, seen=seen)
             commit_fenced(self._config, self._journal, shard, self._brokers, change)
 
     def _cursor(self, shard: int) -> Cursor | None:
@@ -57,13 +57,13 @@ class MissingIdExpirer:
     def _position(self, cursor: Cursor | None) -> GapsPosition:
         if cursor is None or not isinstance(cursor.position, GapsPosition):
             raise OperatorError(
-                f"journal {self._journal}: its cursor tells of no missing ids",
-                "only journals with ordering gaps have some, once a relay has published from them",
+                f"journal {self._journal}: its cursor does not track missing ids",
+                "this command needs a journal with ordering gaps that a relay has published from",
                 code="command-refused",
             )
         return cursor.position
 
-    def _require_nothing_waits(self, cursor: Cursor | None) -> None:
+    def _require_caught_up(self, cursor: Cursor | None) -> None:
         position = self._position(cursor)
         journal = open_journal(
             self._config, self._journal, PageLimits(1, 1), cursor.shard if cursor else 0
@@ -75,15 +75,15 @@ class MissingIdExpirer:
             journal.close()
         if waits:
             raise OperatorError(
-                f"journal {self._journal}: rows wait to be published, perhaps with these ids",
+                f"journal {self._journal}: there are unpublished rows, which may have these ids",
                 "keep the writers stopped, run `bridge relay --until-caught-up`, then this again",
                 code="command-refused",
             )
 
-    def _forgotten(self, found: Cursor | None, seen: Cursor | None) -> Cursor:
+    def _without_missing(self, found: Cursor | None, seen: Cursor | None) -> Cursor:
         if found is None or found != seen:
             raise OperatorError(
-                f"journal {self._journal}: its cursor has changed meanwhile",
+                f"journal {self._journal}: its cursor changed while this command ran",
                 "run this again",
                 code="command-refused",
             )

@@ -1,4 +1,4 @@
-"""Carries out a change of the number of shards; see `bridge.core.relay.resharding`."""
+"""`bridge cursors reshard`: execute a plan of `bridge.core.relay.resharding`."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -38,16 +38,16 @@ _log = structlog.get_logger("bridge.relay")
 
 
 class Resharder:
-    """Gives a journal another number of shards.
+    """Changes the number of shards of a journal.
 
     Args:
-        shards: how many there are to be.
+        shards: the new number.
 
     Attributes:
-        plan: what is left to do.
+        plan: the remaining work.
 
     Raises:
-        OperatorError: no relay has begun, or another change is not finished.
+        OperatorError: there is no cursor yet, or another change is unfinished.
         BridgeError: the brokers cannot be reached.
     """
 
@@ -62,11 +62,11 @@ class Resharder:
         self.plan = self._read_plan()
 
     def run(self) -> None:
-        """Do what is left to do; all relays have to be stopped.
+        """Execute the remaining steps.
 
         Raises:
             FencedError: relays are running.
-            BridgeError: it could not be finished; when it is run again, it goes on from there.
+            BridgeError: a step failed; running it again resumes there.
         """
         require_no_running_relays(self._config, self._journal, self._brokers)
         self._require_even_topics()
@@ -74,22 +74,20 @@ class Resharder:
             require_same_routing(cursor, routing_of(self._config, self._journal))
         if self.plan.is_done:
             return
-        place = self._aligned_place() if self.plan.finished else self._align()
+        position = self._aligned_position() if self.plan.finished else self._align()
         for topic in (self._cursor_topic, self._parked_topic):
             if self._partitions(topic) < self._shards:
                 self._brokers.topics.grow(topic, self._shards)
-        self._move(place)
-        self._finish(place)
+        self._move(position)
+        self._finish(position)
         self.plan = self._read_plan()
-
-    # --- step by step ----------------------------------------------------------------------
 
     def _align(self) -> Position:
         for shard in sorted(self.plan.old.keys() - self.plan.marked):
             self._commit(shard, self._marked)
         self.plan = self._read_plan()
-        place, before = alignment_position(self.plan.old.values()), self.plan.change.before
-        maker = KafkaShardFactory(
+        position, before = alignment_position(self.plan.old.values()), self.plan.change.before
+        factory = KafkaShardFactory(
             self._config,
             self._journal,
             self._owner,
@@ -97,59 +95,56 @@ class Resharder:
             before,
             ThreadRuntime(),
             until_caught_up=True,
-            step=ReshardingStep(self.plan.change, place),
+            step=ReshardingStep(self.plan.change, position),
         )
-        maker.prepare()
+        factory.prepare()
         for shard in range(before):
-            _log.info("aligning", shard=shard, until=str(place))
-            maker.driver(shard).run()
-            self._commit(shard, lambda cursor: replace(self._marked(cursor), position=place))
+            _log.info("aligning", shard=shard, until=str(position))
+            factory.driver(shard).run()
+            self._commit(shard, lambda cursor: replace(self._marked(cursor), position=position))
         self.plan = self._read_plan()
-        return place
+        return position
 
-    def _aligned_place(self) -> Position:
-        """Where all old shards stand: one is finished, so they were aligned."""
+    def _aligned_position(self) -> Position:
+        """Return the old shards' common position. They were aligned, since a shard has finished."""
         return next(c.position for n, c in self.plan.old.items() if n in self.plan.marked)
 
-    def _move(self, place: Position) -> None:
+    def _move(self, position: Position) -> None:
         template, topics = next(iter(self.plan.old.values())), merged_topics(self.plan)
         ledgers = self._ledgers()
         for shard in self.plan.unfinished:
             others = [ledger for number, ledger in ledgers.items() if number != shard]
             own = self.plan.old.get(shard, replace(template, shard=shard, rows=0))
-            cursor = self._marked(replace(own, position=place, topics=topics))
+            cursor = self._marked(replace(own, position=position, topics=topics))
             records = list(copies_for_shard(self._parked_topic, shard, self._shards, others))
             self._commit(shard, _becomes(cursor), records)
         self.plan = self._read_plan()
 
-    def _finish(self, place: Position) -> None:
+    def _finish(self, position: Position) -> None:
         ledgers = self._ledgers()
-        # Old shards last, number 0 the very last: whoever goes on needs one of them.
+        # Old shards last, and shard 0 the very last: a resumed run needs one of their cursors.
         for shard in sorted(self.plan.unfinished, reverse=True):
-            cursor = final_cursor(self.plan, shard, place, self._identity(shard), self._owner)
+            cursor = final_cursor(self.plan, shard, position, self._identity(shard), self._owner)
             ledger = ledgers.get(shard, ParkedLedger())
             records = list(tombstones_for_moved(self._parked_topic, shard, self._shards, ledger))
             self._commit(shard, partial(self._final, cursor), records)
             _log.info("resharded", shard=shard, shards=self._shards)
 
-    # --- parts -----------------------------------------------------------------------------
-
     def _marked(self, cursor: Cursor | None) -> Cursor:
         if cursor is None:
-            raise self._changed_meanwhile()
-        # The topic of parked entities may get partitions: relays note it anew when they use it.
+            raise self._concurrent_change()
+        # The parked topic may gain partitions; relays record it again when they next use it.
         topics = tuple(topic for topic in cursor.topics if topic.name != self._parked_topic)
         return replace(cursor, owner=self._owner, topics=topics, resharding=self.plan.change)
 
     def _final(self, final: Cursor, found: Cursor | None) -> Cursor:
         if found is None or found.resharding != self.plan.change:
-            raise self._changed_meanwhile()
+            raise self._concurrent_change()
         return final
 
     def _commit(
         self, shard: int, change: CursorUpdate, records: Sequence[OutboundRecord] = ()
     ) -> None:
-        """Fence the shard; then commit its cursor as changed, and records with it."""
         commit_fenced(self._config, self._journal, shard, self._brokers, change, records)
 
     def _read_plan(self) -> ReshardPlan:
@@ -157,7 +152,7 @@ class Resharder:
         cursors = [cursor for store in stores if (cursor := store.latest()) is not None]
         if not cursors:
             raise OperatorError(
-                f"journal {self._journal}: no relay has begun, there is nothing to change",
+                f"journal {self._journal}: no relay has committed yet; nothing to reshard",
                 f"set relay.shards={self._shards}; if topic {self._cursor_topic} is there, delete "
                 "it first",
                 code="command-refused",
@@ -168,7 +163,7 @@ class Resharder:
         return cursor_store(self._config, self._journal, shard, self._brokers.settings)
 
     def _ledgers(self) -> dict[int, ParkedLedger]:
-        """What is parked, by partition."""
+        """Return the parked state by partition."""
         shards = range(self._partitions(self._parked_topic))
         stores = (parked_store(self._config, self._journal, shard) for shard in shards)
         return dict(enumerate(store.read() for store in stores))
@@ -178,7 +173,7 @@ class Resharder:
         return 0 if facts is None else facts.partitions
 
     def _identity(self, shard: int) -> JournalIdentity:
-        """With a witness of the shard's own."""
+        """Return the database identity with this shard's witness."""
         journal = open_journal(self._config, self._journal, PageLimits(1, 1), shard, claims=False)
         try:
             return journal.attach(None).identity
@@ -198,10 +193,10 @@ class Resharder:
                     code="topic-settings",
                 )
 
-    def _changed_meanwhile(self) -> OperatorError:
+    def _concurrent_change(self) -> OperatorError:
         return OperatorError(
-            f"journal {self._journal}: its cursors have changed meanwhile",
-            "see whether somebody else runs this command or a relay; then run it again",
+            f"journal {self._journal}: its cursors changed while this command ran",
+            "make sure that no relay and no other command is running, then run it again",
             code="command-refused",
         )
 

@@ -1,4 +1,4 @@
-"""The last committed cursors of a journal: whether they hold, and how they are shown."""
+"""Read, validate and format the last committed cursors of a journal."""
 
 from collections.abc import Iterator
 from dataclasses import asdict, replace
@@ -25,11 +25,11 @@ __all__ = [
 
 
 def read_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[CommittedCursor]:
-    """The last committed cursor of each shard that has ever committed one.
+    """Return the last committed cursor of each shard that has one.
 
     Raises:
-        UnavailableError: the brokers cannot be asked.
-        OperatorError: there were cursors, but none is left, or it cannot be read.
+        UnavailableError: the brokers cannot be reached.
+        OperatorError: a cursor was deleted or cannot be decoded.
     """
     name = cursor_topic_name(config.app, journal)
     facts = topics.facts([name]).get(name)
@@ -41,17 +41,17 @@ def read_cursors(config: Config, journal: str, topics: KafkaTopics) -> list[Comm
 def read_cursors_or_fail(
     config: Config, journal: str, topics: KafkaTopics
 ) -> list[CommittedCursor]:
-    """As `read_cursors`; there are none only while nothing is published.
+    """Return the cursors, and require that they exist once anything is published.
 
     Raises:
-        OperatorError: topics of the journal hold records, and no cursor says which.
+        OperatorError: the journal's topics hold records, but there is no cursor.
     """
     found = read_cursors(config, journal, topics)
     try:
         if not found:
             require_empty_topics(topics, topic_names(config, journal), f"{config.app}--")
     except OperatorError:
-        found = read_cursors(config, journal, topics)  # the first relay may have begun since
+        found = read_cursors(config, journal, topics)  # the first relay may have just started
         if not found:
             raise
     return found
@@ -60,23 +60,23 @@ def read_cursors_or_fail(
 def identity_mismatch(
     config: Config, journal: str, health: JournalHealth, cursor: Cursor
 ) -> str | None:
-    """Why the database is not the one of a cursor's shard; None when it is."""
+    """Return why the database does not match the cursor, or None if it does."""
     if health.identity_problem(cursor.identity) is None:
         return None
-    # The database keeps two witnesses: a relay at work may have renewed both since it was read.
+    # The database keeps two witnesses; a running relay may have replaced both by now.
     latest = cursor_store(config, journal, cursor.shard).latest() or cursor
     return health.identity_problem(latest.identity)
 
 
 def slowest_cursor(found: list[CommittedCursor]) -> CommittedCursor | None:
-    """Of several shards the one furthest behind, knowing the topics of all."""
+    """Return the cursor that lags most, with the topics of all shards."""
     cursor = furthest_behind(one.cursor for one in found)
     by_shard = {one.cursor.shard: one for one in found}
     return replace(by_shard[cursor.shard], cursor=cursor) if cursor else None
 
 
 def cursor_json(found: CommittedCursor) -> dict[str, Any]:
-    """A cursor and its record, without the digests; positions as text."""
+    """Return a cursor as JSON, without its digests and with positions as strings."""
     cursor, identity = found.cursor, found.cursor.identity
     return {
         "offset": found.offset,
@@ -112,18 +112,18 @@ def _routing_json(routing: Routing) -> dict[str, Any]:
 
 
 def cursor_lines(found: CommittedCursor) -> Iterator[tuple[str, str]]:
-    """Label and value of each part of a cursor."""
+    """Yield a (label, value) pair for each part of a cursor."""
     cursor, identity = found.cursor, found.cursor.identity
     yield "position", str(cursor.position)
     yield "origin", str(cursor.origin)
-    yield "rows", f"{cursor.rows} taken from the journal since the origin"
-    yield "committed", f"{_moment(cursor.committed_at_ms)}, offset {found.offset}"
+    yield "rows", f"{cursor.rows} read from the journal since the origin"
+    yield "committed", f"{_iso_time(cursor.committed_at_ms)}, offset {found.offset}"
     yield "owner", cursor.owner
     yield "database", f"system {identity.system}, timeline {identity.timeline}"
     for topic in cursor.topics:
         yield "topic", f"{topic.name} (id {topic.topic_id}, {topic.partitions} partitions)"
 
 
-def _moment(at_ms: int) -> str:
+def _iso_time(at_ms: int) -> str:
     moment = datetime.fromtimestamp(at_ms / 1000, UTC)
     return moment.isoformat(timespec="milliseconds")

@@ -1,4 +1,4 @@
-"""What is parked of a journal, for people and as JSON."""
+"""Read and format a journal's parked entities and dead letters."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -28,11 +28,11 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class ParkedSummary:
-    """How much is parked.
+    """Totals of a journal's parked events.
 
     Attributes:
-        oldest_ms: when the entity that waits longest was parked; None when none waits.
-        requested: entities whose release is asked for and not answered.
+        oldest_ms: when the oldest entity was parked; None if nothing is parked.
+        requested: entities with a pending release request.
     """
 
     entities: int
@@ -42,7 +42,7 @@ class ParkedSummary:
 
 
 def summary_of(ledger: ParkedLedger) -> ParkedSummary:
-    """The ledger in numbers."""
+    """Return the totals of a ledger."""
     entities = ledger.entities.values()
     return ParkedSummary(
         entities=len(entities),
@@ -55,9 +55,10 @@ def summary_of(ledger: ParkedLedger) -> ParkedSummary:
 def dead_letters(
     config: Config, journal: str, entity: ParkedEntity
 ) -> Iterator[tuple[int, TailedRecord]]:
-    """The dead letters of the events that wait, by number; topic-less events have none.
+    """Yield the sequence number and dead letter of each parked event of an entity.
 
-    Reads the entity's partition of the dead-letter topic, which may take a while.
+    Events without a topic have no dead letter. This scans the entity's partition of the dead-letter
+    topic, which may take a while.
     """
     name = dead_letter_topic_name(config.app, journal)
     facts = kafka_topics(config).facts([name]).get(name)
@@ -72,7 +73,7 @@ def dead_letters(
 
 
 def parked_json(ledger: ParkedLedger) -> dict[str, Any]:
-    """The whole ledger with stable keys."""
+    """Return the ledger as JSON with stable keys."""
     return {
         "parked": [
             {
@@ -101,15 +102,15 @@ def parked_json(ledger: ParkedLedger) -> dict[str, Any]:
 
 
 def parked_text(journal: str, ledger: ParkedLedger, now_ms: int) -> str:
-    """The ledger, one entity a line."""
+    """Format the ledger for the terminal."""
     summary = summary_of(ledger)
     lines = [f"journal {journal}: {summary.entities} entities parked, {summary.events} events wait"]
     for entity in _oldest_first(ledger):
-        asked = ", release asked for" if entity.persistence_id in ledger.requests else ""
+        requested = ", release requested" if entity.persistence_id in ledger.requests else ""
         since = age((now_ms - entity.parked_at_ms) / 1000)
         lines.append(
-            f"  {printable(entity.persistence_id)!r}: {entity.count} events from number "
-            f"{entity.first}, parked {since} ago{asked}"
+            f"  {printable(entity.persistence_id)!r}: {entity.count} events from sequence number "
+            f"{entity.first}, parked {since} ago{requested}"
         )
         lines.append(f"    {printable(entity.reason)}")
     for (pid, number), request in ledger.discarded.items():
@@ -123,8 +124,8 @@ def parked_text(journal: str, ledger: ParkedLedger, now_ms: int) -> str:
 
 
 def dead_letter_text(number: int, record: TailedRecord, *, payload: bool) -> str:
-    """A dead letter: what it is, why it waits, and its payload if asked for."""
-    shown = {name: printable(value) for name, value in _about(record)}
+    """Format a dead letter: reason, headers and, if requested, payload."""
+    shown = {name: printable(value) for name, value in _shown_headers(record)}
     lines = [f"{number}: {shown.pop(REASON_HEADER, '')}"]
     lines += [f"  {name}: {value}" for name, value in shown.items()]
     if payload:
@@ -133,8 +134,8 @@ def dead_letter_text(number: int, record: TailedRecord, *, payload: bool) -> str
 
 
 def dead_letter_json(number: int, record: TailedRecord, *, payload: bool) -> dict[str, Any]:
-    """The same with stable keys."""
-    headers = dict(_about(record))
+    """Return a dead letter as JSON with stable keys."""
+    headers = dict(_shown_headers(record))
     found = {
         "sequence_nr": number,
         "reason": headers.pop(REASON_HEADER, None),
@@ -148,7 +149,7 @@ def dead_letter_json(number: int, record: TailedRecord, *, payload: bool) -> dic
 
 
 def printable_id(persistence_id: str) -> str:
-    """An id as text that any terminal and any JSON can hold."""
+    """Escape lone surrogates, so that the id can be printed and written as JSON."""
     return persistence_id.encode("utf-8", "backslashreplace").decode()
 
 
@@ -156,7 +157,7 @@ def _oldest_first(ledger: ParkedLedger) -> list[ParkedEntity]:
     return sorted(ledger.entities.values(), key=lambda entity: entity.parked_at_ms)
 
 
-def _about(record: TailedRecord) -> Iterator[tuple[str, str]]:
+def _shown_headers(record: TailedRecord) -> Iterator[tuple[str, str]]:
     for name, value in record.headers.items():
         if name not in ("ce_specversion", "ce_subject", "ce_partitionkey"):
             yield name, value.decode(errors="backslashreplace")

@@ -1,4 +1,4 @@
-"""Asking the relay to release what is parked, and waiting for its answer."""
+"""Request the release of parked entities and wait for the relay's response."""
 
 import getpass
 import os
@@ -15,66 +15,63 @@ from bridge.errors import ConfigError
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import kafka_settings, kafka_topics, parked_store, read_parked
 from bridge.kafka.state.parked import request_release
+from bridge.retry import attempts
 
 __all__ = ["ReleaseResults", "ReleaseTargets", "find_parked", "release"]
 
 _PAUSE_S = 0.25
 
 ReleaseTargets = Mapping[str, int | None]
-"""Persistence id → number of the event to be discarded first; None: none."""
+"""Persistence id → sequence number of the event to discard first, or None."""
 
 ReleaseResults = Mapping[str, str | None]
-"""Persistence id → why it is still parked; None: it is released."""
+"""Persistence id → why it is still parked, or None if it was released."""
 
 
 def find_parked(config: Config, journal: str, persistence_id: str) -> ParkedEntity:
-    """The parked entity of this id.
+    """Return the parked entity with this id.
 
     Raises:
-        ConfigError: nothing of it waits.
+        ConfigError: the entity is not parked.
     """
     ledger = read_parked(config, journal, kafka_topics(config))
     entity = ledger.entities.get(persistence_id)
     if entity is None:
         raise ConfigError(
-            f"journal {journal}: nothing of {persistence_id!r} is parked", "see `bridge dlq list`"
+            f"journal {journal}: entity {persistence_id!r} is not parked", "see `bridge dlq list`"
         )
     return entity
 
 
 def release(
-    config: Config, journal: str, asked: ReleaseTargets, note: str, wait_s: float
+    config: Config, journal: str, targets: ReleaseTargets, note: str, wait_s: float
 ) -> ReleaseResults:
-    """Ask for the release of entities, and wait for the relay's answers.
+    """Request the release of entities, and wait up to `wait_s` for the results.
 
     Raises:
         BridgeError: the brokers cannot be reached.
     """
     topic = parked_topic_name(config.app, journal)
-    requests = {pid: _request(pid, discard, note) for pid, discard in asked.items()}
+    requests = {pid: _request(pid, discard, note) for pid, discard in targets.items()}
     shards = config.relay.shards
     by_shard: dict[int, list[ReleaseRequest]] = {}
     for pid, request in requests.items():
         by_shard.setdefault(Shard.of(pid, shards), []).append(request)
-    for shard, asked_of in by_shard.items():
-        request_release(kafka_settings(config), topic, shard, asked_of)
+    for shard, shard_requests in by_shard.items():
+        request_release(kafka_settings(config), topic, shard, shard_requests)
     stores = [parked_store(config, journal, shard) for shard in by_shard]
-    deadline = time.monotonic() + wait_s
-    while True:
+    for _ in attempts(wait_s, _PAUSE_S):
         ledger = ParkedLedger()
         for store in stores:
             ledger.add(store.follow())
-        waiting = _unanswered(requests.values(), ledger.requests)
-        if not waiting or time.monotonic() >= deadline:
+        waiting = _pending(requests.values(), ledger.requests)
+        if not waiting:
             break
-        time.sleep(_PAUSE_S)
-    late = "no relay has answered yet: the request stays, the next relay that runs performs it"
+    late = "no relay has responded yet; the request stays pending until a relay runs"
     return {pid: late if pid in waiting else _reason(ledger.entities.get(pid)) for pid in requests}
 
 
-def _unanswered(
-    requests: Iterable[ReleaseRequest], open_: Mapping[str, ReleaseRequest]
-) -> set[str]:
+def _pending(requests: Iterable[ReleaseRequest], open_: Mapping[str, ReleaseRequest]) -> set[str]:
     return {
         request.persistence_id
         for request in requests
@@ -101,5 +98,5 @@ def _request(persistence_id: str, discard: int | None, note: str) -> ReleaseRequ
 def _user() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, OSError):  # a user without a name, as containers have it
+    except (KeyError, OSError):  # in a container, the uid may have no name
         return f"uid {os.getuid()}"

@@ -1,5 +1,5 @@
-"""Going on with a journal whose database is not the one of its cursors any more.
+"""`bridge cursors reanchor`: resume a journal whose database no longer matches its cursors.
 
-Transaction ids and numbers of a restored database say nothing about what was published. What does
-is the topics themselves: an event has to be published if its topics lack its record.
+After a restore, transaction ids and row ids do not show which events were published. Only the
+topics do: an event must be published if its topics lack its record.
 """

@@ -1,4 +1,4 @@
-"""A journal as it is now, compared with its topics."""
+"""Compare a restored journal with its topics."""
 
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -28,16 +28,16 @@ __all__ = ["TopicDiff", "all_rows"]
 _log = structlog.get_logger("bridge.relay")
 
 STALL_PAUSE_S = 0.1
-"""How often it is looked whether a journal that stalls can be read on."""
+"""Poll interval while the journal is stalled."""
 
 
 def all_rows(
     journal: JournalReader, position: Position, pause: Callable[[], None]
 ) -> Iterator[JournalRow]:
-    """Everything behind a position, until the journal is drained.
+    """Yield all rows after `position`, until the journal is drained.
 
     Args:
-        pause: waits a moment, whenever rows wait for somebody else's transaction.
+        pause: called whenever rows wait for another session's transaction.
     """
     stalled: str | None = None
     while True:
@@ -54,21 +54,20 @@ def all_rows(
 
 
 class TopicDiff:
-    """Everything that is in the topics, and what the journal says to it.
+    """Indexes all records of the topics and compares the journal with them.
 
     Args:
-        beginning: where the events begin that are meant for the topics.
-        by_number: events of one number are the same, whatever they say.
-        report: gets each difference as a line of JSON.
+        start: the position from which events belong in the topics.
+        by_number: match events by sequence number alone, ignoring their content.
+        report: receives each difference as a line of JSON.
 
     Attributes:
         findings: the differences.
-        sieve: lets through what the topics lack.
+        row_filter: passes the records that the topics lack.
 
     Raises:
-        BridgeError: database or brokers cannot be read.
-        OperatorError: topics do not hold their first records any more, or the database may be from
-            before the beginning.
+        BridgeError: the database or the brokers cannot be read.
+        OperatorError: a topic has lost its first records, or the database may predate `start`.
     """
 
     def __init__(
@@ -76,7 +75,7 @@ class TopicDiff:
         config: Config,
         journal: str,
         brokers: Brokers,
-        beginning: StartPoint,
+        start: StartPoint,
         *,
         by_number: bool,
         report: TextIO | None,
@@ -84,31 +83,31 @@ class TopicDiff:
         self._config = config
         self._journal = journal
         self._brokers = brokers
-        self._spans = self._whole_spans()
+        self._spans = self._complete_ranges()
         _log.info("reading_topics", records=sum(end for _, end in self._spans.values()))
         records = read_records(brokers.settings, self._spans, contents=not by_number)
         self._index = TopicIndex(records)
         ledger = read_parked(config, journal, brokers.topics, brokers.settings)
         names = topic_names(config, journal)
-        self.sieve = MissingRecordFilter(self._index, names, ledger, by_number=by_number)
+        self.row_filter = MissingRecordFilter(self._index, names, ledger, by_number=by_number)
         self.findings = DiffReport(report)
         try:
-            self._read_from(beginning)
+            self._read_from(start)
             self._find_lost()
         except BaseException:
             self.close()
             raise
 
     def is_current(self) -> bool:
-        """Whether nothing was written to the topics since."""
-        return self._whole_spans() == self._spans
+        """Return whether nothing was written to the topics since the comparison."""
+        return self._complete_ranges() == self._spans
 
     def close(self) -> None:
-        """Remove what was spilled to disk."""
+        """Delete the temporary index."""
         self._index.close()
 
-    def _whole_spans(self) -> OffsetRanges:
-        """Of the topics' partitions; each has to hold all that was ever written to it."""
+    def _complete_ranges(self) -> OffsetRanges:
+        """Return the offset range of each partition, and require that it starts at offset 0."""
         names, topics = topic_names(self._config, self._journal), self._brokers.topics
         found = topics.facts(possible_tag_topics(topics, names, f"{self._config.app}--"))
         partitions: Mapping[str, int] = {name: facts.partitions for name, facts in found.items()}
@@ -117,34 +116,34 @@ class TopicDiff:
             if begin > 0:
                 raise OperatorError(
                     f"{topic}[{partition}] begins at offset {begin}: its first records were "
-                    "deleted, and nothing else tells which events were published",
+                    "deleted, so it is unknown which events were published",
                     "after `pg_upgrade` or a planned failover add --same-history; else delete the "
-                    "journal's topics and begin anew",
+                    "journal's topics and publish it again",
                     code="reanchor-refused",
                 )
         return spans
 
-    def _read_from(self, beginning: StartPoint) -> None:
+    def _read_from(self, start: StartPoint) -> None:
         try:
-            self._read_journal(beginning.cursor)
+            self._read_journal(start.cursor)
         except OperatorError as e:
-            if beginning.unproven:  # its numbers may not even reach that place
-                raise beginning.refusal(e.what) from e
+            if start.unproven:  # its ids may not even reach the start position
+                raise start.refusal(e.what) from e
             raise
-        if beginning.unproven and not self._index.agrees():
-            raise beginning.refusal("none of its events behind that place is in the topics")
+        if start.unproven and not self._index.agrees():
+            raise start.refusal("none of its events after that position is in the topics")
 
-    def _read_journal(self, beginning: Cursor) -> None:
+    def _read_journal(self, start: Cursor) -> None:
         _log.info("reading_journal")
         relay = self._config.relay
         limits = relay.page_limits
         journal = open_journal(self._config, self._journal, limits, claims=False)
         try:
-            position = journal.attach(beginning).position
+            position = journal.attach(start).position
             for row in all_rows(journal, position, lambda: time.sleep(STALL_PAUSE_S)):
-                lack = self.sieve.lack(row)
-                if lack.topics and not self.sieve.waits(row):
-                    self.findings.add_missing(row, lack)
+                missing = self.row_filter.missing(row)
+                if missing.topics and not self.row_filter.is_parked(row):
+                    self.findings.add_missing(row, missing)
         finally:
             journal.close()
 

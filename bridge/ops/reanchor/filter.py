@@ -1,4 +1,4 @@
-"""Of the journal's events those that their topics lack."""
+"""Select the events of a journal that their topics lack."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -15,12 +15,12 @@ __all__ = ["MissingRecordFilter", "MissingRecords"]
 
 
 class MissingRecords(NamedTuple):
-    """What is to be published of an event.
+    """The records of one event that must be published.
 
     Attributes:
-        topics: those that lack it.
-        others: those of them that hold another event of the same number.
-        late: whether one of them holds this number, or a later one of the entity.
+        topics: the topics that lack the event.
+        others: the subset that holds a different event with the same sequence number.
+        late: one of the topics holds this or a higher sequence number of the entity.
     """
 
     topics: tuple[str, ...]
@@ -32,11 +32,11 @@ _NOTHING = MissingRecords((), (), late=False)
 
 
 class MissingRecordFilter:
-    """Lets through what the topics lack; see :class:`bridge.relay.shard.ports.RowFilter`.
+    """A :class:`bridge.relay.shard.ports.RowFilter` that passes only missing records.
 
     Args:
-        ledger: what is parked, and what was given up.
-        by_number: events of one number are the same, whatever they say.
+        ledger: the parked and discarded events.
+        by_number: match events by sequence number alone, ignoring their content.
     """
 
     def __init__(
@@ -47,15 +47,15 @@ class MissingRecordFilter:
         self._ledger = ledger
         self._contents = None if by_number else RowDigests()
 
-    def lack(self, row: JournalRow) -> MissingRecords:
-        """What the topics lack of an event of the journal."""
+    def missing(self, row: JournalRow) -> MissingRecords:
+        """Return the topics that lack this event."""
         pid, number = row.persistence_id, row.sequence_nr
         topics = self._names.of_tags(row.tags)
-        if not topics or self._was_given_up(row):
+        if not topics or self._was_discarded(row):
             return _NOTHING
         key = persistence_id_bytes(pid)
         content = self._contents.of(row) if self._contents else 0
-        held = [(name, self._index.see(key, name, number, content)) for name in topics]
+        held = [(name, self._index.look_up(key, name, number, content)) for name in topics]
         lacking = [(name, how) for name, how in held if how is not Presence.YES]
         if not lacking:
             return _NOTHING
@@ -63,33 +63,34 @@ class MissingRecordFilter:
         late = any(how is not Presence.NO for _, how in lacking)
         return MissingRecords(tuple(name for name, _ in lacking), others, late)
 
-    def _was_given_up(self, row: JournalRow) -> bool:
-        """An event that is younger than the request has only got the number of the one given up."""
+    def _was_discarded(self, row: JournalRow) -> bool:
+        """Return whether the event was discarded. A row newer than the request reuses its
+        number.
+        """
         request = self._ledger.discarded.get((row.persistence_id, row.sequence_nr))
         return request is not None and row.timestamp_ms <= request.requested_at_ms
 
-    def waits(self, row: JournalRow) -> bool:
-        """Whether an event is parked: the relay knows, and lets it wait."""
+    def is_parked(self, row: JournalRow) -> bool:
+        """Return whether the event is parked; the relay then keeps it parked."""
         entity = self._ledger.entities.get(row.persistence_id)
         return entity is not None and entity.holds(row.sequence_nr)
 
     def sift(self, rows: Sequence[EncodedRow[OutboundRecord]]) -> list[EncodedRow[OutboundRecord]]:
-        """See the protocol."""
-        return [kept for row in rows if (kept := self._sifted(row)) is not None]
+        return [kept for row in rows if (kept := self._filtered(row)) is not None]
 
-    def _sifted(self, row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord] | None:
+    def _filtered(self, row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord] | None:
         if row.source is None:
             raise ValueError("a row of the journal has a source")
-        lack = self.lack(row.source)
-        if not lack.topics:
+        missing = self.missing(row.source)
+        if not missing.topics:
             return None
         pairs = [
-            (record, place)
-            for record, place in zip(row.records, row.partitions, strict=True)
-            if record.topic in lack.topics
+            (record, partition)
+            for record, partition in zip(row.records, row.partitions, strict=True)
+            if record.topic in missing.topics
         ]
         kept = row._replace(
             records=tuple(record for record, _ in pairs),
-            partitions=tuple(place for _, place in pairs),
+            partitions=tuple(partition for _, partition in pairs),
         )
-        return mark_late(kept) if lack.late else kept
+        return mark_late(kept) if missing.late else kept

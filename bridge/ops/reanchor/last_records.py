@@ -1,4 +1,4 @@
-"""Has a database kept what was published last? A failover may have lost just that."""
+"""Check that the database still has the last published events, which a failover may lose."""
 
 from bridge.config import Config
 from bridge.envelope.digest import RowDigests
@@ -14,7 +14,7 @@ from bridge.ops.verify.topics import TopicRecord, read_offset_ranges, read_recor
 __all__ = ["require_last_records"]
 
 TAIL_OFFSETS = 20
-"""Looked at in each partition, markers of transactions included."""
+"""Offsets read from the end of each partition, including transaction markers."""
 
 
 def require_last_records(
@@ -23,17 +23,20 @@ def require_last_records(
     """Compare the last records of each partition with the journal.
 
     Args:
-        journal: attached.
+        journal: an attached reader.
 
     Raises:
-        OperatorError: the journal lacks an event of them, or holds another one in its place.
+        OperatorError: the journal lacks one of these events, or has different content for it.
     """
     names, topics = topic_names(config, name), brokers.topics
     found = topics.facts(possible_tag_topics(topics, names, f"{config.app}--"))
     spans = read_offset_ranges(
         brokers.settings, {one.name: one.partitions for one in found.values()}
     )
-    tails = {place: (max(begin, end - TAIL_OFFSETS), end) for place, (begin, end) in spans.items()}
+    tails = {
+        partition: (max(begin, end - TAIL_OFFSETS), end)
+        for partition, (begin, end) in spans.items()
+    }
     ledger = read_parked(config, name, topics, brokers.settings)
     contents, absent = RowDigests(), dict[tuple[bytes, int], TopicRecord]()
     for record in read_records(brokers.settings, tails, contents=True):
@@ -44,13 +47,15 @@ def require_last_records(
         if not rows:
             absent[record.key, number] = record
         elif contents.of(rows[0]) != record.content:
-            raise _another_history(name, record, "holds another event of that number")
+            raise _diverged(name, record, "has a different event with that sequence number")
     if absent:
-        _require_there(config, name, absent)
+        _require_not_lost(config, name, absent)
 
 
-def _require_there(config: Config, name: str, absent: dict[tuple[bytes, int], TopicRecord]) -> None:
-    """Events that the journal's reader does not deliver any more: purged or deleted, or lost."""
+def _require_not_lost(
+    config: Config, name: str, absent: dict[tuple[bytes, int], TopicRecord]
+) -> None:
+    """Require that events which the reader no longer returns were purged or deleted, not lost."""
     source = open_source(config, name, None)
     try:
         entities = sorted({pid for pid, _ in absent})
@@ -63,19 +68,19 @@ def _require_there(config: Config, name: str, absent: dict[tuple[bytes, int], To
     for (pid, number), record in absent.items():
         known = any(one == pid and first <= number <= last for one, first, last in purged)
         if number >= kept.get(pid, 0) and not known:
-            raise _another_history(name, record, "lacks it")
+            raise _diverged(name, record, "lacks it")
 
 
 def _is_lost(ledger: ParkedLedger, record: TopicRecord) -> bool:
-    """Whether it is known from an earlier restore that the journal has lost the event."""
+    """Return whether an earlier re-anchoring already recorded the event as lost."""
     pid = (record.key or b"").decode("utf-8", "surrogatepass")
     return ledger.has_lost(pid, record.sequence_nr or 0)
 
 
-def _another_history(name: str, record: TopicRecord, how: str) -> OperatorError:
+def _diverged(name: str, record: TopicRecord, how: str) -> OperatorError:
     event = f"{(record.key or b'').decode('utf-8', 'backslashreplace')!r}/{record.sequence_nr}"
     return OperatorError(
-        f"journal {name}: event {event} was published among the last ones of {record.topic}, and "
+        f"journal {name}: event {event} is among the last records of {record.topic}, and "
         f"the database {how}: it is not the same history",
         "run `bridge cursors reanchor` without --same-history",
         code="reanchor-refused",

@@ -1,4 +1,4 @@
-"""Carries out the re-anchoring of a journal's cursors; see `bridge.core.relay.reanchoring`."""
+"""Execute the re-anchoring steps that `bridge.core.relay.reanchoring` defines."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -34,20 +34,20 @@ __all__ = ["Reanchorer"]
 _log = structlog.get_logger("bridge.relay")
 
 _NOW = 0
-"""A timestamp that the client replaces by its clock."""
+"""The Kafka client replaces timestamp 0 with the current time."""
 
 
 class Reanchorer:
-    """Compares a journal with its topics, publishes what they lack, and lets relays go on there.
+    """Compares a journal with its topics, publishes the missing events and rewrites the cursors.
 
     Args:
-        by_number: events of one number are the same, whatever they say.
-        report: gets each difference as a line of JSON.
+        by_number: match events by sequence number alone, ignoring their content.
+        report: receives each difference as a line of JSON.
 
     Raises:
         FencedError: relays are running.
-        OperatorError: it cannot be known what the topics are meant to hold.
-        BridgeError: database or brokers cannot be read.
+        OperatorError: it cannot be determined which events belong in the topics.
+        BridgeError: the database or the brokers cannot be read.
     """
 
     def __init__(
@@ -67,29 +67,29 @@ class Reanchorer:
         cursors = [one.cursor for one in read_cursors(config, journal, self._brokers.topics)]
         for cursor in cursors:
             require_same_routing(cursor, routing_of(config, journal))
-        self._found = find_start_point(config, journal, cursors, self._brokers.topics, self._owner)
-        self._beginning = self._found.cursor
+        self._start = find_start_point(config, journal, cursors, self._brokers.topics, self._owner)
+        self._start_cursor = self._start.cursor
         self._comparison = self._compare(report)
 
     @property
     def findings(self) -> DiffReport:
-        """How journal and topics differ."""
+        """The differences between the journal and its topics."""
         return self._comparison.findings
 
     def run(self) -> None:
-        """Publish what the topics lack; then relays may go on.
+        """Publish the missing events. Afterwards relays can start.
 
         Raises:
             FencedError: relays are running.
-            BridgeError: it could not be finished; when it is run again, it goes on from there.
+            BridgeError: a step failed; running it again resumes there.
         """
-        config, journal, shards = self._config, self._journal, self._beginning.shards
+        config, journal, shards = self._config, self._journal, self._start_cursor.shards
         require_no_running_relays(config, journal, self._brokers)
         ensure_internal_topics(self._brokers.topics, config.app, journal, shards)
         for shard in range(shards):
             self._commit(shard, self._mark(shard))
-        self._claim_everything()
-        if not self._comparison.is_current():  # by a relay outside of the group, fenced by now
+        self._reset_purge_checkpoint()
+        if not self._comparison.is_current():  # a relay outside the group wrote; it is now fenced
             self.close()
             self._comparison = self._compare()
         for shard in range(shards):
@@ -100,39 +100,37 @@ class Reanchorer:
             self._commit(shard, partial(finish_reanchoring, owner=self._owner))
 
     def close(self) -> None:
-        """Remove what was spilled to disk."""
+        """Delete the temporary index."""
         self._comparison.close()
-
-    # --- step by step ----------------------------------------------------------------------
 
     def _compare(self, report: TextIO | None = None) -> TopicDiff:
         return TopicDiff(
             self._config,
             self._journal,
             self._brokers,
-            self._found,
+            self._start,
             by_number=self._by_number,
             report=report,
         )
 
     def _mark(self, shard: int) -> CursorUpdate:
-        place, identity = self._beginning.position, self._fresh_identity(shard)
-        never_begun = replace(self._beginning, shard=shard, rows=0)
-        ids = self._found.topic_ids
+        position, identity = self._start_cursor.position, self._fresh_identity(shard)
+        initial = replace(self._start_cursor, shard=shard, rows=0)
+        ids = self._start.topic_ids
         return lambda found: begin_reanchoring(
-            found or never_begun, place, identity, self._owner, ids
+            found or initial, position, identity, self._owner, ids
         )
 
     def _fresh_identity(self, shard: int) -> JournalIdentity:
-        """With a witness that older copies of the database do not have."""
+        """Return the identity with a new witness, which older copies of the database lack."""
         journal = self._open(shard, claims=False)
         try:
-            return journal.renew_witness(journal.attach(self._beginning).identity)
+            return journal.renew_witness(journal.attach(self._start_cursor).identity)
         finally:
             journal.close()
 
-    def _claim_everything(self) -> None:
-        """Begin anew on an outbox, once no relay goes on from a cursor that needs purged rows."""
+    def _reset_purge_checkpoint(self) -> None:
+        """Reset the outbox's purge checkpoint. Call it once no cursor needs purged rows."""
         journal = self._open(claims=True)
         try:
             journal.attach(None)
@@ -143,8 +141,11 @@ class Reanchorer:
         return open_journal(self._config, self._journal, PageLimits(1, 1), shard, claims=claims)
 
     def _lost_records(self, shard: int) -> Sequence[OutboundRecord]:
-        """What relays have to know of events that only the topics have."""
-        topic, shards = parked_topic_name(self._config.app, self._journal), self._beginning.shards
+        """Return the parked-topic records that list the events which the journal has lost."""
+        topic, shards = (
+            parked_topic_name(self._config.app, self._journal),
+            self._start_cursor.shards,
+        )
         return [
             OutboundRecord(topic, shard, lost_key(pid), encode_lost(numbers), _NOW, [])
             for pid, numbers in self.findings.lost.items()
@@ -152,10 +153,10 @@ class Reanchorer:
         ]
 
     def _publish(self, shards: int) -> None:
-        change = self._beginning.resharding
+        change = self._start_cursor.resharding
         if change is None:
-            raise ValueError("the beginning is marked")
-        maker = KafkaShardFactory(
+            raise ValueError("the start cursor must be marked as re-anchoring")
+        factory = KafkaShardFactory(
             self._config,
             self._journal,
             self._owner,
@@ -163,11 +164,11 @@ class Reanchorer:
             shards,
             ThreadRuntime(),
             until_caught_up=True,
-            step=ReshardingStep(change, sieve=self._comparison.sieve),
+            step=ReshardingStep(change, sieve=self._comparison.row_filter),
         )
-        maker.prepare()
+        factory.prepare()
         for shard in range(shards):
-            driver = maker.driver(shard)
+            driver = factory.driver(shard)
             driver.run()
             _log.info("reanchored", shard=shard, published=driver.rows)
 

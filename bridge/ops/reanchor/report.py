@@ -1,4 +1,4 @@
-"""What a comparison of a restored journal with its topics has found, in numbers and by name."""
+"""Counts and examples of the differences between a restored journal and its topics."""
 
 import json
 from collections import Counter
@@ -15,20 +15,20 @@ from bridge.ops.reanchor.topic_index import LostRecord
 __all__ = ["MAX_LOST_ENTITIES", "DiffReport", "Difference"]
 
 EXAMPLES = 10
-"""Events of each kind that are named on the terminal."""
+"""Events of each kind that are printed."""
 
 MAX_LOST_ENTITIES = 100_000
-"""Entities with lost events: every relay keeps them in memory from then on."""
+"""Limit on entities with lost events, because every relay keeps them in memory."""
 
 
 class Difference(Enum):
-    """A kind of difference, its key in the report, and what it means."""
+    """A kind of difference, with its key in the report and its description."""
 
     MISSING = ("missing", "only in the journal: to be published")
     REPLACED = (
         "replaced",
-        "in the journal, with a number that another event has in the topics: to be published, "
-        "marked bridge_late",
+        "in the journal, but the topics have another event with its sequence number: to be "
+        "published, marked bridge_late",
     )
     LOST = ("lost", "only in the topics: the journal has lost them, they stay there")
 
@@ -38,13 +38,13 @@ class Difference(Enum):
 
 
 class DiffReport:
-    """Counts, first examples, and everything in a file if there is one.
+    """Collects counts and the first examples of each kind.
 
     Args:
-        report: gets each finding as a line of JSON.
+        report: receives every difference as a line of JSON.
 
     Attributes:
-        lost: entity → numbers of its lost events.
+        lost: the sequence numbers of lost events, by persistence id.
     """
 
     def __init__(self, report: TextIO | None = None) -> None:
@@ -54,21 +54,21 @@ class DiffReport:
         self._examples: dict[Difference, list[str]] = {kind: [] for kind in Difference}
 
     def count(self, kind: Difference) -> int:
-        """How many there are of a kind."""
+        """Return the number of differences of a kind."""
         return self._counts[kind]
 
-    def add_missing(self, row: JournalRow, lack: MissingRecords) -> None:
-        """Note an event of the journal that its topics lack."""
-        kind = Difference.REPLACED if lack.others else Difference.MISSING
-        topics = list(lack.others or lack.topics)
+    def add_missing(self, row: JournalRow, missing: MissingRecords) -> None:
+        """Add an event that its topics lack."""
+        kind = Difference.REPLACED if missing.others else Difference.MISSING
+        topics = list(missing.others or missing.topics)
         where = ", ".join(topics)
         self._add(kind, row.persistence_id, row.sequence_nr, where, {"topics": topics})
 
     def add_lost(self, record: LostRecord) -> None:
-        """Note a record that the journal does not explain; they come by entity and number.
+        """Add a record whose event is not in the journal. Call it in (entity, number) order.
 
         Raises:
-            OperatorError: there are more than relays can remember.
+            OperatorError: more than `MAX_LOST_ENTITIES` entities have lost events.
         """
         pid = record.persistence_id.decode("utf-8", "surrogatepass")
         number = record.sequence_nr
@@ -76,15 +76,15 @@ class DiffReport:
         if len(self.lost) > MAX_LOST_ENTITIES:
             raise OperatorError(
                 f"the journal has lost events of more than {MAX_LOST_ENTITIES} entities",
-                "delete the journal's topics and begin anew: see docs/operations/recover.md",
+                "delete the journal's topics and publish it again",
                 code="reanchor-refused",
             )
         where = f"{record.topic}[{record.partition}]@{record.offset}"
-        place = {"topic": record.topic, "partition": record.partition, "offset": record.offset}
-        self._add(Difference.LOST, pid, number, where, place)
+        location = {"topic": record.topic, "partition": record.partition, "offset": record.offset}
+        self._add(Difference.LOST, pid, number, where, location)
 
     def lines(self) -> list[str]:
-        """For people: each kind with its number and its first examples."""
+        """Format each kind with its count and first examples."""
         shown: list[str] = []
         for kind in Difference:
             if count := self._counts[kind]:
@@ -95,20 +95,20 @@ class DiffReport:
         return shown or ["journal and topics agree"]
 
     def _add(
-        self, kind: Difference, pid: str, number: int, where: str, place: Mapping[str, object]
+        self, kind: Difference, pid: str, number: int, where: str, location: Mapping[str, object]
     ) -> None:
         self._counts[kind] += 1
         if self._counts[kind] <= EXAMPLES:
             self._examples[kind].append(f"{pid!r}/{number} in {where}")
         if self._report is not None:
-            event = {"kind": kind.key, "persistence_id": pid, "sequence_nr": number, **place}
+            event = {"kind": kind.key, "persistence_id": pid, "sequence_nr": number, **location}
             self._report.write(json.dumps(event) + "\n")
 
 
 def _with(runs: Runs, number: int) -> Runs:
-    """Runs with one more number, not below the last one."""
+    """Return `runs` extended by `number`, which must not be below the last run's end."""
     if not runs or number > runs[-1][1] + 1:
         runs = (*runs, (number, number))
-        # So many gaps are nothing that a record should list: the numbers between count as lost.
+        # Too many runs for one record: merge them, and count the numbers between as lost.
         return runs if len(runs) <= MAX_RUNS else ((runs[0][0], number),)
     return (*runs[:-1], (runs[-1][0], number))

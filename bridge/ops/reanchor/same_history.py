@@ -1,4 +1,4 @@
-"""Going on where the cursors stand, in a database that has only got another identity."""
+"""`reanchor --same-history`: keep the cursors' positions and adopt a new database identity."""
 
 from dataclasses import replace
 from functools import partial
@@ -19,12 +19,12 @@ __all__ = ["SameHistoryReanchorer"]
 
 
 class SameHistoryReanchorer:
-    """The cursors of a journal whose database was upgraded, or moved without a loss.
+    """Updates the cursors of a journal whose database was upgraded or moved without data loss.
 
     Raises:
         FencedError: relays are running.
-        OperatorError: it is another history, or that cannot be told.
-        BridgeError: database or brokers cannot be read.
+        OperatorError: the history has diverged, or that cannot be ruled out.
+        BridgeError: the database or the brokers cannot be read.
     """
 
     def __init__(self, config: Config, journal: str) -> None:
@@ -35,7 +35,7 @@ class SameHistoryReanchorer:
         found = read_cursors(config, journal, self._brokers.topics)
         if not found:
             raise OperatorError(
-                f"journal {journal} has no cursors to go on from",
+                f"journal {journal} has no cursors to resume from",
                 "run `bridge cursors reanchor` without --same-history",
                 code="reanchor-refused",
             )
@@ -44,18 +44,18 @@ class SameHistoryReanchorer:
 
     @property
     def summary(self) -> str:
-        """What becomes of the cursors."""
+        """A description of the identity change."""
         before, after = self._cursors[0].identity, self._identity
         return (
             f"from system {before.system}, timeline {before.timeline} to system {after.system}, "
-            f"timeline {after.timeline}; the place stays"
+            f"timeline {after.timeline}; the position is kept"
         )
 
     def run(self) -> None:
-        """Commit the cursors with the new identity; broken off, it can be run again.
+        """Commit the cursors with the new identity. It can be run again after an interruption.
 
         Raises:
-            BridgeError: it could not be finished.
+            BridgeError: a commit failed.
         """
         owner = process_name()
         for cursor in self._cursors:
@@ -65,7 +65,7 @@ class SameHistoryReanchorer:
             commit_fenced(self._config, self._journal, cursor.shard, self._brokers, change)
 
     def _checked(self) -> JournalIdentity:
-        """The new identity, once the database has proved the past of every cursor."""
+        """Return the new identity, after checking every cursor against the database."""
         found = self._found_identity()
         journal = self._open(0)
         try:
@@ -73,7 +73,8 @@ class SameHistoryReanchorer:
                 if cursor.resharding is not None:
                     raise unfinished(self._journal, cursor.resharding)
                 journal.attach(_renamed(cursor, found))
-                journal.read(cursor.position, settle=False)  # it must not lie before the cursor
+                # fails if the database predates the cursor
+                journal.read(cursor.position, settle=False)
             require_last_records(self._config, self._journal, self._brokers, journal)
             return found
         finally:
@@ -87,7 +88,7 @@ class SameHistoryReanchorer:
             journal.close()
 
     def _fresh_identity(self, cursor: Cursor) -> JournalIdentity:
-        """With a witness that the database's former self does not have: it may still be there."""
+        """Return the identity with a new witness: the old database may still be running."""
         journal = self._open(cursor.shard)
         try:
             return journal.renew_witness(journal.attach(_renamed(cursor, self._identity)).identity)
@@ -100,14 +101,14 @@ class SameHistoryReanchorer:
     def _moved(self, found: Cursor | None, expected: Cursor, moved: Cursor) -> Cursor:
         if found != expected:
             raise OperatorError(
-                f"journal {self._journal}: its cursors have changed meanwhile",
-                "see whether somebody else runs this command or a relay; then run it again",
+                f"journal {self._journal}: its cursors changed while this command ran",
+                "make sure that no relay and no other command is running, then run it again",
                 code="command-refused",
             )
         return moved
 
 
 def _renamed(cursor: Cursor, found: JournalIdentity) -> Cursor:
-    """The cursor as of a database that calls itself so; its witness stays."""
+    """Return the cursor with the database's new system id and timeline, and its old witness."""
     named = replace(cursor.identity, system=found.system, timeline=found.timeline)
     return replace(cursor, identity=named)

@@ -1,4 +1,4 @@
-"""Where re-anchoring begins, and whether that can be known; asked before anything is changed."""
+"""Determine where re-anchoring starts, before anything is changed."""
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
@@ -19,24 +19,24 @@ from bridge.kafka.admin.topic_identity import require_same_topic
 
 __all__ = ["StartPoint", "find_start_point"]
 
-_BEGIN_ANEW = "delete the journal's topics and begin anew: see docs/operations/recover.md"
+_RESET_HINT = "delete the journal's topics and publish it again"
 
 
 class _Topics(Protocol):
     def facts(self, names: Iterable[str]) -> Mapping[str, TopicFacts]:
-        """Facts of those topics that exist."""
+        """Describe the topics that exist."""
 
 
 @dataclass(frozen=True, slots=True)
 class StartPoint:
-    """Where the events begin that are meant for the topics.
+    """The position from which events belong in the topics.
 
     Attributes:
-        cursor: marked, and at that place.
-        topic_ids: of the topics that the cursors name, as far as they exist, by name.
-        unproven: the database may be from before that moment. Then it has handed out numbers below
-            that place anew, and their events would never be read. That it is not is proved by any
-            event that it has behind that place and that is in the topics.
+        cursor: a cursor at that position, marked as re-anchoring.
+        topic_ids: the current ids of the cursors' topics that still exist, by name.
+        unproven: the database may have been restored to before that position. It would then reuse
+            ids below it, and those events would never be read. Any event after the position that is
+            also in the topics rules this out.
     """
 
     cursor: Cursor
@@ -44,12 +44,12 @@ class StartPoint:
     unproven: bool
 
     def refusal(self, why: str) -> OperatorError:
-        """The error of a database that nothing proves to be from after the beginning."""
+        """Return the error for a database that may predate the start position."""
         return OperatorError(
             f"journal {self.cursor.journal} began at {self.cursor.origin} (`start: now`), and the "
             "database may have been restored from a state before that; events written since would "
             f"be left out: {why}",
-            _BEGIN_ANEW,
+            _RESET_HINT,
             code="reanchor-refused",
         )
 
@@ -57,14 +57,14 @@ class StartPoint:
 def find_start_point(
     config: Config, journal: str, cursors: Sequence[Cursor], topics: _Topics, owner: str
 ) -> StartPoint:
-    """Where to begin, going by the cursors, the database and the topics as they are now.
+    """Return the start point, given the current cursors, database and topics.
 
     Args:
-        cursors: of all shards; none when they are lost.
+        cursors: the cursors of all shards; empty if they are lost.
 
     Raises:
-        OperatorError: it cannot be known, or the topics cannot be gone on with.
-        BridgeError: database or brokers cannot be read.
+        OperatorError: the start cannot be determined, or the topics cannot be reused.
+        BridgeError: the database or the brokers cannot be read.
     """
     for one in cursors:
         if one.resharding is not None and not one.resharding.reanchors:
@@ -72,7 +72,7 @@ def find_start_point(
     ids = _topic_ids(cursors, topics)
     known = cursors[0] if cursors else None
     attached = _attached(config, journal)
-    place = reanchor_origin(journal, known, attached.identity, attached.position)
+    position = reanchor_origin(journal, known, attached.identity, attached.position)
     first = Cursor(
         app=config.app,
         journal=journal,
@@ -80,22 +80,22 @@ def find_start_point(
         shards=config.relay.shards,
         owner=owner,
         identity=attached.identity,
-        origin=place,
-        position=place,
+        origin=position,
+        position=position,
         topics=(),
         rows=0,
         committed_at_ms=time.time_ns() // 1_000_000,
     )
     history = config.journals[journal].install is not None
-    unproven = skips_events(place, history=history) and _is_doubtful(
-        config, journal, cursors, place, ids
+    unproven = skips_events(position, history=history) and _may_predate(
+        config, journal, cursors, position, ids
     )
-    cursor = begin_reanchoring(known or first, place, attached.identity, owner, ids)
+    cursor = begin_reanchoring(known or first, position, attached.identity, owner, ids)
     return StartPoint(cursor, ids, unproven)
 
 
 def _topic_ids(cursors: Sequence[Cursor], topics: _Topics) -> Mapping[str, str]:
-    """Ids of the topics as they are now; they may have been restored, but not cut anew."""
+    """Return the current topic ids. A topic may have been restored, but not repartitioned."""
     stored = {topic.name: topic for cursor in cursors for topic in cursor.topics}
     found = topics.facts(sorted(stored))
     for name, facts in found.items():
@@ -111,32 +111,32 @@ def _attached(config: Config, journal: str) -> Attached:
         reader.close()
 
 
-def _is_doubtful(
+def _may_predate(
     config: Config,
     journal: str,
     cursors: Sequence[Cursor],
-    place: Position,
+    position: Position,
     topic_ids: Mapping[str, str],
 ) -> bool:
-    """Whether the database may be from before a place that leaves out events.
+    """Return whether the database may predate `position`, a start that skips older events.
 
     Raises:
-        OperatorError: events behind that place are purged, and the topics may lack them.
+        OperatorError: events after `position` were purged, and the topics may lack them.
     """
     slowest = furthest_behind(cursors)
     if slowest is None:
         return False
     health = open_health(config, journal)
     try:
-        if all(cursor.resharding is None for cursor in cursors):  # else it was asked before
-            # Records are committed with the cursors. So the topics that these know hold all that is
-            # before them; one that was restored or made anew may lack anything.
+        if all(cursor.resharding is None for cursor in cursors):  # else an earlier run checked
+            # Records commit together with the cursors, so an unchanged topic holds everything
+            # before them. A restored or recreated topic may lack anything.
             same = all(topic_ids.get(topic.name) == topic.topic_id for topic in slowest.topics)
-            if why := health.purge_problem(slowest.position if same else place):
+            if why := health.purge_problem(slowest.position if same else position):
                 raise OperatorError(
-                    f"journal {journal} began at {place} (`start: now`), its outbox is purged, and "
-                    f"the topics may lack events that were in it: {why}",
-                    f"restore the topics with their newest records, or {_BEGIN_ANEW}",
+                    f"journal {journal} began at {position} (`start: now`), its outbox is purged, "
+                    f"and the topics may lack events that were in it: {why}",
+                    f"restore the topics with their newest records, or {_RESET_HINT}",
                     code="reanchor-refused",
                 )
         return health.identity_problem(slowest.identity) is not None

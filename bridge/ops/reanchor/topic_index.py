@@ -1,4 +1,4 @@
-"""Every record of a journal's topics, on disk, to be asked event by event."""
+"""An on-disk index of all records of a journal's topics, by event."""
 
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
@@ -9,25 +9,25 @@ from bridge.ops.verify.topics import TopicRecord
 
 __all__ = ["LostRecord", "Presence", "TopicIndex"]
 
-_UNKNOWN, _THERE, _REPLACED = range(3)
-"""What the journal says of a record: nothing yet, it holds the event, it holds another one."""
+_UNKNOWN, _MATCHED, _REPLACED = range(3)
+"""A record's state: not matched yet, its event is in the journal, or a different event is."""
 
 _TABLES = """
 CREATE TABLE found (
   pid BLOB, topic TEXT, seq INTEGER, content INTEGER, part INTEGER, off INTEGER, state INTEGER);
 CREATE TABLE kept (pid BLOB PRIMARY KEY, kept_from INTEGER) WITHOUT ROWID;
 """
-_JUDGED_AT_ONCE = 10_000
+_UPDATE_BATCH = 10_000
 
 _INDEX = "CREATE INDEX found_event ON found (pid, topic, seq)"
-_HELD = "SELECT rowid, content, state FROM found WHERE pid = ? AND topic = ? AND seq = ?"
-_JUDGE = "UPDATE found SET state = ? WHERE rowid = ?"
+_LOOKUP = "SELECT rowid, content, state FROM found WHERE pid = ? AND topic = ? AND seq = ?"
+_SET_STATE = "UPDATE found SET state = ? WHERE rowid = ?"
 _IS_OVERTAKEN = "SELECT 1 FROM found WHERE pid = ? AND topic = ? AND seq > ? LIMIT 1"
 _EXPLAIN = f"""
-UPDATE found SET state = {_THERE} WHERE pid = ? AND topic = ? AND seq = ? AND state = {_UNKNOWN}
+UPDATE found SET state = {_MATCHED} WHERE pid = ? AND topic = ? AND seq = ? AND state = {_UNKNOWN}
 """
 _EXPLAIN_PURGED = f"""
-UPDATE found SET state = {_THERE} WHERE pid = ? AND seq BETWEEN ? AND ? AND state = {_UNKNOWN}
+UPDATE found SET state = {_MATCHED} WHERE pid = ? AND seq BETWEEN ? AND ? AND state = {_UNKNOWN}
 """
 _UNEXPLAINED = f"""
 SELECT DISTINCT pid FROM found WHERE state = {_UNKNOWN} AND (? IS NULL OR pid > ?)
@@ -41,14 +41,14 @@ ORDER BY pid, seq, topic, part, off
 
 
 class Presence(Enum):
-    """What a topic holds of an event."""
+    """Whether a topic holds an event."""
 
     YES = auto()
     NO = auto()
     OVERTAKEN = auto()
-    """No, but later ones of its entity."""
+    """No, but it holds later events of the entity."""
     OTHER = auto()
-    """Another event of the same number."""
+    """It holds a different event with the same sequence number."""
 
 
 class LostRecord(NamedTuple):
@@ -62,11 +62,11 @@ class LostRecord(NamedTuple):
 
 
 class TopicIndex(TempDatabase):
-    """Records by event, and which of them the journal still has.
+    """Indexes records by event, and tracks which of them the journal still has.
 
     Args:
-        records: all committed records of the journal's topics; those that are not ours are left
-            out.
+        records: all committed records of the journal's topics. Records without a sequence number
+            are ignored.
     """
 
     def __init__(self, records: Iterable[TopicRecord]) -> None:
@@ -78,24 +78,24 @@ class TopicIndex(TempDatabase):
         )
         self._insert("INSERT INTO found VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
         self._rows(_INDEX)
-        self._judged: list[tuple[int, int]] = []
+        self._updates: list[tuple[int, int]] = []
 
-    def see(self, pid: bytes, topic: str, sequence_nr: int, content: int | None) -> Presence:
-        """What a topic holds of an event that is in the journal.
+    def look_up(self, pid: bytes, topic: str, sequence_nr: int, content: int | None) -> Presence:
+        """Look up an event of the journal in a topic, and mark its records as matched.
 
         Args:
-            content: None when no record of it can exist.
+            content: the event's digest; None if it cannot have a record.
         """
         event = (pid, topic, sequence_nr)
         held = False
-        records = self._rows(_HELD, event)
+        records = self._rows(_LOOKUP, event)
         for number, found, state in records:
-            judged = _THERE if found == content else _REPLACED
-            held = held or judged is _THERE
-            if judged != state:
-                self._judged.append((judged, number))
-        if len(self._judged) > _JUDGED_AT_ONCE:
-            self._keep_judged()
+            new_state = _MATCHED if found == content else _REPLACED
+            held = held or new_state is _MATCHED
+            if new_state != state:
+                self._updates.append((new_state, number))
+        if len(self._updates) > _UPDATE_BATCH:
+            self._flush_updates()
         if held:
             return Presence.YES
         if records:
@@ -103,13 +103,13 @@ class TopicIndex(TempDatabase):
         return Presence.OVERTAKEN if self._rows(_IS_OVERTAKEN, event) else Presence.NO
 
     def agrees(self) -> bool:
-        """Whether any event that was seen is in its topic."""
-        self._keep_judged()
-        return bool(self._rows(f"SELECT 1 FROM found WHERE state = {_THERE} LIMIT 1"))
+        """Return whether any event that was looked up is in its topic."""
+        self._flush_updates()
+        return bool(self._rows(f"SELECT 1 FROM found WHERE state = {_MATCHED} LIMIT 1"))
 
     def unexplained(self, after: bytes | None) -> list[bytes]:
-        """Entities of records that no event has explained, the next ones after an entity."""
-        self._keep_judged()
+        """Return the next page of entities that have unmatched records."""
+        self._flush_updates()
         return [pid for (pid,) in self._rows(_UNEXPLAINED, (after, after))]
 
     def explain(
@@ -118,25 +118,24 @@ class TopicIndex(TempDatabase):
         purged: Iterable[tuple[bytes, int, int]],
         kept: Iterable[tuple[bytes, int]],
     ) -> None:
-        """Take what else is known of such entities.
+        """Mark further records as accounted for.
 
         Args:
-            rows: persistence id, topic and number of all their events, also of those that the
-                journal's reader does not deliver any more.
-            purged: persistence id, first and last number of events that are known to have been
-                published before their owner deleted them.
-            kept: from which number on they have kept their events; below it their owner has deleted
-                them.
+            rows: persistence id, topic and sequence number of all events of the entities, including
+                those that the journal's reader no longer returns.
+            purged: persistence id, first and last sequence number of events known to have been
+                published before the application deleted them.
+            kept: each entity's lowest retained sequence number; the application deleted the rest.
         """
         self._insert(_EXPLAIN, rows)
         self._insert(_EXPLAIN_PURGED, purged)
         self._insert("INSERT OR REPLACE INTO kept VALUES (?, ?)", kept)
 
     def lost(self) -> Iterator[LostRecord]:
-        """Records whose events are not in the journal, by entity and number."""
-        self._keep_judged()
+        """Return the records whose events are not in the journal, by entity and number."""
+        self._flush_updates()
         return map(LostRecord._make, self._select(_LOST))
 
-    def _keep_judged(self) -> None:
-        self._insert(_JUDGE, self._judged)
-        self._judged.clear()
+    def _flush_updates(self) -> None:
+        self._insert(_SET_STATE, self._updates)
+        self._updates.clear()

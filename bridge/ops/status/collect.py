@@ -1,6 +1,6 @@
-"""How a journal's relay stands, measured against the journal and the brokers, not told by a relay.
+"""Collect a journal's status from the database and the brokers, not from a relay.
 
-The lag is counted in the journal: a relay that lives and moves nothing shows as what it is.
+The lag is counted in the journal, so a relay that is alive but stuck shows up.
 """
 
 from collections.abc import Iterator, Sequence
@@ -36,32 +36,30 @@ __all__ = [
 ]
 
 LAG_LIMIT = 100_000
-"""Rows counted at most: a status must not take as long as the catching up itself."""
+"""The most rows counted: a status must not take as long as catching up."""
 
 BYPASSED_LIMIT = 1_000
 
 
 @dataclass(frozen=True)
 class JournalStatus:
-    """The state of one journal.
+    """The status of one journal.
 
     Attributes:
-        ordering: the strategy in use.
-        cursor: where the shard stands that is furthest behind; None when none has committed yet, or
-            the cursor is lost.
+        ordering: the ordering in use.
+        cursor: the cursor that lags most; None if none was committed yet, or it is lost.
         shards: the cursors of all shards.
-        relays: the relays of its group; None while they are sharing out the shards.
-        lag: committed rows that are not published; None when no position says which those are, or
-            the journal cannot be asked.
-        blockers: open transactions that hold back their own rows; None when they may not be seen.
-        identity_ok: whether the database is the cursor's; None when there is no cursor to compare.
-        bypassed: rows that the installation did not see, counted up to `BYPASSED_LIMIT`.
-        outbox: how much is in it; None where there is none.
-        kept_log: what the server keeps of its log for relays; None where they do not read it.
-        discovery: how events were found; None where the journal has an order of its own.
-        parked: what waits for its release; None when that cannot be told.
-        problems: what a human must decide; the relay will not go on by itself.
-        failure: why the journal's side could not be looked at completely.
+        relays: the members of the relay group; None during a rebalance.
+        lag: committed but unpublished rows; None without a position, or if the query failed.
+        blockers: open transactions with uncommitted rows; None if they cannot be listed.
+        identity_ok: whether the database matches the cursor; None without a cursor.
+        bypassed: rows that the trigger or other capture missed, up to `BYPASSED_LIMIT`.
+        outbox: the size of the outbox; None without one.
+        kept_log: the WAL retained for the relays; None unless they read it.
+        discovery: how events were found; None for a journal with a commit order.
+        parked: totals of parked events; None if they cannot be read.
+        problems: conditions that stop the relay until an operator acts.
+        failure: the error that interrupted the queries of the journal.
     """
 
     journal: str
@@ -84,17 +82,17 @@ class JournalStatus:
 
     @property
     def exit_code(self) -> int:
-        """0; 6 when a human must decide; else that of the failure."""
+        """6 if an operator must act, else the exit code of `failure`, else 0."""
         if self.problems:
             return OperatorError.exit_code
         return self.failure.exit_code if self.failure else 0
 
 
 def collect_status(config: Config, journal: str) -> JournalStatus:
-    """Look at one journal, its cursor and its topics.
+    """Query a journal, its cursors and its topics.
 
     Raises:
-        BridgeError: the brokers cannot be asked.
+        BridgeError: the brokers cannot be reached.
     """
     return _Collector(config, journal).collect()
 
@@ -102,7 +100,7 @@ def collect_status(config: Config, journal: str) -> JournalStatus:
 def unpublished_rows(
     config: Config, journal: str, health: JournalHealth, cursor: Cursor | None
 ) -> Lag | None:
-    """Committed rows that a relay has to publish; None before a start from now on."""
+    """Count the unpublished rows. Return None for ``start: now`` without a cursor."""
     if cursor is not None:
         return health.lag(cursor.position, LAG_LIMIT)
     wants_all = config.journals[journal].start == "beginning"
@@ -110,19 +108,19 @@ def unpublished_rows(
 
 
 def open_journal_health(config: Config, journal: str, topics: KafkaTopics) -> JournalHealth:
-    """The view on a journal, knowing what is published where its position does not say it."""
+    """Open a journal's health queries, with the published heads if its ordering needs them."""
     unordered = config.journals[journal].strategy == "watermark"
     heads = published_heads(config, journal, topics) if unordered else None
     return open_health(config, journal, heads)
 
 
 def bypassed_problem(journal: str, rows: int) -> tuple[str, str]:
-    """What to say of rows that the installation did not see, and what to do about them."""
+    """Return the message and hint for rows that bypassed the installed capture."""
     return (
-        f"journal {journal}: {at_least(rows, rows >= BYPASSED_LIMIT)} rows were written past the "
+        f"journal {journal}: {at_least(rows, rows >= BYPASSED_LIMIT)} rows bypassed the "
         "installation and will not be relayed",
-        "see whether a trigger is or was disabled; `bridge init` repairs it, the rows themselves "
-        "have to be written again unless the relay then asks for `bridge cursors reanchor`",
+        "check whether a trigger is or was disabled; `bridge init` repairs it, but the rows must "
+        "be written again unless the relay then asks for `bridge cursors reanchor`",
     )
 
 
@@ -138,11 +136,11 @@ class _Collector:
         cursors = self._cursors(topics)
         found = slowest_cursor(cursors)
         parked = self._parked(topics)
-        seen = _JournalSide()
+        seen = _PartialResults()
         failure = None
         health = open_journal_health(self._config, self._journal, topics)
         try:
-            self._look(health, found.cursor if found else None, seen)
+            self._query_journal(health, found.cursor if found else None, seen)
         except BridgeError as e:
             failure = e
         finally:
@@ -187,7 +185,9 @@ class _Collector:
             self._problems.append(e.what)
             return None
 
-    def _look(self, health: JournalHealth, cursor: Cursor | None, seen: "_JournalSide") -> None:
+    def _query_journal(
+        self, health: JournalHealth, cursor: Cursor | None, seen: "_PartialResults"
+    ) -> None:
         if cursor is not None:
             problem = identity_mismatch(self._config, self._journal, health, cursor)
             seen.identity_ok = problem is None
@@ -213,8 +213,8 @@ class _Collector:
 
 
 @dataclass
-class _JournalSide:
-    """What was seen before anything failed."""
+class _PartialResults:
+    """The results of the journal's queries so far, kept if a later query fails."""
 
     lag: Lag | None = None
     blockers: Sequence[Blocker] | None = ()
@@ -225,11 +225,11 @@ class _JournalSide:
 
 
 def _too_many_missing(journal: str, position: Position) -> Iterator[str]:
-    """What to say when so many ids are missing that the relay reads nothing more."""
+    """Yield a problem if so many ids are missing that the relay has stopped reading."""
     if isinstance(position, GapsPosition) and len(position.missing.ranges) >= MAX_MISSING:
         yield (
-            f"journal {journal}: {MAX_MISSING} ranges of ids are missing, and no row is read that "
-            "would leave another one: end the open transactions that are named here"
+            f"journal {journal}: {MAX_MISSING} ranges of ids are missing, so the relay reads no "
+            "row that would add another gap: end the open transactions listed here"
         )
 
 

@@ -1,4 +1,4 @@
-"""How the events of a store without an order were found, and what that says of the settings."""
+"""Statistics and tuning advice on how events were found in a store without a commit order."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -14,25 +14,25 @@ __all__ = ["DiscoveryStatus", "discovery_json", "discovery_lines", "discovery_of
 _QUANTILES = {"p50": 500, "p99": 990, "p99.9": 999}
 
 _ENOUGH_SAMPLES = 1_000
-"""Fewer cannot tell that only one event in a thousand is later."""
+"""The fewest samples for a meaningful p99.9."""
 
 
 @dataclass(frozen=True, slots=True)
 class DiscoveryStatus:
-    """What the cursors of a journal say.
+    """The discovery statistics in a journal's cursors.
 
     Attributes:
         ordering: ``change_stream`` while all shards follow one, else ``watermark``.
-        tally: the sum of all shards.
+        stats: the sum over all shards.
     """
 
     ordering: str
-    tally: DiscoveryStats
+    stats: DiscoveryStats
     settings: Watermark
 
 
 def discovery_of(positions: Iterable[Position], settings: Watermark) -> DiscoveryStatus | None:
-    """From the positions of all shards; None if there are none in a store without an order."""
+    """Sum the statistics of all shards. Return None if no position is a watermark."""
     shards = [one for one in positions if isinstance(one, WatermarkPosition)]
     if not shards:
         return None
@@ -43,64 +43,64 @@ def discovery_of(positions: Iterable[Position], settings: Watermark) -> Discover
 
 
 def discovery_json(discovery: DiscoveryStatus) -> dict[str, Any]:
-    """With stable keys."""
-    tally = discovery.tally
-    quantiles = {f"{name.replace('.', '')}_ms": ms for name, ms in _quantiles(tally)}
-    samples = tally.lateness.samples
+    """Return the statistics as JSON with stable keys."""
+    stats = discovery.stats
+    quantiles = {f"{name.replace('.', '')}_ms": ms for name, ms in _quantiles(stats)}
+    samples = stats.lateness.samples
     return {
-        "found_by": tally.by_name,
+        "found_by": stats.by_name,
         "lateness": {"samples": samples, **quantiles} if samples else None,
-        "given_up": tally.given_up,
-        "marked_late": tally.marked_late,
-        "clock_ahead": {"events": tally.ahead, "most_ms": tally.ahead_ms},
-        "sweep_ms": tally.sweep_ms or None,
-        "change_streams_lost": tally.feeds_lost,
+        "given_up": stats.given_up,
+        "marked_late": stats.marked_late,
+        "clock_ahead": {"events": stats.ahead, "most_ms": stats.ahead_ms},
+        "sweep_ms": stats.sweep_ms or None,
+        "change_streams_lost": stats.feeds_lost,
         "advice": list(_advice(discovery)),
     }
 
 
 def discovery_lines(discovery: DiscoveryStatus) -> Iterator[tuple[str, str]]:
-    """As (label, text) for each line."""
-    tally = discovery.tally
-    yield "found by", ", ".join(f"{by} {count:,}" for by, count in tally.by_name.items())
-    if tally.lateness.samples:
-        quantiles = ", ".join(f"{name} {ms:,} ms" for name, ms in _quantiles(tally))
-        yield "lateness", f"at most {quantiles} ({tally.lateness.samples:,} samples)"
-    yield "given up", f"{tally.given_up:,} numbers, of which {tally.marked_late:,} came after all"
-    if tally.ahead:
-        ahead = f"up to {tally.ahead_ms:,} ms ahead of the store's clock"
-        yield "clock skew", f"{tally.ahead:,} events were {ahead}: see clock_ahead in the log"
-    if tally.sweep_ms:
-        yield "sweep", f"the last one took {tally.sweep_ms:,} ms"
-    if tally.feeds_lost:
-        yield "stream", f"lost {tally.feeds_lost:,} times: see change_stream_lost in the log"
+    """Yield a (label, value) pair for each line of `bridge status`."""
+    stats = discovery.stats
+    yield "found by", ", ".join(f"{by} {count:,}" for by, count in stats.by_name.items())
+    if stats.lateness.samples:
+        quantiles = ", ".join(f"{name} {ms:,} ms" for name, ms in _quantiles(stats))
+        yield "lateness", f"at most {quantiles} ({stats.lateness.samples:,} samples)"
+    yield "expired", f"{stats.given_up:,} sequence numbers; {stats.marked_late:,} arrived later"
+    if stats.ahead:
+        ahead = f"up to {stats.ahead_ms:,} ms ahead of the store's clock"
+        yield "clock skew", f"{stats.ahead:,} events were {ahead}: see clock_ahead in the log"
+    if stats.sweep_ms:
+        yield "sweep", f"the last one took {stats.sweep_ms:,} ms"
+    if stats.feeds_lost:
+        yield "stream", f"lost {stats.feeds_lost:,} times: see change_stream_lost in the log"
     for advice in _advice(discovery):
         yield "advice", advice
 
 
-def _quantiles(tally: DiscoveryStats) -> Iterator[tuple[str, int]]:
-    return ((name, tally.lateness.within_ms(share)) for name, share in _QUANTILES.items())
+def _quantiles(stats: DiscoveryStats) -> Iterator[tuple[str, int]]:
+    return ((name, stats.lateness.within_ms(share)) for name, share in _QUANTILES.items())
 
 
 def _advice(discovery: DiscoveryStatus) -> Iterator[str]:
-    tally, settings = discovery.tally, discovery.settings
+    stats, settings = discovery.stats, discovery.settings
     if discovery.ordering == "watermark":
-        yield from _lateness_advice(tally, settings)
-    if tally.sweep_ms > settings.reconcile_period_ms > 0:
+        yield from _lateness_advice(stats, settings)
+    if stats.sweep_ms > settings.reconcile_period_ms > 0:
         yield (
-            f"a sweep takes {tally.sweep_ms:,} ms, reconcile_period_ms is "
-            f"{settings.reconcile_period_ms:,}: the bound is not kept; raise it, or sweep_percent"
+            f"a sweep takes {stats.sweep_ms:,} ms, reconcile_period_ms is "
+            f"{settings.reconcile_period_ms:,}: raise it or sweep_percent to meet the bound"
         )
 
 
-def _lateness_advice(tally: DiscoveryStats, settings: Watermark) -> Iterator[str]:
+def _lateness_advice(stats: DiscoveryStats, settings: Watermark) -> Iterator[str]:
     delay_ms = settings.eventual_consistency_delay_ms
-    late_ms = tally.lateness.within_ms(_QUANTILES["p99.9"])
+    late_ms = stats.lateness.within_ms(_QUANTILES["p99.9"])
     measured = f"p99.9 lateness {late_ms:,} ms"
     both = f"{measured}, eventual_consistency_delay_ms {delay_ms:,}"
     if late_ms > bucket_ms(delay_ms):
         yield f"{both}: raise it if order between entities matters, or look for a slow clock"
-    elif 2 * late_ms < delay_ms and tally.lateness.samples >= _ENOUGH_SAMPLES:
+    elif 2 * late_ms < delay_ms and stats.lateness.samples >= _ENOUGH_SAMPLES:
         yield f"{both}: you could lower it to {2 * late_ms:,}"
     if late_ms > bucket_ms(delay_ms + settings.backtrack_window_ms):
         window = f"backtrack_window_ms {settings.backtrack_window_ms:,}"

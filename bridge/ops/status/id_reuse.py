@@ -1,4 +1,4 @@
-"""Detect reused ids and a restore by a few seconds, of which the lag shows nothing."""
+"""Detect reused ids, and a restore that lost only seconds. The lag shows neither."""
 
 from contextlib import closing
 
@@ -19,13 +19,13 @@ __all__ = ["id_reuse_problem"]
 def id_reuse_problem(
     config: Config, journal: str, health: JournalHealth, cursor: Cursor
 ) -> OperatorError | None:
-    """Why a relay would refuse to go on behind a cursor of this database; nothing is written.
+    """Return the error with which a relay would refuse to resume from `cursor`. Writes nothing.
 
-    It attaches as a relay does. So it cannot tell where a relay could not attach at all, for want
-    of rights, say: the inspection of the database names that.
+    This attaches as a relay does. If attaching fails, for example for a missing privilege, it
+    returns None; the inspection of the database reports that.
     """
     by_id = isinstance(cursor.position, GapsPosition | SequencePosition)
-    # Attaching to a log would open a replication connection: there only the relay compares.
+    # Attaching to a WAL or binlog would open a replication connection, so leave it to the relay.
     if not (by_id or (isinstance(cursor.position, WindowPosition) and not is_witnessed(cursor))):
         return None
     parked = parked_store(config, journal, cursor.shard)
@@ -35,6 +35,6 @@ def id_reuse_problem(
         except SetupError:
             return None
         except OperatorError as e:
-            # A running relay may have replaced the cursor's witness since that was looked at.
+            # A running relay may have replaced the witness since the cursor was read.
             return e if health.identity_problem(cursor.identity) is None else None
     return None

@@ -1,4 +1,4 @@
-"""The log that a server keeps for relays: how much of it there is, and when that is too much."""
+"""Report the WAL that the server retains for the relays, and warn before it hits a limit."""
 
 from collections.abc import Iterator
 
@@ -6,44 +6,43 @@ from bridge.journals.ports.health import RetainedLog
 
 __all__ = ["retained_wal_problems", "retained_wal_text"]
 
-_NEAR = 0.8
-"""Share of a limit from which on it is named: there has to be time to do something."""
+_WARN_FRACTION = 0.8
+"""Warn at this fraction of a limit, to leave time to act."""
 
 _HINT = (
-    "see that the journal's relays publish; a journal that is relayed no more is let go by `bridge "
-    "uninstall`"
+    "check that the journal's relays publish; if it is no longer relayed, run `bridge uninstall`"
 )
 
 
 def retained_wal_problems(
     journal: str, kept: RetainedLog, max_bytes: int
 ) -> Iterator[tuple[str, str]]:
-    """What is to be said about it, and what to do.
+    """Yield a (message, hint) pair if the slot is unusable or the retained WAL nears a limit.
 
     Args:
-        max_bytes: as configured.
+        max_bytes: the configured ``kept_log_max_bytes``.
     """
     if kept.problem is not None:
-        hint = "run `bridge init`, which makes a new slot, then `bridge cursors reanchor`"
+        hint = "run `bridge init`, which creates a new slot, then `bridge cursors reanchor`"
         yield f"journal {journal}: {kept.problem}", hint
-    elif kept.left is not None and kept.bytes > _NEAR * (kept.bytes + kept.left):
+    elif kept.left is not None and kept.bytes > _WARN_FRACTION * (kept.bytes + kept.left):
         yield (
-            f"journal {journal}: the server keeps {_size(kept.bytes)} of its log for the relays, "
-            f"and drops what they need once {_size(kept.left)} more are written",
+            f"journal {journal}: the server retains {_size(kept.bytes)} of WAL for the relays, "
+            f"and will drop WAL that they need after another {_size(kept.left)}",
             _HINT,
         )
-    elif kept.bytes > _NEAR * max_bytes:
+    elif kept.bytes > _WARN_FRACTION * max_bytes:
         yield (
-            f"journal {journal}: the server keeps {_size(kept.bytes)} of its log for the relays; "
+            f"journal {journal}: the server retains {_size(kept.bytes)} of WAL for the relays; "
             f"kept_log_max_bytes is {_size(max_bytes)}",
             _HINT,
         )
 
 
 def retained_wal_text(kept: RetainedLog) -> str:
-    """Its size, and how long it may still grow."""
-    room = "without a limit" if kept.left is None else f"{_size(kept.left)} more are possible"
-    return f"{_size(kept.bytes)} kept for relays, {room}"
+    """Format the retained size and the remaining headroom."""
+    room = "without a limit" if kept.left is None else f"{_size(kept.left)} below the limit"
+    return f"{_size(kept.bytes)} retained for relays, {room}"
 
 
 def _size(count: int) -> str:

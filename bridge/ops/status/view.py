@@ -1,4 +1,4 @@
-"""A journal's status as JSON and as text."""
+"""Format a journal's status as JSON and as text."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
@@ -22,7 +22,7 @@ _SHOWN_RANGES = 5
 
 
 def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
-    """The status with stable keys; `now_ms` is what ages are counted from."""
+    """Return the status as JSON with stable keys. Ages are relative to `now_ms`."""
     failure, bypassed = status.failure, status.bypassed
     position = status.cursor.cursor.position if status.cursor else None
     return {
@@ -54,15 +54,15 @@ def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
 
 
 def status_text(status: JournalStatus, now_ms: int) -> str:
-    """The status, one fact a line."""
+    """Format the status for the terminal."""
     head = f"journal {status.journal} ({status.database}, layout {status.layout})"
     lines = [
-        f"  {label:{_LABEL_WIDTH}}{printable(value)}" for label, value in _facts(status, now_ms)
+        f"  {label:{_LABEL_WIDTH}}{printable(value)}" for label, value in _lines(status, now_ms)
     ]
     return "\n".join([head, *lines])
 
 
-def _facts(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
+def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
     yield "ordering", status.ordering
     if status.cursor is None:
         yield "cursor", "none: no relay has committed yet" if not status.problems else "none"
@@ -72,13 +72,13 @@ def _facts(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
         yield "cursor age", age(since_s)
     for one in status.shards if len(status.shards) > 1 else ():
         yield f"shard {one.cursor.shard}", f"{one.cursor.owner}, {one.cursor.position}"
-    yield from _relay_facts(status.relays)
+    yield from _relay_lines(status.relays)
     if status.lag is not None:
         yield "lag", _lag_text(status.lag, now_ms)
     if status.cursor and isinstance(position := status.cursor.cursor.position, GapsPosition):
         yield "missing", _missing_text(position.missing)
     yield from discovery_lines(status.discovery) if status.discovery else ()
-    yield from _open_facts(status.blockers)
+    yield from _blocker_lines(status.blockers)
     if status.identity_ok is not None:
         yield "identity", "ok" if status.identity_ok else "MISMATCH"
     if status.bypassed is not None:
@@ -95,22 +95,24 @@ def _facts(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
         yield "FAILED", " → ".join(filter(None, (status.failure.what, status.failure.hint)))
 
 
-def _open_facts(blockers: Sequence[Blocker] | None) -> Iterator[tuple[str, str]]:
+def _blocker_lines(blockers: Sequence[Blocker] | None) -> Iterator[tuple[str, str]]:
     if blockers is None:
-        hidden = "transactions may not be seen: missing ids are kept; see `bridge check --connect`"
+        hidden = (
+            "cannot list transactions, so missing ids never expire; see `bridge check --connect`"
+        )
         yield "open", hidden
     for blocker in blockers or ():
         yield "open", _blocker_text(blocker)
 
 
-def _relay_facts(relays: Sequence[GroupMember] | None) -> Iterator[tuple[str, str]]:
+def _relay_lines(relays: Sequence[GroupMember] | None) -> Iterator[tuple[str, str]]:
     if relays is None:
-        yield "relays", "sharing out the shards just now"
+        yield "relays", "rebalancing"
     elif not relays:
         yield "relays", "none is running"
     for relay in relays or ():
         shards = ", ".join(str(shard) for shard in relay.shards)
-        yield "relay", f"{relay.owner}: {f'runs shard {shards}' if shards else 'stands by'}"
+        yield "relay", f"{relay.owner}: {f'runs shard {shards}' if shards else 'standby'}"
 
 
 def _missing_json(position: GapsPosition) -> dict[str, Any]:
@@ -142,7 +144,7 @@ def _lag_text(lag: Lag, now_ms: int) -> str:
 
 
 def _outbox_text(outbox: OutboxSize) -> str:
-    """Its size; readers only when a second one may keep rows from being purged."""
+    """Format the size. List the readers only if there are several: each can delay purging."""
     parts = [f"{at_least(outbox.rows, outbox.at_least)} rows"]
     if outbox.bytes is not None:
         parts.append(f"{outbox.bytes / 1_000_000:,.1f} MB")
@@ -182,4 +184,4 @@ def _blocker_text(blocker: Blocker) -> str:
         "age unknown: grant pg_monitor" if blocker.age_s is None else f"for {age(blocker.age_s)}",
     ]
     details = ", ".join(part for part in known if part)
-    return f"transaction {blocker.transaction}, {whose} ({details}): its own rows wait for its end"
+    return f"transaction {blocker.transaction}, {whose} ({details}): its rows wait until it ends"

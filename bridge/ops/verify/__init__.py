@@ -1,1 +1,1 @@
-"""Comparison of a journal with its topics, by queries that the relay does not use."""
+"""`bridge verify`: compare a journal with its topics, independently of the relay's queries."""

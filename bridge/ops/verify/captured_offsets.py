@@ -1,6 +1,5 @@
-"""Cursor, parked events and ends of the topics, looked at in the order that the proof needs."""
+"""Capture cursor, parked events and high watermarks, in the order that `verify` relies on."""
 
-import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
@@ -14,25 +13,26 @@ from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked, topic_names
 from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.topics import OffsetRanges, read_offset_ranges
+from bridge.retry import attempts
 
 __all__ = ["CapturedOffsets", "capture_offsets"]
 
 _APPEAR_S = 5.0
-"""How long a topic that the cursor names may be unknown to a broker."""
+"""How long a topic in the cursor may be missing from a broker's metadata."""
 
 _PAUSE_S = 0.05
 
 
 @dataclass(frozen=True, slots=True)
 class CapturedOffsets:
-    """What was looked at before records and rows are read; see :mod:`bridge.ops.verify.run`.
+    """Kafka's state before records and rows are read; see :mod:`bridge.ops.verify.run`.
 
     Attributes:
-        cursor: of the shard that is furthest behind: what it has published all have.
-        taken: rows that the relays have taken from the journal so far.
-        parked: what waits, and what was given up.
-        partitions: number of partitions of every topic that may hold the journal's events.
-        spans: where their partitions begin and end, open transactions included.
+        cursor: the cursor that lags most; every shard has published up to it.
+        taken: the rows that the relays have read from the journal so far.
+        parked: the parked, discarded and lost events.
+        partitions: the partition count of every topic that may hold the journal's events.
+        spans: the offset range of each partition, including open transactions.
     """
 
     cursor: Cursor | None
@@ -42,16 +42,16 @@ class CapturedOffsets:
     spans: OffsetRanges
 
     def is_lost(self, persistence_id: bytes, sequence_nr: int) -> bool:
-        """Whether a record of this number is known to be of an event that the journal has lost."""
+        """Return whether re-anchoring recorded this event as lost from the journal."""
         pid = persistence_id.decode("utf-8", "backslashreplace")
         return self.parked.has_lost(pid, sequence_nr)
 
     def withheld_as(self, persistence_id: bytes, sequence_nr: int) -> FindingKind | None:
-        """Why an event has no records, if an operator knows of it."""
+        """Return PARKED or DISCARDED if that explains why an event has no records, else None."""
         try:
             pid = persistence_id.decode("utf-8", "surrogatepass")
         except UnicodeDecodeError:
-            return None  # a record's key, but of no entity
+            return None  # a record key that is not a persistence id
         entity = self.parked.entities.get(pid)
         if entity is not None and entity.holds(sequence_nr):
             return FindingKind.PARKED
@@ -68,7 +68,7 @@ class CapturedOffsets:
 
 
 def capture_offsets(config: Config, journal: str, brokers: Brokers) -> CapturedOffsets:
-    """Look at the Kafka side, in the order of `CapturedOffsets`'s attributes."""
+    """Read the state from Kafka, in the order of the attributes of `CapturedOffsets`."""
     cursors = _cursors(config, journal, brokers)
     cursor = furthest_behind(cursors)
     parked = read_parked(config, journal, brokers.topics, brokers.settings)
@@ -90,12 +90,10 @@ def _tag_topics(
     topics: KafkaTopics, names: TopicNames, internal: str, cursor: Cursor | None
 ) -> Mapping[str, int]:
     used = {t.name for t in cursor.topics} if cursor else set()
-    deadline = time.monotonic() + _APPEAR_S
-    while True:
+    for _ in attempts(_APPEAR_S, _PAUSE_S):  # a new topic does not reach every broker at once
         existing = topics.existing()
-        if used.issubset(existing) or time.monotonic() > deadline:
+        if used.issubset(existing):
             break
-        time.sleep(_PAUSE_S)  # a new topic is not known to every broker at once
     found = topics.facts(
         name for name in existing if names.may_be_tag_topic(name) and not name.startswith(internal)
     )

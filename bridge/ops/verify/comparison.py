@@ -1,4 +1,4 @@
-"""One comparison: records and rows go in, findings come out."""
+"""Turn records and journal rows into the findings of one comparison."""
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
@@ -45,7 +45,7 @@ _KINDS = {
 
 
 class VerifyFinding(NamedTuple):
-    """What is to be said about an event or a record."""
+    """A finding about an expected or actual record."""
 
     kind: FindingKind
     entry: ExpectedRecord | FoundRecord
@@ -53,14 +53,14 @@ class VerifyFinding(NamedTuple):
 
 
 class TopicInterner:
-    """Topics as numbers: their names would be stored with every record."""
+    """Maps topic names to small integers, so that names are not stored with every record."""
 
     def __init__(self) -> None:
         self.names: list[str] = []
         self._numbers: dict[str, int] = {}
 
     def of(self, name: str) -> int:
-        """The topic's number, the same whenever it is asked for."""
+        """Return the topic's integer, assigning one on first use."""
         number = self._numbers.get(name)
         if number is None:
             number = self._numbers[name] = len(self.names)
@@ -69,22 +69,22 @@ class TopicInterner:
 
 
 class Comparison:
-    """Compares the records and rows that it is given; counts them in the report.
+    """Compares records with rows, and counts both in the report.
 
-    What needs no row to be judged is told to the report at once.
+    Findings that do not depend on a row are added to the report at once.
 
     Args:
-        moment: what was looked at before; decides what parked events need.
-        numbers: those of an earlier comparison, if its records are given again.
-        only_new: not all rows of the entities are given: purged ones are missing among them.
-        on_ahead: called with each record that was published ahead of the moment's cursor.
+        captured: Kafka's state before reading, including the parked events.
+        numbers: the interner of an earlier comparison, if its records are reused.
+        only_new: only new rows of the entities are given, so purged rows are absent.
+        on_ahead: called with each record that was published after the captured cursor.
     """
 
     def __init__(
         self,
         report: Report,
         spill: Spill,
-        moment: CapturedOffsets,
+        captured: CapturedOffsets,
         selection: Selection,
         numbers: TopicInterner | None = None,
         on_ahead: Callable[[FoundRecord], None] = lambda _: None,
@@ -95,26 +95,26 @@ class Comparison:
         self.numbers = numbers or TopicInterner()
         self._report = report
         self._spill = spill
-        self._moment = moment
+        self._captured = captured
         self._on_ahead = on_ahead
-        self._home: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(partition_of)
+        self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(partition_of)
         self._holds: Callable[[bytes], bool] = lru_cache(_KEYS_CACHED)(selection.holds)
         self._everything = selection.everything
 
     def wants(self, topic: str, partition: int, key: bytes | None) -> bool:
-        """Whether a record matters: one that is not where it belongs always does."""
+        """Return whether a record is selected. A record in the wrong partition always is."""
         if key is None or self._holds(key):
             return True
-        return self._home(key, self._moment.partitions[topic]) != partition
+        return self._partition_of(key, self._captured.partitions[topic]) != partition
 
     def found(self, records: Iterable[TopicRecord]) -> Iterator[FoundRecord]:
-        """Records as they are compared."""
+        """Convert records for comparison, and report those that are malformed or misplaced."""
         report, number_of = self._report, self.numbers.of
         for record in records:
             report.records += 1
             topic, partition, offset, key, number, late, problem, _, parts = record
             if key is None or number is None:
-                report.add(FindingKind.UNEXPECTED, _foreign(record, problem))
+                report.add(FindingKind.UNEXPECTED, _malformed(record, problem))
                 continue
             found = FoundRecord(
                 number_of(topic), key, number, partition, offset, late, *parts or ()
@@ -145,7 +145,7 @@ class Comparison:
             if state >= RowState.NOT_COPIED:
                 self._add_unnumbered(row, names.of_tags(tags) if routed else (None,))
             elif pid.startswith(_STAND_IN):
-                if self._moment.withheld_as(pid, seq) is None:  # `stand_ins` has the others
+                if self._captured.withheld_as(pid, seq) is None:  # `stand_ins` has the others
                     yield ExpectedRecord(ANY_TOPIC, pid, seq, state, gone, rows=0)
             elif not routed:
                 yield ExpectedRecord(ANY_TOPIC, pid, seq, state, gone, rows=not gone)
@@ -156,23 +156,23 @@ class Comparison:
 
     def stand_ins(self) -> Iterator[VerifyFinding]:
         """Return the events parked or discarded under a stand-in id, which their rows may lack."""
-        for kind, pid, number in self._moment.stand_ins():
+        for kind, pid, number in self._captured.stand_ins():
             if self._holds(key := pid.encode("utf-8", "surrogatepass")):
                 yield VerifyFinding(
                     kind, ExpectedRecord(ANY_TOPIC, key, number, RowState.EXPECTED, 0)
                 )
 
     def findings(
-        self, source: VerifySource, meter: ProgressCallback = no_progress
+        self, source: VerifySource, progress: ProgressCallback = no_progress
     ) -> Iterator[VerifyFinding]:
-        """Compare all that is in the spill.
+        """Compare the rows and records in the spill.
 
         Args:
-            source: tells which events their owner has deleted.
+            source: identifies the events that the application has deleted.
         """
         spill, report = self._spill, self._report
-        found = with_progress(spill.found(), meter, "comparing", report.records)
-        records = flag_out_of_order(found, self._place, spill.add_disordered)
+        found = with_progress(spill.found(), progress, "comparing", report.records)
+        records = flag_out_of_order(found, self._partition_for, spill.add_disordered)
         for outcome, entry, row in match(spill.expected(), records, contents=not report.keys_only):
             if outcome is MatchOutcome.SAME:
                 report.compared += 1
@@ -187,21 +187,21 @@ class Comparison:
                 if outcome is MatchOutcome.DUPLICATED:
                     spill.set_aside(entry)
         yield from self._unexplained(source)
-        for record, how in out_of_order_records(spill.disordered(), self._place):
+        for record, how in out_of_order_records(spill.disordered(), self._partition_for):
             yield VerifyFinding(FindingKind.INVERTED, record, how)
 
     def missing(self, later: Callable[[], Iterable[TopicRecord]]) -> Iterator[VerifyFinding]:
-        """Compare the purged events without a record with the records that came since.
+        """Match purged events that had no record against the records published since.
 
         Args:
-            later: reads what has come to the topics since they were compared.
+            later: reads the records after the captured high watermarks.
         """
-        if next(self._spill.doubtful(), None) is None:
+        if next(self._spill.unconfirmed(), None) is None:
             return
         number_of, contents = self.numbers.of, not self._report.keys_only
         with Spill() as spill:
             spill.add_expected(
-                entry._replace(state=RowState.EXPECTED) for entry in self._spill.doubtful()
+                entry._replace(state=RowState.EXPECTED) for entry in self._spill.unconfirmed()
             )
             spill.add_found(
                 FoundRecord(number_of(topic), key, number, partition, offset, late, *parts or ())
@@ -218,7 +218,7 @@ class Comparison:
                     )
 
     def example(self, finding: VerifyFinding) -> Example:
-        """A finding as it is reported."""
+        """Convert a finding for the report."""
         entry = finding.entry
         record = entry if isinstance(entry, FoundRecord) else None
         return Example(
@@ -230,8 +230,8 @@ class Comparison:
             detail=finding.detail,
         )
 
-    def _place(self, topic: int, persistence_id: bytes) -> int:
-        return partition_of(persistence_id, self._moment.partitions[self.numbers.names[topic]])
+    def _partition_for(self, topic: int, persistence_id: bytes) -> int:
+        return partition_of(persistence_id, self._captured.partitions[self.numbers.names[topic]])
 
     def _add_unnumbered(self, row: SourceEvent, topics: Iterable[str | None]) -> None:
         """Report a row that has no sequence number to find its records by."""
@@ -250,7 +250,7 @@ class Comparison:
             return
         if entry.topic == ANY_TOPIC:
             self._spill.add_unrouted(entry)
-        withheld_as = self._moment.withheld_as(entry.persistence_id, entry.sequence_nr)
+        withheld_as = self._captured.withheld_as(entry.persistence_id, entry.sequence_nr)
         if withheld_as is not None and outcome is not MatchOutcome.BEFORE_START:
             yield VerifyFinding(withheld_as, entry)
         elif entry.topic == ANY_TOPIC and outcome in (MatchOutcome.MISSING, MatchOutcome.PURGED):
@@ -266,15 +266,15 @@ class Comparison:
         if outcome is not MatchOutcome.CHANGED:
             lost = outcome is MatchOutcome.DUPLICATED and self._is_lost(record)
             return VerifyFinding(FindingKind.LOST if lost else _KINDS[outcome], record)
-        waits = row.state != RowState.EXPECTED or self._moment.withheld_as(*row[1:3]) is not None
-        if waits and self._is_lost(record):  # the row is a new event, which is not there yet
+        waits = row.state != RowState.EXPECTED or self._captured.withheld_as(*row[1:3]) is not None
+        if waits and self._is_lost(record):  # the row is a new event that is not published yet
             return VerifyFinding(FindingKind.LOST, record)
         return VerifyFinding(
-            FindingKind.CHANGED, record, f"another {', '.join(differing_parts(row, record))}"
+            FindingKind.CHANGED, record, f"different {', '.join(differing_parts(row, record))}"
         )
 
     def _is_lost(self, record: FoundRecord) -> bool:
-        return self._moment.is_lost(record.persistence_id, record.sequence_nr)
+        return self._captured.is_lost(record.persistence_id, record.sequence_nr)
 
     def _unexplained(self, source: VerifySource) -> Iterator[VerifyFinding]:
         for entities in entity_batches(self._spill.unexplained_entities()):
@@ -288,8 +288,8 @@ class Comparison:
             if not compacted and self._is_lost(record):
                 yield VerifyFinding(FindingKind.LOST, record)
             elif not compacted and not unrouted:
-                said = "the journal holds no such event for this topic"
-                yield VerifyFinding(FindingKind.UNEXPECTED, record, said)
+                detail = "the journal holds no such event for this topic"
+                yield VerifyFinding(FindingKind.UNEXPECTED, record, detail)
             elif record[:3] == before:
                 yield VerifyFinding(FindingKind.DUPLICATED, record)
             else:
@@ -299,6 +299,6 @@ class Comparison:
             self._spill.set_aside(record)
 
 
-def _foreign(record: TopicRecord, problem: str | None) -> Example:
+def _malformed(record: TopicRecord, problem: str | None) -> Example:
     key = None if record.key is None else record.key.decode("utf-8", "backslashreplace")
     return Example(record.topic, record.partition, record.offset, key, None, problem)

@@ -1,4 +1,4 @@
-"""Find the events that were parked once: an operator may have corrected their copies."""
+"""Find events that were once parked: an operator may have corrected their outbox copies."""
 
 from bridge.kafka.client.brokers import Brokers
 from bridge.ops.verify.spill import TempDatabase
@@ -10,7 +10,7 @@ _TABLE = "CREATE TABLE letters (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) W
 
 
 class DeadLetters(TempDatabase):
-    """The keys in a dead-letter topic, which is read when the first one is looked up."""
+    """The event keys in a dead-letter topic, loaded on the first lookup."""
 
     def __init__(self, brokers: Brokers, topic: str) -> None:
         super().__init__(_TABLE)

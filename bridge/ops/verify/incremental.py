@@ -1,19 +1,20 @@
-"""New rows against new records since the last look: which entities are odd?
+"""Compare the rows and records added since the last round, to find suspicious entities.
 
-It only suspects; the comparison of whole histories (:mod:`bridge.ops.verify.run`) decides. So it
-may
-be wrong, at the price of reading those entities' partitions, and is made so that this is rare:
+This only selects candidates; the comparison of their whole history (:mod:`bridge.ops.verify.run`)
+decides. A false positive costs a read of the entity's partitions, so these rules keep them rare:
 
-- Rows: those that the cursor of the last look did not call published. Records: those above the ends
-  of the last look. A relay publishes between the two, so a record may lie below the ends although
-  its row is behind the cursor. Such records are *ahead*, and are given to the next look again. The
-  first look begins a little below the ends to find them.
-- An event that was parked at the last look may have been released since: its record is new, its row
-  is not.
-- Order is judged by the highest number that is remembered of each entity.
+- New rows are those after the previous round's cursor. New records are those above its high
+  watermarks. The relay publishes between reading the two, so a record can be below the high
+  watermark while its row is after the cursor. Such records are *ahead*, and are carried over to the
+  next round. The first round starts a little below the high watermarks to find them.
+- An event that was parked in the previous round may have been released since: its record is new,
+  but its row is not.
+- Order is checked against the highest sequence number remembered for each entity.
 """
 
 from collections.abc import Iterable, Iterator
+
+from cachetools import LRUCache
 
 from bridge.config import Config
 from bridge.kafka.client.brokers import Brokers
@@ -31,7 +32,7 @@ from bridge.ops.verify.topics import OffsetRanges, read_records
 __all__ = ["Candidates", "IncrementalCheck", "RecentSequenceNumbers"]
 
 _TAIL = 10_000
-"""Offsets of each partition that the first look goes back."""
+"""Offsets per partition that the first round reads back."""
 
 _REMEMBERED = 100_000
 
@@ -41,14 +42,14 @@ _COUNTED = (
     FindingKind.UNREADABLE,
     FindingKind.COMPACTED,
 )
-"""Reasons for which a new event is not compared."""
+"""Reasons why a new event is not compared."""
 
 
 class Candidates:
-    """Entities that must be looked at closely, as record keys; bounded.
+    """A bounded set of the record keys of entities that need a full comparison.
 
     Args:
-        at_most: with more of them it has to be everybody.
+        at_most: with more candidates, all entities are compared.
     """
 
     def __init__(self, at_most: int = 10_000) -> None:
@@ -56,83 +57,77 @@ class Candidates:
         self._keys: set[bytes] = set()
 
     def add(self, key: bytes) -> None:
-        """Suspect an entity."""
+        """Add an entity."""
         if len(self._keys) <= self._at_most:
             self._keys.add(key)
 
-    def with_bucket(self, share: int, shares: int) -> Selection:
-        """They, and one of the shares; everything when they are too many."""
+    def with_bucket(self, bucket: int, buckets: int) -> Selection:
+        """Select the candidates and one sample bucket, or everything if they are too many."""
         if len(self._keys) > self._at_most:
             return Selection()
-        return Selection(share, shares, frozenset(self._keys))
+        return Selection(bucket, buckets, frozenset(self._keys))
 
 
 class RecentSequenceNumbers:
-    """The highest number met of each entity in a topic, of those met lately.
-
-    Args:
-        remembered: how many at least; twice as many at most.
-    """
+    """The highest sequence number per topic and entity, for the most recently seen entities."""
 
     def __init__(self, remembered: int = _REMEMBERED) -> None:
-        self._remembered = remembered
-        self._lately: dict[tuple[int, bytes], int] = {}
-        self._before: dict[tuple[int, bytes], int] = {}
+        self._highest = LRUCache[tuple[int, bytes], int](remembered)
 
-    def falls(self, topic: int, persistence_id: bytes, sequence_nr: int) -> bool:
-        """Take a number; whether a higher one is remembered."""
+    def is_out_of_order(self, topic: int, persistence_id: bytes, sequence_nr: int) -> bool:
+        """Record a sequence number, and return whether a higher one was seen before."""
         key = (topic, persistence_id)
-        head = self._lately.get(key) or self._before.get(key, 0)
-        if len(self._lately) >= self._remembered:
-            self._before, self._lately = self._lately, {}
-        self._lately[key] = max(head, sequence_nr)
+        head = self._highest.get(key, 0)
+        self._highest[key] = max(head, sequence_nr)
         return sequence_nr < head
 
 
 class IncrementalCheck:
-    """Looks at one journal again and again."""
+    """Compares the new rows and records of one journal, round after round."""
 
     def __init__(self, config: Config, journal: str, brokers: Brokers) -> None:
         self._config = config
         self._journal = journal
         self._brokers = brokers
         self._numbers = TopicInterner()
-        self._heads = RecentSequenceNumbers()
+        self._highest = RecentSequenceNumbers()
         self._last: CapturedOffsets | None = None
         self._ahead = Spill()
 
     def close(self) -> None:
-        """Remove what is kept for the next look."""
+        """Delete the records carried over to the next round."""
         self._ahead.close()
 
-    def look(
-        self, moment: CapturedOffsets, report: Report, suspects: Candidates, meter: ProgressCallback
+    def run(
+        self,
+        captured: CapturedOffsets,
+        report: Report,
+        candidates: Candidates,
+        progress: ProgressCallback,
     ) -> None:
-        """Compare what is new.
-
-        After an error the next look begins where this one did.
+        """Compare everything that is new. After an error, the next call covers the same range.
 
         Args:
-            moment: has just been looked at.
-            report: gets the counts, and what needs no closer look.
-            suspects: gets the entities that something new is odd about.
+            captured: Kafka's state, captured just now.
+            report: receives the counts, and findings that need no full comparison.
+            candidates: receives the entities that need a full comparison.
         """
         ahead = Spill()
         try:
-            self._compare(moment, report, suspects, meter, ahead)
+            self._compare(captured, report, candidates, progress, ahead)
         except BaseException:
             ahead.close()
-            self._heads = RecentSequenceNumbers()  # the same records will be met again
+            self._highest = RecentSequenceNumbers()  # the same records will be read again
             raise
         self._ahead.close()
-        self._last, self._ahead = moment, ahead
+        self._last, self._ahead = captured, ahead
 
     def _compare(
         self,
-        moment: CapturedOffsets,
+        captured: CapturedOffsets,
         report: Report,
-        suspects: Candidates,
-        meter: ProgressCallback,
+        candidates: Candidates,
+        progress: ProgressCallback,
         ahead: Spill,
     ) -> None:
         config, settings = self._config, self._brokers.settings
@@ -140,62 +135,64 @@ class IncrementalCheck:
             comparison = Comparison(
                 report,
                 spill,
-                moment,
+                captured,
                 Selection(),
                 self._numbers,
                 ahead.add_record,
                 only_new=True,
             )
             contents = not report.keys_only
-            new = read_records(settings, self._spans(moment), meter=meter, parts=contents)
+            new = read_records(settings, self._spans(captured), progress=progress, parts=contents)
             records = comparison.found(new)
-            spill.add_found(self._still_there(moment))
-            spill.add_found(self._in_order(records, suspects))
-            source = open_source(config, self._journal, moment.cursor, contents=contents)
+            spill.add_found(self._carried_over(captured))
+            spill.add_found(self._in_order(records, candidates))
+            source = open_source(config, self._journal, captured.cursor, contents=contents)
             try:
-                last = self._last or moment
+                last = self._last or captured
                 names = topic_names(config, self._journal)
                 rows = source.rows_since(last.cursor)
                 spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
-                for finding in comparison.findings(source, meter):
-                    if self._is_odd(finding):
-                        suspects.add(finding.entry.persistence_id)
+                for finding in comparison.findings(source, progress):
+                    if self._is_suspicious(finding):
+                        candidates.add(finding.entry.persistence_id)
                     elif finding.kind in _COUNTED and self._last is not None:
                         report.add(finding.kind, comparison.example(finding))
             finally:
                 source.close()
 
-    def _still_there(self, moment: CapturedOffsets) -> Iterator[FoundRecord]:
-        """Records that were ahead, without those of topics that were deleted since."""
+    def _carried_over(self, captured: CapturedOffsets) -> Iterator[FoundRecord]:
+        """Return the carried-over records, except those of topics that were deleted since."""
         names = self._numbers.names
-        return (one for one in self._ahead.found() if names[one.topic] in moment.partitions)
+        return (one for one in self._ahead.found() if names[one.topic] in captured.partitions)
 
-    def _spans(self, moment: CapturedOffsets) -> OffsetRanges:
-        """What was added to each partition."""
+    def _spans(self, captured: CapturedOffsets) -> OffsetRanges:
+        """Return the offsets added to each partition since the previous round."""
         if self._last is None:
-            return {at: (max(first, end - _TAIL), end) for at, (first, end) in moment.spans.items()}
+            return {
+                at: (max(first, end - _TAIL), end) for at, (first, end) in captured.spans.items()
+            }
         before = self._last.spans
         return {
-            # A topic that was made anew may end below.
+            # A recreated topic may have a lower high watermark.
             at: (max(first, before[at][1]) if at in before and before[at][1] <= end else first, end)
-            for at, (first, end) in moment.spans.items()
+            for at, (first, end) in captured.spans.items()
         }
 
     def _in_order(
-        self, records: Iterable[FoundRecord], suspects: Candidates
+        self, records: Iterable[FoundRecord], candidates: Candidates
     ) -> Iterator[FoundRecord]:
         for record in records:
             topic, pid, number, _, _, late = record[:6]
-            if self._heads.falls(topic, pid, number) and not late:
-                suspects.add(pid)
+            if self._highest.is_out_of_order(topic, pid, number) and not late:
+                candidates.add(pid)
             yield record
 
-    def _is_odd(self, finding: VerifyFinding) -> bool:
+    def _is_suspicious(self, finding: VerifyFinding) -> bool:
         kind, entry, _ = finding
-        if not kind.fault:
+        if not kind.is_difference:
             return False
         if kind is not FindingKind.UNEXPECTED:
             return True
-        # Its row was published before the last look, as far as the new rows tell.
+        # No new row matches, so its row was published before the previous round.
         last = self._last
         return last is not None and last.withheld_as(*entry[1:3]) is not FindingKind.PARKED

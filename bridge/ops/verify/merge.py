@@ -1,7 +1,7 @@
-"""Comparing sorted streams: what is expected, what was found, and in which order. Pure.
+"""Merge-join sorted streams of expected and actual records, and check their order. No I/O.
 
-Streams of tuples, since there may be hundreds of millions; their first three fields are the key
-(topic, persistence id, sequence number).
+The items are tuples, because there may be hundreds of millions. Their first three fields are the
+key: topic, persistence id and sequence number.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -31,7 +31,7 @@ ANY_TOPIC = -1
 
 
 PartitionFor = Callable[[int, bytes], int]
-"""The partition of a topic in which an entity belongs."""
+"""Returns the partition that an entity hashes to in a topic."""
 
 
 class ExpectedRecord(NamedTuple):
@@ -74,11 +74,11 @@ class FoundRecord(NamedTuple):
 
 
 class MatchOutcome(Enum):
-    """What is to be said about an expectation or a record; nothing about a plain match.
+    """The result of matching an expected or actual record.
 
-    `AHEAD` is no difference: the relay has published the row after its cursor was looked at.
-    `PURGED` may be none: such a row's record is there, if only behind the ends that were read.
-    Where content is compared, a match is `SAME`, `CHANGED` or `UNREADABLE`.
+    `AHEAD` is not a difference: the relay published the row after its cursor was captured. `PURGED`
+    may not be one either: the record may be above the captured high watermark. A match yields
+    `SAME`, `CHANGED` or `UNREADABLE` if content is compared, and otherwise nothing.
     """
 
     AHEAD = auto()
@@ -106,12 +106,12 @@ _ABSENT = {
 def match(
     expected: Iterable[ExpectedRecord], found: Iterable[FoundRecord], *, contents: bool = False
 ) -> Iterator[tuple[MatchOutcome, ExpectedRecord | FoundRecord, ExpectedRecord | None]]:
-    """Compare two streams, both sorted by key; `expected` holds each key once.
+    """Compare two streams that are sorted by key. `expected` must have unique keys.
 
-    Each outcome comes with its subject, and with the row for that subject if there is one.
+    Yields the outcome, the item that it is about, and the matching row if there is one.
 
     Args:
-        contents: compare the content too. It is the same if any record of the key has it.
+        contents: also compare content. It matches if any record with the key has it.
     """
     records = iter(found)
     record = next(records, None)
@@ -144,7 +144,7 @@ def match(
 
 
 def differing_parts(row: ExpectedRecord, record: FoundRecord) -> tuple[str, ...]:
-    """Name the parts of the content in which a record differs from its row."""
+    """Return the parts of the content in which a record differs from its row."""
     if row[5:8] == record[6:9]:
         return ()
     _, _, _, _, _, payload, event_type, time_ms, rounded, _ = row
@@ -157,53 +157,53 @@ def differing_parts(row: ExpectedRecord, record: FoundRecord) -> tuple[str, ...]
 
 
 def flag_out_of_order(
-    found: Iterable[FoundRecord], home: PartitionFor, note: Callable[[int, bytes], None]
+    found: Iterable[FoundRecord], partition_for: PartitionFor, note: Callable[[int, bytes], None]
 ) -> Iterator[FoundRecord]:
-    """The same records; of those with equal keys the ones in the right partition come first.
+    """Pass the records through; among equal keys, those in the right partition come first.
 
-    Calls `note` for each (topic, entity) that `out_of_order_records` must look at. Offsets that
-    rise with the
-    numbers, in the right partition, need no second look: so the whole is sorted once only.
+    Calls `note` for each (topic, entity) that `out_of_order_records` must examine. Entities in the
+    right partition whose offsets rise with their sequence numbers are skipped, so that the full
+    stream is sorted only once.
 
     Args:
         found: sorted by key.
     """
-    topic, entity, place, last, noted = -1, b"", -1, -1, False
-    astray: list[FoundRecord] = []
+    topic, entity, partition, last, noted = -1, b"", -1, -1, False
+    misplaced: list[FoundRecord] = []
     for record in found:
-        if astray and record[:3] != astray[0][:3]:
-            yield from astray
-            astray = []
+        if misplaced and record[:3] != misplaced[0][:3]:
+            yield from misplaced
+            misplaced = []
         if record[1] != entity or record[0] != topic:
             topic, entity, last, noted = record[0], record[1], -1, False
-            place = home(topic, entity)
-        if (record[4] < last or record[3] != place) and not noted:
+            partition = partition_for(topic, entity)
+        if (record[4] < last or record[3] != partition) and not noted:
             noted = True
             note(topic, entity)
-        if record[3] != place:
-            astray.append(record)
+        if record[3] != partition:
+            misplaced.append(record)
             continue
         last = record[4]
         yield record
-    yield from astray
+    yield from misplaced
 
 
 def out_of_order_records(
-    found: Iterable[FoundRecord], home: PartitionFor
+    found: Iterable[FoundRecord], partition_for: PartitionFor
 ) -> Iterator[tuple[FoundRecord, str]]:
-    """Records that break the order of their entity, and how; those marked late are no surprise.
+    """Yield each record that breaks its entity's order, with the reason, unless marked late.
 
     Args:
         found: sorted by (topic, persistence id, partition, offset).
     """
     entity: tuple[int, bytes] | None = None
-    place = head = 0
+    partition = head = 0
     for record in found:
         if record[:2] != entity:
-            entity, place, head = record[:2], home(*record[:2]), -(2**63)
-        if record[3] != place:
+            entity, partition, head = record[:2], partition_for(*record[:2]), -(2**63)
+        if record[3] != partition:
             yield record, WRONG_PARTITION
         elif record[2] < head and not record[5]:
-            yield record, f"behind number {head}"
+            yield record, f"after sequence number {head}"
         else:
             head = max(head, record[2])

@@ -1,4 +1,4 @@
-"""How far a comparison is, told to whoever shows it."""
+"""Progress callbacks for a comparison."""
 
 from collections.abc import Callable, Iterable, Iterator
 from typing import TypeVar
@@ -6,7 +6,7 @@ from typing import TypeVar
 __all__ = ["ProgressCallback", "no_progress", "with_progress"]
 
 ProgressCallback = Callable[[str, int, int], None]
-"""Called with what is being done, how many items of it are done, and of how many, about."""
+"""Called with the name of the step, the items done, and the estimated total."""
 
 _STEP = 1_000
 """Items between two calls."""
@@ -14,14 +14,16 @@ _STEP = 1_000
 T = TypeVar("T")
 
 
-def no_progress(_doing: str, _done: int, _of: int) -> None:
-    """The meter that nobody looks at."""
+def no_progress(_step: str, _done: int, _total: int) -> None:
+    """Ignore progress."""
 
 
-def with_progress(items: Iterable[T], meter: ProgressCallback, doing: str, of: int) -> Iterator[T]:
-    """The same items; the meter is told as they go by."""
-    meter(doing, 0, of)
+def with_progress(
+    items: Iterable[T], progress: ProgressCallback, step: str, total: int
+) -> Iterator[T]:
+    """Yield the items and report progress along the way."""
+    progress(step, 0, total)
     for done, item in enumerate(items, 1):
         yield item
         if not done % _STEP:
-            meter(doing, done, of)
+            progress(step, done, total)

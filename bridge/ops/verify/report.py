@@ -1,4 +1,4 @@
-"""What a comparison of a journal with its topics has found."""
+"""The findings of a comparison of a journal with its topics."""
 
 from collections import defaultdict
 from dataclasses import asdict, dataclass
@@ -8,22 +8,22 @@ from typing import Any
 __all__ = ["EXAMPLES", "NOT_COMPARED", "Example", "FindingKind", "Report", "ReportedFindings"]
 
 EXAMPLES = 10
-"""Examples kept of each kind: the first ones met."""
+"""Only this many examples of each kind are kept."""
 
 
 class FindingKind(Enum):
-    """A kind of finding; `fault` tells differences from what is merely to be known."""
+    """A kind of finding. It is informational unless `is_difference` is set."""
 
     MISSING = ("missing", True, "published according to the cursor, but not in the topic")
-    DUPLICATED = ("duplicated", True, "further records of an event in the same topic")
-    INVERTED = ("inverted", True, "behind a higher number of the entity, or in a second partition")
+    DUPLICATED = ("duplicated", True, "extra records of an event in the same topic")
+    INVERTED = ("inverted", True, "out of order within the entity, or in the wrong partition")
     UNEXPECTED = ("unexpected", True, "records that no journal row explains")
     CHANGED = ("changed", True, "payload, type or time differ between the row and its record")
     REPEATED_KEY = ("repeated_key", True, "several rows have one id and sequence number")
     COMPACTED = ("compacted", False, "the journal has deleted these rows since")
-    NOT_PUBLISHED_YET = ("not_published_yet", False, "committed, but the relay was not there yet")
+    NOT_PUBLISHED_YET = ("not_published_yet", False, "committed after the relay's cursor")
     PARKED = ("parked", False, "waiting in the dead-letter topic; see `bridge dlq list`")
-    DISCARDED = ("discarded", False, "given up by an operator; see `bridge dlq list`")
+    DISCARDED = ("discarded", False, "discarded by an operator; see `bridge dlq list`")
     LATE = ("late", False, "marked bridge_late: known to break the order of their entity")
     LOST = ("lost", False, "the topics hold events that a restored journal has lost")
     BEFORE_START = ("before_start", False, "rows from before `start: now`")
@@ -31,19 +31,19 @@ class FindingKind(Enum):
     CORRECTED = ("corrected", False, "once parked, and released from a copy unlike the row")
     UNIDENTIFIED = ("unidentified", False, "rows without a sequence number or a known identity")
 
-    def __init__(self, key: str, fault: bool, meaning: str) -> None:
+    def __init__(self, key: str, is_difference: bool, meaning: str) -> None:
         self.key = key
-        self.fault = fault
+        self.is_difference = is_difference
         self.meaning = meaning
 
     @property
     def label(self) -> str:
-        """The key in words."""
+        """The key, with spaces for underscores."""
         return self.key.replace("_", " ")
 
 
 NOT_COMPARED = tuple(
-    kind for kind in FindingKind if not kind.fault and kind is not FindingKind.LATE
+    kind for kind in FindingKind if not kind.is_difference and kind is not FindingKind.LATE
 )
 """The kinds that count events whose content was not compared."""
 
@@ -53,10 +53,10 @@ class Example:
     """One finding.
 
     Attributes:
-        topic: None where the tags are unknown.
-        partition, offset: None where there is no record.
-        persistence_id, sequence_nr: None where a record does not tell.
-        detail: what is special about it, None if the kind says all.
+        topic: None if the tags are unknown.
+        partition, offset: None if there is no record.
+        persistence_id, sequence_nr: None if the record lacks them.
+        detail: further explanation, if any.
     """
 
     topic: str | None
@@ -76,39 +76,38 @@ class Example:
 
 
 ReportedFindings = set[tuple[FindingKind, Example]]
-"""Differences that were reported before."""
+"""Differences that earlier rounds have reported."""
 
-_TOLD_AT_MOST = 50_000
+_MAX_REPORTED = 50_000
 
 
 class Report:
-    """Counts and first examples. An event counts once for each topic that it belongs to.
+    """Counts and first examples of findings. An event counts once for each of its topics.
 
     Args:
-        told: differences that are not to be counted again; new ones are added.
-        shares: how many shares of the entities there are, of which one is compared.
+        reported: differences that are not counted again; new ones are added to it.
+        buckets: the number of sample buckets, of which one is compared.
         keys_only: content is not compared.
 
     Attributes:
-        journal: name of the journal.
-        rows: rows of the journal, those without a topic included.
-        records: committed records of all its topics.
-        compared: records that have the content of their rows.
+        rows: the journal's rows, including those without a topic.
+        records: the committed records in all its topics.
+        compared: the records whose content matches their row.
     """
 
     def __init__(
         self,
         journal: str,
-        told: ReportedFindings | None = None,
-        shares: int = 1,
+        reported: ReportedFindings | None = None,
+        buckets: int = 1,
         *,
         keys_only: bool = False,
     ) -> None:
         self.journal = journal
-        self.shares = shares
+        self.buckets = buckets
         self.keys_only = keys_only
         self.compared = 0
-        self._told = told
+        self._reported = reported
         self.rows = 0
         self.records = 0
         self._counts: dict[FindingKind, int] = defaultdict(int)
@@ -117,20 +116,20 @@ class Report:
     @property
     def clean(self) -> bool:
         """True when no difference was found."""
-        return not any(self._counts[kind] for kind in FindingKind if kind.fault)
+        return not any(self._counts[kind] for kind in FindingKind if kind.is_difference)
 
     @property
     def not_compared(self) -> dict[FindingKind, int]:
-        """How many events were not compared, for each reason that there was."""
+        """The number of events that were not compared, by reason."""
         return {kind: count for kind in NOT_COMPARED if (count := self._counts[kind])}
 
     @property
     def complete(self) -> bool:
         """True when nothing was left out of the comparison."""
-        return self.shares == 1 and not self.keys_only and not self.not_compared
+        return self.buckets == 1 and not self.keys_only and not self.not_compared
 
     def coverage(self) -> dict[str, Any]:
-        """Return what was compared and what was not, for JSON."""
+        """Return the ``coverage`` object of the JSON output."""
         return {
             "complete": self.complete,
             "keys_only": self.keys_only,
@@ -140,32 +139,32 @@ class Report:
 
     def add(self, kind: FindingKind, example: Example) -> None:
         """Count a finding."""
-        if kind.fault and self._told is not None:
-            if (kind, example) in self._told:
+        if kind.is_difference and self._reported is not None:
+            if (kind, example) in self._reported:
                 return
-            if len(self._told) >= _TOLD_AT_MOST:
-                self._told.clear()  # telling a difference twice is better than growing for ever
-            self._told.add((kind, example))
+            if len(self._reported) >= _MAX_REPORTED:
+                self._reported.clear()  # a repeated report is better than unbounded memory
+            self._reported.add((kind, example))
         self._counts[kind] += 1
         if len(self._examples[kind]) < EXAMPLES:
             self._examples[kind].append(example)
 
     def count(self, kind: FindingKind) -> int:
-        """How many findings of a kind there are."""
+        """Return the number of findings of a kind."""
         return self._counts[kind]
 
     def examples(self, kind: FindingKind) -> list[Example]:
-        """The first findings of a kind."""
+        """Return the first findings of a kind."""
         return list(self._examples[kind])
 
     def as_dict(self) -> dict[str, Any]:
-        """For JSON; a public contract."""
+        """Return the report as JSON. The keys are public."""
         return {
             "journal": self.journal,
             **{kind.key: self.count(kind) for kind in FindingKind},
             "rows": self.rows,
             "records": self.records,
-            "shares": self.shares,
+            "shares": self.buckets,
             "coverage": self.coverage(),
             "examples": {
                 kind.key: [asdict(e) for e in found]

@@ -1,23 +1,20 @@
-"""The comparison of one journal with its topics, from cursor to report.
+"""Compare one journal with its topics.
 
-It may run beside relay and writers, which go on meanwhile. What it looks at, in this order, makes
-that sound:
+Relays and writers may keep running. The comparison is sound because it reads in this order:
 
-1. The cursor. All that it says is published was committed before this moment.
-   Beside it, which events are parked or were discarded: one that is released later is then in its
-   topic below the ends that come next.
-2. The ends of the topics, open transactions included. Those records lie below them; they are read
-   up to the ends, waiting for transactions that have not ended there. So a row that the cursor
-   calls published and that has no record is missing, without a doubt.
-3. One snapshot of the journal. Whatever is in the topics was visible in the journal before it was
-   published, so a record without a row is a fault (or its row was deleted by its owner). Rows that
-   came, or were published, since step 1 are behind the cursor: they may have records or not.
-   (A log also gives commits that still wait for a standby; until then they look like faults.)
-   Where the outbox was purged the journal does not say which those are, only that they are
-   published. One that has no record is looked for behind the ends of step 2.
+1. The cursor: everything before it was committed to Kafka by now. With it, the parked and discarded
+events: an event that is released before that read is below the offsets of step 2.
+2. The high watermarks, which include open transactions. Records are read up to them, waiting for
+those transactions to end. So a row before the cursor that has no record is certainly missing.
+3. One snapshot of the journal. Every published event was visible in the journal first, so a record
+without a row is a difference, unless the application deleted the row. Rows that were added or
+published since step 1 are after the cursor, and may or may not have records. (A database log also
+delivers commits that still wait for a standby; until they are visible they look like differences.)
+For rows purged from the outbox, the journal shows only that they are published, not when. If such a
+row has no record, the offsets above step 2's are searched.
 
-All of this holds for each entity by itself. So it holds for a selection of them, too, as long as
-the whole history of each is compared: all its rows, and its partitions from their beginnings.
+This holds for each entity separately. So it also holds for a selection of entities, provided that
+all their rows are compared and their partitions are read from the start.
 """
 
 import random
@@ -48,66 +45,66 @@ def verify(
     journal: str,
     brokers: Brokers | None = None,
     sample: float = 1.0,
-    meter: ProgressCallback = no_progress,
+    progress: ProgressCallback = no_progress,
     *,
     keys_only: bool = False,
 ) -> Report:
     """Compare a journal with its topics: keys, order, payloads, types and times.
 
     Args:
-        brokers: in place of the configured ones.
-        sample: which share of the entities, above 0, at most 1; each call draws another one.
-        keys_only: leave out payloads, types and times.
-        meter: is told how far it is.
+        brokers: overrides the configured brokers.
+        sample: the fraction of entities, in (0, 1]. Each call picks a random bucket.
+        keys_only: do not compare payloads, types and times.
 
     Raises:
-        BridgeError: database or brokers cannot be read.
+        BridgeError: the database or the brokers cannot be read.
     """
     brokers = brokers or brokers_of(config)
-    moment = capture_offsets(config, journal, brokers)
-    shares = bucket_count(sample, moment.partitions.values())
-    report = Report(journal, shares=shares, keys_only=keys_only)
-    selection = Selection(random.randrange(shares), shares)
-    compare(config, brokers, moment, selection, report, meter)
+    captured = capture_offsets(config, journal, brokers)
+    buckets = bucket_count(sample, captured.partitions.values())
+    report = Report(journal, buckets=buckets, keys_only=keys_only)
+    selection = Selection(random.randrange(buckets), buckets)
+    compare(config, brokers, captured, selection, report, progress)
     return report
 
 
 def compare(
     config: Config,
     brokers: Brokers,
-    moment: CapturedOffsets,
+    captured: CapturedOffsets,
     selection: Selection,
     report: Report,
-    meter: ProgressCallback = no_progress,
+    progress: ProgressCallback = no_progress,
 ) -> None:
-    """Compare the whole history of the selected entities, and add what is found to the report.
+    """Compare the whole history of the selected entities, and add the findings to `report`.
 
     Args:
-        moment: has just been looked at.
-        meter: is told how far it is.
+        captured: Kafka's state, captured just now.
 
     Raises:
-        BridgeError: database or brokers cannot be read.
+        BridgeError: the database or the brokers cannot be read.
     """
     spans = {
-        (topic, partition): moment.spans[topic, partition]
-        for topic, count in moment.partitions.items()
+        (topic, partition): captured.spans[topic, partition]
+        for topic, count in captured.partitions.items()
         for partition in selection.partitions(count)
     }
     names = topic_names(config, report.journal)
     contents, letters = not report.keys_only, dead_letter_topic_name(config.app, report.journal)
     with Spill() as spill, DeadLetters(brokers, letters) as dead_letters:
-        comparison = Comparison(report, spill, moment, selection)
+        comparison = Comparison(report, spill, captured, selection)
         wants = None if selection.everything else comparison.wants
-        records = read_records(brokers.settings, spans, wants, meter, parts=contents)
+        records = read_records(brokers.settings, spans, wants, progress, parts=contents)
         spill.add_found(comparison.found(records))
-        source = open_source(config, report.journal, moment.cursor, contents=contents)
+        source = open_source(config, report.journal, captured.cursor, contents=contents)
         try:
-            of = moment.taken // max(selection.shares, 1)
-            rows = with_progress(selected_rows(source, selection), meter, "reading the journal", of)
+            total = captured.taken // max(selection.buckets, 1)
+            rows = with_progress(
+                selected_rows(source, selection), progress, "reading the journal", total
+            )
             spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
-            later = partial(_records_since, brokers, moment)
-            findings = comparison.findings(source, meter)
+            later = partial(_records_since, brokers, captured)
+            findings = comparison.findings(source, progress)
             for finding in chain(findings, comparison.missing(later), comparison.stand_ins()):
                 corrected = source.has_outbox and _is_corrected(finding, dead_letters, spill)
                 kind = FindingKind.CORRECTED if corrected else finding.kind
@@ -117,7 +114,7 @@ def compare(
 
 
 def _is_corrected(finding: VerifyFinding, dead_letters: DeadLetters, spill: Spill) -> bool:
-    """Return whether a release explains it: the copy may have had other content or other tags."""
+    """Return whether a release explains the finding: its outbox copy may have been edited."""
     key = finding.entry[1:3]
     return (
         finding.kind in (FindingKind.CHANGED, FindingKind.MISSING, FindingKind.UNEXPECTED)
@@ -126,8 +123,8 @@ def _is_corrected(finding: VerifyFinding, dead_letters: DeadLetters, spill: Spil
     )
 
 
-def _records_since(brokers: Brokers, moment: CapturedOffsets) -> Iterator[TopicRecord]:
-    """What has come to the topics since the moment."""
-    spans = read_offset_ranges(brokers.settings, moment.partitions)
-    since = {at: (max(first, moment.spans[at][1]), end) for at, (first, end) in spans.items()}
+def _records_since(brokers: Brokers, captured: CapturedOffsets) -> Iterator[TopicRecord]:
+    """Read the records above the captured high watermarks."""
+    spans = read_offset_ranges(brokers.settings, captured.partitions)
+    since = {at: (max(first, captured.spans[at][1]), end) for at, (first, end) in spans.items()}
     return read_records(brokers.settings, since, parts=True)

@@ -1,7 +1,7 @@
-"""Which entities are compared: all, a share of them, or some by name. Pure.
+"""Select the entities to compare: all, a sample bucket, or some by name. No I/O.
 
-A share goes by the hash that also decides an entity's partition. So one share lies in few
-partitions of each topic, and the others need not be read.
+Buckets use the same hash as Kafka's partitioner. So a bucket lies in few partitions of each topic,
+and the other partitions need not be read.
 """
 
 from collections.abc import Collection, Iterable
@@ -17,52 +17,54 @@ _ROUNDING = 1e-9
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """Some of a journal's entities.
+    """A subset of a journal's entities.
 
     Attributes:
-        share, shares: which one of how many equal shares, from 0; 0 shares: none of them.
-        named: record keys of entities that belong to it anyway.
+        bucket, buckets: the selected sample bucket, from 0, and their number. With 0 buckets, only
+            the named entities are selected.
+        named: the record keys of entities that are selected in addition.
     """
 
-    share: int = 0
-    shares: int = 1
+    bucket: int = 0
+    buckets: int = 1
     named: frozenset[bytes] = field(default_factory=frozenset)
 
     @property
     def everything(self) -> bool:
-        """Whether no entity is left out."""
-        return self.shares == 1
+        """Whether all entities are selected."""
+        return self.buckets == 1
 
     @property
     def nothing(self) -> bool:
-        """Whether there is no entity to be compared."""
-        return self.shares == 0 and not self.named
+        """Whether no entity is selected."""
+        return self.buckets == 0 and not self.named
 
     def in_bucket(self, key: bytes) -> bool:
-        """Whether the entity belongs to the share."""
-        return self.shares > 0 and partition_of(key, self.shares) == self.share
+        """Return whether the entity is in the sample bucket."""
+        return self.buckets > 0 and partition_of(key, self.buckets) == self.bucket
 
     def holds(self, key: bytes) -> bool:
-        """Whether the entity is compared."""
+        """Return whether the entity is selected."""
         return self.everything or key in self.named or self.in_bucket(key)
 
     def partitions(self, count: int) -> Collection[int]:
-        """The partitions, of so many that a topic has, in which the entities belong."""
+        """Return the partitions that hold the selected entities, of a topic with `count`."""
         if self.everything:
             return range(count)
         found = {partition_of(key, count) for key in self.named}
-        if self.shares:
-            common = gcd(self.shares, count)
-            found.update(range(self.share % common, count, common))
+        if self.buckets:
+            common = gcd(self.buckets, count)
+            found.update(range(self.bucket % common, count, common))
         return found
 
 
 def bucket_count(sample: float, partitions: Iterable[int]) -> int:
-    """How many shares there are when one is to be `sample` of all entities, or a little less.
+    """Return a number of buckets such that each holds `sample` of the entities, or a little less.
 
     Args:
-        sample: above 0, at most 1.
-        partitions: the topics' numbers of partitions; a share lies in one of each if it can.
+        sample: a fraction in (0, 1].
+        partitions: the topics' partition counts. If possible, a bucket lies in one partition of
+            each.
     """
     least = ceil(1 / sample - _ROUNDING)
     common = gcd(*partitions) or 1

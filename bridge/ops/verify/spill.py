@@ -1,4 +1,4 @@
-"""Sorting on disk: a temporary SQLite database, since journals do not fit into memory."""
+"""Sort on disk, in a temporary SQLite database, because journals do not fit into memory."""
 
 import sqlite3
 from collections.abc import Iterable, Iterator
@@ -11,7 +11,7 @@ from bridge.ops.verify.merge import ExpectedRecord, FoundRecord
 __all__ = ["SeenEntities", "Spill", "TempDatabase"]
 
 CACHE_KIB = 16_384
-"""Memory for pages, and for each sort before it goes to disk."""
+"""Memory for the page cache, and for each sort before it spills to disk."""
 
 _PRAGMAS = """
 PRAGMA journal_mode = OFF;
@@ -64,14 +64,14 @@ class TempDatabase:
     """A temporary SQLite database, used by one thread at a time.
 
     Args:
-        tables: the statements that make its tables.
+        tables: the statements that create its tables.
 
     Raises:
-        UnavailableError: the folder for temporary files cannot take it.
+        UnavailableError: temporary files cannot be written.
     """
 
     def __init__(self, tables: str) -> None:
-        # Without a name: SQLite takes a file that nobody else sees, and that a crash removes, too.
+        # With an empty name SQLite uses a private file that disappears even after a crash.
         self._db = sqlite3.connect(
             "", isolation_level=None, cached_statements=16, check_same_thread=False
         )
@@ -86,11 +86,11 @@ class TempDatabase:
         self.close()
 
     def close(self) -> None:
-        """Remove it."""
+        """Close and delete the database."""
         self._db.close()
 
     def _rows(self, statement: str, values: tuple[object, ...] = ()) -> list[tuple[Any, ...]]:
-        """All rows of a statement that gives few."""
+        """Return all rows of a statement with a small result."""
         try:
             return self._db.execute(statement, values).fetchall()
         except sqlite3.OperationalError as e:
@@ -111,24 +111,23 @@ class TempDatabase:
     def _full(self, error: sqlite3.OperationalError) -> UnavailableError:
         return UnavailableError(
             f"cannot write temporary files: {error}",
-            "make room, or set TMPDIR to a folder with about 150 bytes of room for each record and "
-            "for each row",
+            "free disk space, or point TMPDIR to a disk with about 150 bytes per record and row",
             code="local-disk",
         )
 
 
 class Spill(TempDatabase):
-    """Everything that is compared, on disk until it is closed."""
+    """Holds the expected and actual records of a comparison on disk until it is closed."""
 
     def __init__(self) -> None:
         super().__init__(_TABLES)
 
     def add_expected(self, entries: Iterable[ExpectedRecord]) -> None:
-        """Store what should be in the topics."""
+        """Store records that should be in the topics."""
         self._insert(f"INSERT INTO expected VALUES ({_EXPECTED_VALUES})", entries)
 
     def add_found(self, records: Iterable[FoundRecord]) -> None:
-        """Store what is in the topics."""
+        """Store records that are in the topics."""
         self._insert(f"INSERT INTO found VALUES ({_FOUND_VALUES})", records)
 
     def add_record(self, record: FoundRecord) -> None:
@@ -150,7 +149,7 @@ class Spill(TempDatabase):
         return bool(self._rows("SELECT 1 FROM found WHERE pid = ? AND seq = ? LIMIT 1", key))
 
     def add_kept(self, kept: Iterable[tuple[bytes, int]]) -> None:
-        """Store from which number on entities have kept their events."""
+        """Store each entity's lowest retained sequence number."""
         self._insert("INSERT OR REPLACE INTO kept VALUES (?, ?)", kept)
 
     def add_purged(self, events: Iterable[Numbers]) -> None:
@@ -158,46 +157,43 @@ class Spill(TempDatabase):
         self._insert("INSERT OR IGNORE INTO purged VALUES (?, ?, ?)", events)
 
     def add_unconfirmed(self, entry: ExpectedRecord) -> None:
-        """Store what should be in a topic, if only behind the end that was read."""
+        """Store an expected record that may be above the captured high watermark."""
         self._insert(f"INSERT INTO doubtful VALUES ({_EXPECTED_VALUES})", [entry])
 
     def add_disordered(self, topic: int, persistence_id: bytes) -> None:
-        """Store that an entity's records in a topic may not be in order."""
+        """Flag an entity whose records in a topic may be out of order."""
         self._insert("INSERT INTO disordered VALUES (?, ?)", [(topic, persistence_id)])
 
     def set_aside(self, record: FoundRecord) -> None:
-        """Leave a record out of `disordered`: it is wrong in another way already."""
+        """Exclude a record from `disordered`, because it was already reported as another kind."""
         key = (record.topic, record.partition, record.offset)
         self._insert("INSERT OR IGNORE INTO set_aside VALUES (?, ?, ?)", [key])
 
     def unexplained_entities(self) -> Iterator[bytes]:
-        """The entities of records that no row explains."""
+        """Yield the entities that have records without a row."""
         for (pid,) in self._select("SELECT DISTINCT pid FROM unexplained"):
             yield pid
 
-    def doubtful(self) -> Iterator[ExpectedRecord]:
-        """What `add_unconfirmed` has stored."""
+    def unconfirmed(self) -> Iterator[ExpectedRecord]:
+        """Return the entries of `add_unconfirmed`."""
         return map(ExpectedRecord._make, self._select("SELECT * FROM doubtful"))
 
     def expected(self) -> Iterator[ExpectedRecord]:
-        """What should be in the topics, sorted by key, each key once."""
+        """Return the expected records, sorted by key, each key once."""
         return map(ExpectedRecord._make, self._select(_EXPECTED))
 
     def found(self) -> Iterator[FoundRecord]:
-        """What is in the topics, sorted by key."""
+        """Return the actual records, sorted by key."""
         return map(FoundRecord._make, self._select(_FOUND))
 
     def disordered(self) -> Iterator[FoundRecord]:
-        """Records of the entities that may not be in order, as they stand in their partition.
-
-        Without those that were set aside.
-        """
+        """Return the records of flagged entities in offset order, except those set aside."""
         return map(FoundRecord._make, self._select(_DISORDERED))
 
     def unexplained(self) -> Iterator[tuple[FoundRecord, bool, bool]]:
-        """Return records without a row for their topic, and two possible reasons for each.
+        """Yield the records without a row for their topic, each with two possible explanations.
 
-        The entity's owner has deleted up to there; the row's tags are unknown.
+        The flags say that the application has deleted the row, and that the row's tags are unknown.
         """
         for *record, compacted, unrouted in self._select(_UNEXPLAINED):
             yield FoundRecord._make(record), bool(compacted), bool(unrouted)

@@ -1,4 +1,4 @@
-"""The topics' side of the comparison: every committed record up to the ends at one moment."""
+"""Read the committed records of topics up to fixed offsets."""
 
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -19,13 +19,13 @@ __all__ = ["OffsetRanges", "TopicRecord", "read_offset_ranges", "read_records"]
 
 
 STALLED_S = 60.0
-"""How long nothing may come; an open transaction is ended by the broker after 15 to 25 s."""
+"""Time-out without any record. The broker aborts an open transaction after 15 to 25 s."""
 
 _BLOCK = 256
 _MEMORY = {"queued.max.messages.kbytes": 8_192, "fetch.max.bytes": 8_388_608}
 
-_PASSING = {
-    # The client tries again by itself; the time-out for silence bounds it.
+_TRANSIENT = {
+    # The client retries these; `STALLED_S` bounds the wait.
     KafkaError._ALL_BROKERS_DOWN,
     KafkaError._TRANSPORT,
     KafkaError._RESOLVE,
@@ -33,18 +33,18 @@ _PASSING = {
 }
 
 OffsetRanges = Mapping[tuple[str, int], tuple[int, int]]
-"""First offset and end of each (topic, partition)."""
+"""The log start offset and high watermark of each (topic, partition)."""
 
 
 class TopicRecord(NamedTuple):
     """A committed record without its value.
 
     Attributes:
-        key: UTF-8 of the persistence id.
-        sequence_nr: None when the record is not one of ours; then `problem` says why.
-        late: 1 when the record is marked as breaking its entity's order.
-        content: see :func:`bridge.envelope.digest.content_digest`; 0 unless it was asked for.
-        parts: the content as `verify` compares it; None unless it was requested.
+        key: the persistence id in UTF-8.
+        sequence_nr: None if a relay did not write the record; `problem` then says why.
+        late: 1 if the record is marked as breaking its entity's order.
+        content: see :func:`bridge.envelope.digest.content_digest`; 0 unless requested.
+        parts: the content as `verify` compares it; None unless requested.
     """
 
     topic: str
@@ -59,48 +59,48 @@ class TopicRecord(NamedTuple):
 
 
 def read_offset_ranges(settings: KafkaSettings, partitions: Mapping[str, int]) -> OffsetRanges:
-    """Where each partition of the topics begins and ends now, open transactions included.
+    """Return the current offset range of each partition, including open transactions.
 
     Args:
-        partitions: number of partitions of each topic.
+        partitions: the partition count of each topic.
     """
-    places = [(name, p) for name, count in partitions.items() for p in range(count)]
-    ranges = LogRangeReader(settings).ranges(places)
-    return {place: (log.start, log.end) for place, log in ranges.items()}
+    ids = [(name, p) for name, count in partitions.items() for p in range(count)]
+    ranges = LogRangeReader(settings).ranges(ids)
+    return {at: (log.start, log.end) for at, log in ranges.items()}
 
 
 def read_records(
     settings: KafkaSettings,
     spans: OffsetRanges,
     wants: Callable[[str, int, bytes | None], bool] | None = None,
-    meter: ProgressCallback = no_progress,
+    progress: ProgressCallback = no_progress,
     *,
     contents: bool = False,
     parts: bool = False,
 ) -> Iterator[TopicRecord]:
-    """Committed records of the spans; offsets rise within a partition.
+    """Yield the committed records in the ranges, in offset order within each partition.
 
-    A transaction that is open at an end is waited for: its records may lie below it.
+    Waits for transactions that are open at the end of a range, since they may have records in it.
 
     Args:
-        wants: whether a record of this topic, partition and key is asked for; None: each is.
-        contents, parts: whether these fields of the records are wanted.
+        wants: filters by topic, partition and key; None accepts all.
+        contents, parts: whether to fill these fields of the records.
 
     Raises:
-        UnavailableError: the brokers give nothing for a minute, or cannot be asked.
+        UnavailableError: the brokers are unreachable, or return nothing for a minute.
     """
-    unread = {place: end for place, (begin, end) in spans.items() if begin < end}
+    unread = {at: end for at, (begin, end) in spans.items() if begin < end}
     if not unread:
         return
-    of, done = sum(end - spans[place][0] for place, end in unread.items()), 0
+    total, done = sum(end - spans[at][0] for at, end in unread.items()), 0
     consumer = create_client(Consumer, {**settings.reader(), **_MEMORY})
     try:
         consumer.assign([TopicPartition(t, p, spans[t, p][0]) for t, p in unread])
         for block in _blocks(consumer, unread):
-            meter("reading topics", done, of)
+            progress("reading topics", done, total)
             done += len(block)
             for message, at_end in block:
-                topic, partition, offset = _place(message)
+                topic, partition, offset = _location(message)
                 end = unread.get((topic, partition))
                 if end is None:
                     continue
@@ -121,45 +121,45 @@ def read_records(
 def _blocks(
     consumer: Consumer, unread: Mapping[tuple[str, int], int]
 ) -> Iterator[list[tuple[Message, bool]]]:
-    """Messages, and whether each is the end of its partition instead, until nothing is unread."""
+    """Yield batches of (message, is end of partition) until `unread` is empty."""
     deadline = time.monotonic() + STALLED_S
     while unread:
         block = [(message, message.error()) for message in consumer.consume(_BLOCK, timeout=0.1)]
-        yield [(message, error is not None) for message, error in block if _counts(error)]
+        yield [(message, error is not None) for message, error in block if _is_record_or_eof(error)]
         if any(error is None for _, error in block):
             deadline = time.monotonic() + STALLED_S
         elif time.monotonic() > deadline:
             (topic, partition), end = next(iter(unread.items()))
             raise UnavailableError(
-                f"Kafka: {topic}[{partition}] gives no committed records up to its end {end}",
+                f"Kafka: {topic}[{partition}] returns no committed records up to offset {end}",
                 "`kafka-transactions.sh find-hanging` names an open transaction that hides them; "
-                "it ends by its time-out or an abort",
+                "wait for its time-out, or abort it",
                 code="kafka-open-transaction",
             )
 
 
-def _counts(error: KafkaError | None) -> bool:
-    """Whether a message is a record or an end; raises what will not pass by itself."""
+def _is_record_or_eof(error: KafkaError | None) -> bool:
+    """Return whether a message is a record or an end of partition. Raise permanent errors."""
     if error is None or error.code() == KafkaError._PARTITION_EOF:
         return True
-    if error.code() in _PASSING:
+    if error.code() in _TRANSIENT:
         return False
     raise KafkaException(error)
 
 
-def _place(message: Message) -> tuple[str, int, int]:
-    """Topic, partition and offset, which every message has here."""
+def _location(message: Message) -> tuple[str, int, int]:
+    """Return the topic, partition and offset, which are never None here."""
     return cast("tuple[str, int, int]", (message.topic(), message.partition(), message.offset()))
 
 
 def _record(
-    message: Message, place: tuple[str, int, int], key: bytes | None, parts: bool
+    message: Message, at: tuple[str, int, int], key: bytes | None, parts: bool
 ) -> TopicRecord:
     headers = dict(cast("list[tuple[str, bytes | None]]", message.headers() or ()))
     number, problem = _number(key, headers)
     late = int("bridge_late" in headers)
     content = record_content(message.value(), headers) if parts else None
-    return TopicRecord(*place, key, number, late, problem, 0, content)
+    return TopicRecord(*at, key, number, late, problem, 0, content)
 
 
 def _with_content(record: TopicRecord, message: Message) -> TopicRecord:
@@ -170,7 +170,7 @@ def _with_content(record: TopicRecord, message: Message) -> TopicRecord:
 def _number(
     key: bytes | None, headers: Mapping[str, bytes | None]
 ) -> tuple[int | None, str | None]:
-    """Sequence number of one of our records, or why it is none."""
+    """Return the record's sequence number, or the reason why it has none."""
     sequence, event_id = headers.get("ce_sequence"), headers.get("ce_id")
     if key is None:
         return None, "it has no key"
@@ -178,7 +178,7 @@ def _number(
         return None, "it has no header ce_id or ce_sequence"
     digits = sequence.removeprefix(b"-")
     if not digits.isdigit() or len(sequence) > 20 or not -(2**63) <= int(sequence) < 2**63:
-        return None, f"ce_sequence is no sequence number: {sequence[:40]!r}"
+        return None, f"ce_sequence is not a sequence number: {sequence[:40]!r}"
     if event_id != b"%b/%d" % (key, int(sequence)):
-        return None, "ce_id does not name the event of key and ce_sequence"
+        return None, "ce_id does not match the key and ce_sequence"
     return int(sequence), None

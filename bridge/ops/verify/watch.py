@@ -1,10 +1,9 @@
-"""Comparing again and again, beside a running relay: what is new, and a share of all the rest.
+"""`bridge verify --watch`: keep comparing new events and a rotating sample of older ones.
 
-Each round looks at everything that is new (:mod:`bridge.ops.verify.incremental`) and then compares
-the whole
-history (:mod:`bridge.ops.verify.run`) of the entities that are odd by it, and of one share of all.
-The next round takes the next share. So a difference in something new is found by the next round,
-and every other one, such as a row that got past the triggers, once all shares had their turn.
+Each round checks everything that is new (:mod:`bridge.ops.verify.incremental`). It then compares
+the whole history (:mod:`bridge.ops.verify.run`) of the suspicious entities and of one sample
+bucket. So the next round finds a difference in new events. Any other difference, such as a row that
+bypassed the triggers, is found within one rotation of the buckets.
 """
 
 import random
@@ -25,29 +24,28 @@ __all__ = ["Round", "VerifyWatcher"]
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """What one round has found.
+    """The result of one round.
 
     Attributes:
-        number: which one, from 1.
-        share, shares: which one of how many shares was compared, from 0; 0 shares: none.
-        report: differences that no earlier round has told.
+        number: counted from 1.
+        bucket, buckets: the sample bucket that was compared, from 0, and their number (0: none).
+        report: the differences that no earlier round has reported.
     """
 
     number: int
-    share: int
-    shares: int
+    bucket: int
+    buckets: int
     report: Report
 
 
 class VerifyWatcher:
-    """Watches one journal and its topics.
+    """Compares one journal with its topics, round after round.
 
     Args:
-        sample: share of the entities that each round compares with their whole history; from 0,
-            only what is new, to 1, everything each time.
-        meter: is told how far a round is.
-        brokers: in place of the configured ones.
-        keys_only: leave out payloads, types and times.
+        sample: the fraction of entities whose whole history each round compares: from 0 (only new
+            events) to 1 (everything).
+        brokers: overrides the configured brokers.
+        keys_only: do not compare payloads, types and times.
     """
 
     def __init__(
@@ -55,7 +53,7 @@ class VerifyWatcher:
         config: Config,
         journal: str,
         sample: float,
-        meter: ProgressCallback = no_progress,
+        progress: ProgressCallback = no_progress,
         brokers: Brokers | None = None,
         *,
         keys_only: bool = False,
@@ -64,38 +62,38 @@ class VerifyWatcher:
         self._config = config
         self._journal = journal
         self._sample = sample
-        self._meter = meter
+        self._progress = progress
         self._brokers = brokers or brokers_of(config)
-        self._news = IncrementalCheck(config, journal, self._brokers)
-        self._told: ReportedFindings = set()
-        self._suspects = Candidates()
+        self._incremental = IncrementalCheck(config, journal, self._brokers)
+        self._reported: ReportedFindings = set()
+        self._candidates = Candidates()
         self._rounds = 0
-        self._first = random.randrange(2**31)  # else what is restarted often sees one share only
+        self._first = random.randrange(2**31)  # so that frequent restarts still cover all buckets
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._news.close()
+        self._incremental.close()
 
     def round(self) -> Round:
-        """Look once.
+        """Run one round.
 
         Raises:
-            BridgeError: database or brokers cannot be read; what was not compared then is compared
-                by the next round.
+            BridgeError: the database or the brokers cannot be read. The next round covers this
+                one's events.
         """
-        moment = capture_offsets(self._config, self._journal, self._brokers)
-        shares = share = 0
+        captured = capture_offsets(self._config, self._journal, self._brokers)
+        buckets = bucket = 0
         if self._sample:
-            shares = bucket_count(self._sample, moment.partitions.values())
-            share = (self._first + self._rounds) % shares
-        report = Report(self._journal, self._told, shares, keys_only=self._keys_only)
-        if shares != 1:
-            self._news.look(moment, report, self._suspects, self._meter)
-        selection = self._suspects.with_bucket(share, shares)
+            buckets = bucket_count(self._sample, captured.partitions.values())
+            bucket = (self._first + self._rounds) % buckets
+        report = Report(self._journal, self._reported, buckets, keys_only=self._keys_only)
+        if buckets != 1:
+            self._incremental.run(captured, report, self._candidates, self._progress)
+        selection = self._candidates.with_bucket(bucket, buckets)
         if not selection.nothing:
-            compare(self._config, self._brokers, moment, selection, report, self._meter)
-        self._suspects = Candidates()
+            compare(self._config, self._brokers, captured, selection, report, self._progress)
+        self._candidates = Candidates()
         self._rounds += 1
-        return Round(self._rounds, share, shares, report)
+        return Round(self._rounds, bucket, buckets, report)

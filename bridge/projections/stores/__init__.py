@@ -1,1 +1,1 @@
-"""Databases that hold read models, and with each of them how far its projections are."""
+"""Stores that keep a projection's offsets in the database of its read model."""

@@ -1,10 +1,9 @@
-"""What a projection needs from the database of its read model.
+"""The interface between a projection and the database of its read model.
 
-The fence between workers is a row of that database, one for each partition. A worker that is
-assigned a partition claims it: that raises the row's epoch, in a transaction of its own, and tells
-where to read on. Every move of the offset names the epoch and the offset it starts from, as the
-first statement of the transaction that holds the effects: a former owner changes no row and rolls
-back with all that it did.
+Workers are fenced by one row per partition in that database. A worker claims an assigned partition
+by incrementing the row's epoch in a separate transaction, which also returns the stored offset.
+Each batch's transaction starts by updating the offset, on condition that epoch and offset are
+unchanged. For a former owner that update matches no row, and its transaction rolls back.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -33,7 +32,7 @@ Tx_co = TypeVar("Tx_co", covariant=True)
 
 
 class ClaimLostError(Exception):
-    """Somebody else has claimed the partition, or reset it: nothing was changed."""
+    """Another worker has claimed the partition, or it was reset. Nothing was changed."""
 
 
 class HandlerMisuseError(Exception):
@@ -46,7 +45,7 @@ class CommitFailedError(UnavailableError):
 
 @runtime_checkable
 class GuardedStore(Protocol):
-    """A store that can tell after each event whether the handler has left its transaction sound."""
+    """A store that can check after each event that the handler has left its transaction intact."""
 
     async def after_handler(self, tx: Any, *, failed: bool) -> None:
         """Raise HandlerMisuseError if the handler has ended the transaction, or hidden its failure.
@@ -57,46 +56,46 @@ class GuardedStore(Protocol):
 
 
 class OffsetStore(Protocol[Tx_co]):
-    """Offsets, and the transaction in which a handler changes the read model.
+    """Stores offsets, and provides the transaction in which a handler changes the read model.
 
-    Every method raises UnavailableError when the database cannot be reached or is busy, SetupError
-    when it is not as it must be.
+    Every method raises UnavailableError if the database is unreachable or busy, and SetupError if
+    it is misconfigured.
     """
 
     async def open(self) -> None:
-        """Connect; missing tables are made."""
+        """Connect, and create missing tables."""
 
     async def close(self) -> None:
-        """Give up all connections. The store can be opened again."""
+        """Close all connections. The store can be opened again."""
 
     async def stored(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
-        """All offsets of a projection by topic and partition."""
+        """Return all offsets of a projection, by topic and partition."""
 
     async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
-        """Take a partition over; every earlier claim of it is void from now on.
+        """Take over a partition, which invalidates every earlier claim on it.
 
         Args:
-            topic_id: stored when there is no row yet; else the row's own stays, and is returned.
-            initial: offset to begin with when there is no row yet.
+            topic_id: stored if the partition has no row yet. The claim returns the stored id.
+            initial: the offset to start at if the partition has no row yet.
         """
 
     async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
-        """What was applied of these entities from the partition's topic."""
+        """Return the events of these entities that were applied from the partition's topic."""
 
     def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AbstractAsyncContextManager[Tx_co]:
-        """A transaction that moves the offset to `to`; committed when the block ends well.
+        """Open a transaction that moves the offset to `to`, and commits unless the block raises.
 
         Args:
-            seen: events that are remembered as applied.
+            seen: the events to record as applied.
 
         Raises:
-            ClaimLostError: the claim is void; at the latest when the block ends.
+            ClaimLostError: the claim is no longer valid; raised at the latest when the block exits.
         """
 
     async def call_plain(self, tx: Any, function: Callable[[Any], object]) -> None:
-        """Call a plain function with the transaction as plain code uses it."""
+        """Call `function` with the synchronous form of the transaction."""
 
     def is_gone(self, error: BaseException) -> bool:
-        """Whether an error that a handler let through means that the connection is broken."""
+        """Return whether an exception from a handler means that the connection is broken."""

@@ -1,4 +1,4 @@
-"""Database exceptions → errors of this package, by what the caller must do."""
+"""Translate SQLAlchemy's exceptions into the errors of :mod:`bridge.errors`."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -21,15 +21,15 @@ from bridge.redact import redact
 __all__ = ["is_gone", "translate_commit_errors", "translate_errors"]
 
 _REFUSED_CLASSES = ("28", "3D", "42")
-"""SQLSTATE classes of a wrong password, a missing database, a missing right or table."""
+"""SQLSTATE classes for a wrong password, a missing database, and a missing privilege or table."""
 
 
 _GONE_CLASSES = ("08", "57P", "25P03")
-"""SQLSTATE classes of a session that was ended: by the network, by an administrator, for idling."""
+"""SQLSTATE classes for a session ended by the network, an administrator or an idle time-out."""
 
 
 def is_gone(error: BaseException) -> bool:
-    """Whether the connection is broken; its transaction was rolled back, or will be."""
+    """Return whether the connection is broken, so that its transaction is rolled back."""
     if not isinstance(error, DBAPIError):
         return False
     state = str(getattr(error.orig, "sqlstate", None))
@@ -38,9 +38,9 @@ def is_gone(error: BaseException) -> bool:
 
 @contextmanager
 def translate_errors(doing: str, *, reached: bool = True) -> Iterator[None]:
-    """Raise errors of :mod:`bridge.errors` for those of the database that say how to go on.
+    """Translate outages and setup errors of the database.
 
-    Anything else, a constraint checked at the commit for one, is the effect's own fault.
+    Other errors, such as a deferred constraint, are caused by the handler and pass through.
 
     Args:
         reached: see :func:`bridge.drivers.failures.network_error`.
@@ -88,14 +88,14 @@ def _error(
     if isinstance(error, DBAPIError) and _is_refusal(error):
         return SetupError(
             what,
-            "give the projection's role the right named in the message",
+            "grant the projection's role the privilege named in the message",
             code="database-privilege",
         )
     return None
 
 
 def _is_unavailable(error: DBAPIError | OSError | PoolTimeoutError) -> bool:
-    """Whether the database is gone or busy: the same may succeed later."""
+    """Return whether the database is down or busy, so that a retry may succeed."""
     if not isinstance(error, DBAPIError):
         return True
     if _is_refusal(error):
@@ -111,8 +111,8 @@ def _is_refusal(error: DBAPIError) -> bool:
 
 
 def _reason(error: BaseException) -> str:
-    """The driver's own words, without the statement and its parameters."""
+    """Return the driver's message, without the statement and its parameters."""
     origin = error.orig if isinstance(error, DBAPIError) else error
     lines = str(origin).strip().splitlines() or [type(origin).__name__]
-    # A server's further lines may quote rows; those of a failed connection name the other hosts.
+    # Later lines of a server error may quote rows; those of a connection error list other hosts.
     return lines[0] if getattr(origin, "sqlstate", None) else redact(" ".join(lines))

@@ -1,4 +1,4 @@
-"""A read model in memory, for tests of handlers; a full member of the contract."""
+"""An in-memory read model for tests of handlers. It passes the same contract as `SqlStore`."""
 
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -21,7 +21,7 @@ __all__ = ["MemoryStore"]
 
 _CONTAINERS = (dict, list, set)
 
-_Sightings = dict[tuple[str, str, EntityKey, int], tuple[int, int]]
+_LateEvents = dict[tuple[str, str, EntityKey, int], tuple[int, int]]
 
 
 class MemoryStore:
@@ -37,17 +37,16 @@ class MemoryStore:
     def __init__(self) -> None:
         self.rows: dict[Any, Any] = {}
         self._offsets: dict[PartitionKey, StoredOffset] = {}
-        self._late: _Sightings = {}
+        self._late: _LateEvents = {}
         self._heads: dict[tuple[str, str, EntityKey], tuple[int, int, int]] = {}
 
     async def open(self) -> None:
-        """Nothing is to be done."""
+        """Do nothing."""
 
     async def close(self) -> None:
-        """Everything is kept."""
+        """Do nothing; the data is kept."""
 
     async def stored(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
-        """All offsets of a projection by topic and partition."""
         return {
             (key.topic, key.partition): stored
             for key, stored in self._offsets.items()
@@ -55,7 +54,6 @@ class MemoryStore:
         }
 
     async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
-        """Take a partition over."""
         found = self._offsets.get(key) or StoredOffset(0, initial, topic_id, None)
         stored = self._offsets[key] = replace(found, epoch=found.epoch + 1)
         return PartitionOwnership(
@@ -63,7 +61,6 @@ class MemoryStore:
         )
 
     async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
-        """What was applied of these entities from the partition's topic."""
         wanted = set(entities)
         heads = {
             entity: self._heads[key.projection, key.topic, entity][0]
@@ -81,12 +78,11 @@ class MemoryStore:
     async def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AsyncIterator[dict[Any, Any]]:
-        """A transaction that moves the offset to `to`."""
         self._require(claim)
         before = dict(self.rows)
         rows = _copied(before)
         yield rows
-        self._require(claim)  # there is no lock that would have kept others away
+        self._require(claim)  # no lock has kept other workers out
         stored = self._offsets[claim.key]
         self._offsets[claim.key] = replace(stored, next_offset=to, leader_epoch=claim.leader_epoch)
         self._write(before, rows)
@@ -95,11 +91,9 @@ class MemoryStore:
     async def call_plain(
         self, tx: dict[Any, Any], function: Callable[[dict[Any, Any]], object]
     ) -> None:
-        """Call a plain function with the same dictionary."""
         function(tx)
 
     def is_gone(self, error: BaseException) -> bool:  # noqa: ARG002 - there is no connection
-        """Memory is never gone."""
         return False
 
     def _require(self, claim: PartitionOwnership) -> None:
@@ -120,11 +114,11 @@ class MemoryStore:
     def _remember(self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]) -> None:
         projection, topic, partition = claim.key
         for event in seen:
-            place = (partition, event.offset)
+            location = (partition, event.offset)
             if event.late:
-                self._late[projection, topic, event.key, event.sequence_nr] = place
+                self._late[projection, topic, event.key, event.sequence_nr] = location
             else:
-                self._heads[projection, topic, event.key] = (event.sequence_nr, *place)
+                self._heads[projection, topic, event.key] = (event.sequence_nr, *location)
         limit = eviction_offset(claim.next_offset, to)
         if limit is None:
             return

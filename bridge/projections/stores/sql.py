@@ -33,7 +33,7 @@ from bridge.projections.stores.transaction_guard import TransactionGuard, guard_
 __all__ = ["SqlStore"]
 
 CLAIM_WAIT_S = 2
-"""How long a claim waits, at one try, for a transaction of the former owner."""
+"""How long one attempt to claim waits for a transaction of the former owner."""
 
 _DRIVERS = {"postgresql": "postgresql+psycopg", "sqlite": "sqlite+aiosqlite"}
 _SQLITE_BUSY_S = 30
@@ -41,14 +41,14 @@ _TABLES_LOCK = 0x6272_6964_6765  # any number that all workers share
 
 
 class SqlStore:
-    """Keeps offsets beside the read model, in the transaction that changes it.
+    """Stores offsets in the read model's database, in the transaction that changes it.
 
     Args:
-        database: a URL as SQLAlchemy or libpq reads it (``postgres://a,b/shop``, ``sqlite:///…``),
-            or an engine, whose time limits the caller sets and which the caller disposes of.
-        schema: where the tables of the projections are; None: the connection's default.
-        max_idle_s: PostgreSQL ends a transaction of a handler that waits for something else so
-            long: a worker that is frozen or hangs does not keep others from taking over.
+        database: a SQLAlchemy or libpq URL (``postgres://a,b/shop``, ``sqlite:///…``), or an
+            engine. The caller sets an engine's time-outs and disposes of it.
+        schema: the schema of the offset tables; None uses the connection's default.
+        max_idle_s: PostgreSQL aborts a handler's transaction that is idle for this long, so that a
+            frozen worker cannot block a takeover.
     """
 
     def __init__(
@@ -58,7 +58,7 @@ class SqlStore:
         schema: str | None = None,
         max_idle_s: float = 60.0,
     ) -> None:
-        self._given = database if isinstance(database, AsyncEngine) else _address(database)
+        self._given = database if isinstance(database, AsyncEngine) else _url(database)
         self._opened: AsyncEngine | None = None
         self._tables = ProjectionTables(schema)
         self._max_idle_ms = int(max_idle_s * 1000)
@@ -67,7 +67,6 @@ class SqlStore:
         self._turn: AbstractAsyncContextManager[None] = nullcontext()
 
     async def open(self) -> None:
-        """Connect; missing tables are made."""
         given = self._given
         self._opened = given if isinstance(given, AsyncEngine) else _engine(given)
         if self._engine.dialect.name not in _DRIVERS:
@@ -90,13 +89,12 @@ class SqlStore:
                 await connection.run_sync(self._tables.metadata.create_all)
 
     async def close(self) -> None:
-        """Give up all connections; an engine that was given stays."""
+        """Close all connections, unless the caller supplied the engine."""
         if self._opened is not None and not isinstance(self._given, AsyncEngine):
             await self._opened.dispose()
         self._opened = None
 
     async def stored(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
-        """All offsets of a projection by topic and partition."""
         offsets = self._tables.offsets
         wanted = select(offsets).where(offsets.c.projection == projection)
         with translate_errors("reading the offsets"):
@@ -110,7 +108,6 @@ class SqlStore:
         }
 
     async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
-        """Take a partition over; see `OffsetStore.claim`."""
         offsets = self._tables.offsets
         first = {**key._asdict(), "epoch": 0, "next_offset": initial, "topic_id": topic_id}
         raise_epoch = (
@@ -128,7 +125,6 @@ class SqlStore:
         return PartitionOwnership(key, row.epoch, row.next_offset, row.topic_id, row.leader_epoch)
 
     async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
-        """What was applied of these entities from the partition's topic."""
         ids = sorted({entity.entity for entity in entities})
         heads: dict[EntityKey, int] = {}
         late: list[tuple[EntityKey, int]] = []
@@ -152,7 +148,6 @@ class SqlStore:
     async def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AsyncIterator[AsyncConnection]:
-        """A transaction that moves the offset to `to`; see `OffsetStore.advance`."""
         offsets = self._tables.offsets
         move = (
             update(offsets)
@@ -167,7 +162,7 @@ class SqlStore:
         async with AsyncExitStack() as transaction:
             with translate_errors("writing to the read model"):
                 connection = await transaction.enter_async_context(self._transaction())
-                # First of all: a worker that lost the claim must not do anything else.
+                # This comes first: a worker that has lost the claim must not do anything else.
                 if (await connection.execute(move)).rowcount != 1:
                     raise ClaimLostError
                 if self._on_postgresql:
@@ -185,17 +180,14 @@ class SqlStore:
                 await connection.commit()
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
-        """See :class:`bridge.projections.stores.base.GuardedStore`."""
         await self._guards[tx].after_handler(failed=failed)
 
     async def call_plain(
         self, tx: AsyncConnection, function: Callable[[Connection], object]
     ) -> None:
-        """Call a plain function with the synchronous connection of the same transaction."""
         await tx.run_sync(function)
 
     def is_gone(self, error: BaseException) -> bool:
-        """Whether an error that a handler let through means that the connection is broken."""
         return is_gone(error)
 
     @property
@@ -226,7 +218,7 @@ class SqlStore:
             raise failure from failure.__cause__
 
     async def _prepare_nothing_if_pooled(self, connection: AsyncConnection) -> None:
-        """A prepared statement would stay in a session that the application uses next."""
+        """Disable prepared statements behind a pooler: they would leak into other sessions."""
         if self._pooled:
             (await _driver(connection)).prepare_threshold = None
 
@@ -234,7 +226,7 @@ class SqlStore:
         if await _autocommits(connection):
             raise ConfigError(
                 "the engine of the read model commits each statement by itself",
-                "make it without isolation_level=AUTOCOMMIT: effect and offset commit together",
+                "create it without isolation_level=AUTOCOMMIT: effect and offset commit together",
             )
 
     def _is(self, key: PartitionKey) -> list[ColumnElement[bool]]:
@@ -262,7 +254,7 @@ class SqlStore:
             }
             if event.late:
                 late.append(row)
-            else:  # of one entity, the last one counts: new numbers only go up
+            else:  # an entity's last event has its highest sequence number
                 heads[event.key] = row
         if heads:
             replaced = ("sequence_nr", "partition", "seen_offset")
@@ -286,7 +278,7 @@ class SqlStore:
             )
 
     def _insert(self, table: Table, replace: Sequence[str] = ()) -> PostgresInsert | SqliteInsert:
-        """INSERT that leaves a row that is there alone, but for the columns of `replace`."""
+        """Return an INSERT that on conflict updates only the columns in `replace`, if any."""
         insert: PostgresInsert | SqliteInsert
         insert = (PostgresInsert if self._on_postgresql else SqliteInsert)(table)
         if not replace:
@@ -300,26 +292,26 @@ async def _driver(connection: AsyncConnection) -> Any:
 
 
 async def _autocommits(connection: AsyncConnection) -> bool:
-    """Ask the driver: the server reports an isolation level in either case."""
+    """Detect autocommit through the driver; the server reports an isolation level either way."""
     raw = await connection.get_raw_connection()
     if connection.dialect.detect_autocommit_setting(raw):
         return True
     if connection.dialect.name != "sqlite":
         return False
-    driver = await _driver(connection)  # Python 3.12 added a switch that only its thread may read
+    driver = await _driver(connection)  # Python 3.12's flag must be read on the connection's thread
     return await driver._execute(getattr, driver._conn, "autocommit", None) is True
 
 
 async def _is_pooled(connection: AsyncConnection) -> bool:
-    """Detect a pooler in front of psycopg by the process id of its own that it announces."""
+    """Detect a pooler: the process id that it announces differs from the backend's."""
     if connection.dialect.driver != "psycopg":
         return False
     pid = await connection.scalar(text("SELECT pg_backend_pid()"))
     return bool(pid != (await _driver(connection)).info.backend_pid)
 
 
-def _address(given: str | URL) -> URL:
-    url = sqlalchemy_url(given, "the address of the read model")
+def _url(given: str | URL) -> URL:
+    url = sqlalchemy_url(given, "the URL of the read model")
     return url.set(drivername=_DRIVERS.get(url.drivername, url.drivername))
 
 

@@ -1,4 +1,4 @@
-"""Tables beside a read model."""
+"""The offset and dedupe tables in a read model's database."""
 
 from sqlalchemy import BigInteger, Column, Index, Integer, LargeBinary, MetaData, Table, Text
 
@@ -6,7 +6,7 @@ __all__ = ["ProjectionTables"]
 
 
 class ProjectionTables:
-    """The tables, in a schema or in the connection's default one."""
+    """The table definitions, in `schema` or in the connection's default schema."""
 
     def __init__(self, schema: str | None) -> None:
         self.metadata = MetaData(schema=schema)
@@ -26,14 +26,14 @@ class ProjectionTables:
             self.metadata,
             *_entity_columns(),
             Column("sequence_nr", BigInteger, nullable=False),
-            *_place_columns(),
+            *_offset_columns(),
         )
         self.late = Table(
             "bridge_projection_late",
             self.metadata,
             *_entity_columns(),
             Column("sequence_nr", BigInteger, primary_key=True, autoincrement=False),
-            *_place_columns(),
+            *_offset_columns(),
         )
         for table in (self.heads, self.late):
             columns = (table.c.projection, table.c.topic, table.c.partition, table.c.seen_offset)
@@ -45,12 +45,12 @@ def _entity_columns() -> list[Column[object]]:
         Column("projection", Text, primary_key=True),
         Column("topic", Text, primary_key=True),
         Column("source", Text, primary_key=True),
-        # Bytes: an id may hold characters that a text column refuses, or takes for equal.
+        # Bytes, because a text column may reject characters of an id or compare them as equal.
         Column("entity", LargeBinary, primary_key=True),
     ]
 
 
-def _place_columns() -> list[Column[object]]:
+def _offset_columns() -> list[Column[object]]:
     return [
         Column("partition", Integer, nullable=False),
         Column("seen_offset", BigInteger, nullable=False),

@@ -56,19 +56,17 @@ class TransactionGuard:
         event.listen(self._connection.sync_connection, "commit", self._refuse_commit)
 
     async def after_handler(self, *, failed: bool) -> None:
-        """See :class:`bridge.projections.stores.base.GuardedStore`. It sends no statement of its
-        own.
-        """
+        """Check the transaction as `GuardedStore` specifies, without sending a query."""
         connection = self._connection
         if not connection.closed and connection.invalidated:
-            return  # the connection broke; its next use says so
+            return  # the connection broke; its next use reports that
         if self._ended or connection.closed or not connection.in_transaction() or self._is_idle():
             raise HandlerMisuseError(_ENDED)
         if failed:
             return
         if self._is_aborted():
             raise HandlerMisuseError(_ABORTED)
-        # Rolled back later, a savepoint that was left open would undo the events after this one.
+        # A later rollback of a savepoint left open would undo the events after this one.
         while (savepoint := connection.get_nested_transaction()) is not None:
             await savepoint.commit()
 
@@ -90,7 +88,7 @@ class TransactionGuard:
 
     def _refuse_commit(self, connection: Connection) -> None:
         self._ended = True
-        # SQLAlchemy takes the transaction for ended, and would not roll it back any more.
+        # SQLAlchemy now considers the transaction ended, and would not roll it back.
         connection.dialect.do_rollback(connection.connection)
         raise HandlerMisuseError(_ENDED)
 
@@ -102,7 +100,7 @@ class TransactionGuard:
 
 
 class _PostgresGuard(TransactionGuard):
-    """With another driver than psycopg, only `confirm` notices what raw SQL did."""
+    """With a driver other than psycopg, only `confirm` detects a raw COMMIT or ROLLBACK."""
 
     _opening, _closing = _DECLARE, _CLOSE
 

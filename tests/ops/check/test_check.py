@@ -1,4 +1,4 @@
-"""Check finds what would stop a relay, before one is started."""
+"""`bridge check` finds problems that would stop a relay, before one is started."""
 
 import socket
 from typing import Any
@@ -52,7 +52,7 @@ def test_configuration_alone_needs_no_server(bare_shop: Shop) -> None:
     assert any("ordering sequence" in one["what"] for one in checks(bare_shop, 0))
 
 
-def test_topic_names_that_meet_are_found_in_the_configuration(bare_shop: Shop) -> None:
+def test_colliding_topic_names_are_found_in_the_configuration(bare_shop: Shop) -> None:
     mapping = {"a": "shop.x", "b": "shop_x", "c": "same", "d": "same", "e": "unused"}
     bare_shop.configure(topics={"map": mapping, "exclude": ["e"]})
     found = checks(bare_shop, 3)
@@ -62,15 +62,15 @@ def test_topic_names_that_meet_are_found_in_the_configuration(bare_shop: Shop) -
     assert "'e'" in unused
 
 
-def test_everything_in_order(shop: Shop) -> None:
+def test_a_correct_setup_passes(shop: Shop) -> None:
     assert of_level("error", checks(shop, 0, "--connect")) == []
     shop.publish(2)
     found = checks(shop, 0, "--connect")
     assert of_level("warning", found) == []
     said = "\n".join(of_level("ok", found))
-    for part in ("prepared", "the one that the cursor names", "cursor topic", f"{shop.app}.red"):
+    for part in ("prepared", "matches the cursor", "cursor topic", f"{shop.app}.red"):
         assert part in said
-    assert "Kafka allows all" in said
+    assert "have all the ACLs" in said
     assert "ok       kafka:" in shop.bridge("check", "--connect").out
 
 
@@ -92,7 +92,7 @@ def test_a_missing_installation(bare_shop: Shop) -> None:
     assert any("run `bridge init`" in (one["hint"] or "") for one in found)
 
 
-def test_missing_rights(shop: Shop) -> None:
+def test_missing_privileges(shop: Shop) -> None:
     role = f"weak_{shop.app.replace('-', '_')}"
     shop.execute(f"CREATE ROLE {role} LOGIN", f"GRANT SELECT ON bridge_events TO {role}")
     try:
@@ -137,7 +137,7 @@ def test_an_unreachable_broker(shop: Shop, command: str, monkeypatch: pytest.Mon
         ({"transaction.max.timeout.ms": "15000"}, None),
     ],
 )
-def test_brokers_that_cannot_keep_the_promise(
+def test_brokers_without_exactly_once_support(
     changed: dict[str, str | None], problem: str | None
 ) -> None:
     settings = {k: v for k, v in {**_SOUND, **changed}.items() if v is not None}
@@ -152,7 +152,7 @@ def test_a_broker_that_hides_its_settings_is_not_called_too_old() -> None:
     assert "version is not known" in found.what
 
 
-def test_topics_made_by_somebody_else(shop: Shop) -> None:
+def test_topics_not_created_by_bridge(shop: Shop) -> None:
     tags = ["old", "squeezed", "small", "compact"]
     with shop.connect() as conn:
         shop.append(conn, "p", 1, tags)
@@ -164,7 +164,7 @@ def test_topics_made_by_somebody_else(shop: Shop) -> None:
     shop.configure(relay={"shards": 2})
     found = checks(shop, 3, "--connect")
     errors, warnings = of_level("error", found), of_level("warning", found)
-    assert any(f"{shop.app}.old: an event waits" in e and "retention.ms" in e for e in errors)
+    assert any(f"{shop.app}.old: it would reject" in e and "retention.ms" in e for e in errors)
     assert any(f"{shop.app}.compact is compacted" in e for e in errors)
     assert any("cleanup.policy=delete" in e for e in errors)
     assert any("has 1 partitions, expected 2" in e for e in errors)

@@ -1,16 +1,16 @@
-"""The last committed cursor as a command shows it."""
+"""The output of `bridge cursors show`."""
 
 from tests.ops.shop import Shop
 
 
-def test_says_that_there_is_none(shop: Shop) -> None:
+def test_reports_a_missing_cursor(shop: Shop) -> None:
     answer = shop.bridge("cursors", "show")
     assert answer.code == 0
     assert "no cursor" in answer.out
     assert shop.bridge("cursors", "show", "--json").json == {"orders": []}
 
 
-def test_shows_the_last_committed_one_with_its_offset(shop: Shop) -> None:
+def test_shows_the_last_committed_cursor_with_its_offset(shop: Shop) -> None:
     shop.publish(2)
     [first] = shop.bridge("cursors", "show", "--json").json["orders"]
     with shop.connect() as conn:

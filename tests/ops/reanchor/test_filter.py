@@ -1,4 +1,4 @@
-"""What a restored journal has to publish, told by the records that its topics hold."""
+"""The records in the topics determine which events a restored journal publishes."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -43,7 +43,7 @@ def _published(rows: Iterable[JournalRow]) -> Iterator[TopicRecord]:
 
 
 @contextmanager
-def _sieve(
+def _filter(
     published: Iterable[JournalRow], ledger: ParkedLedger | None = None, *, by_number: bool = False
 ) -> Iterator[tuple[MissingRecordFilter, TopicIndex]]:
     records = _published(published)
@@ -56,10 +56,12 @@ def _sieve(
         )
 
 
-def _sent(sieve: MissingRecordFilter, rows: Iterable[JournalRow]) -> list[tuple[str, str, bool]]:
-    """Topic, event and mark of each record that is let through."""
+def _sent(
+    row_filter: MissingRecordFilter, rows: Iterable[JournalRow]
+) -> list[tuple[str, str, bool]]:
+    """Return the topic, event and late marker of each record that passes the filter."""
     found = []
-    for encoded in sieve.sift(_encode(rows)):
+    for encoded in row_filter.sift(_encode(rows)):
         for record in encoded.records:
             headers = dict(record.headers)
             found.append((record.topic, headers["ce_id"], "bridge_late" in headers))
@@ -88,8 +90,8 @@ def test_afterwards_each_event_of_the_journal_is_in_each_of_its_topics_once(
     for record in _published(published):
         key = (record.topic, (record.key or b"").decode())
         heads[key] = max(heads[key], record.sequence_nr or 0)
-    with _sieve(published) as (sieve, index):
-        sent = _sent(sieve, journal)
+    with _filter(published) as (row_filter, index):
+        sent = _sent(row_filter, journal)
         lost = {(r.persistence_id, r.sequence_nr) for r in index.lost()}
     assert len(sent) == len(wanted - before.keys())
     behind = set()
@@ -103,36 +105,36 @@ def test_afterwards_each_event_of_the_journal_is_in_each_of_its_topics_once(
 
 
 def test_an_event_is_sent_to_the_topic_that_lacks_it_only() -> None:
-    with _sieve([row("p", 1, tags=("a",))]) as (sieve, _):
-        assert _sent(sieve, [row("p", 1, tags=("a", "b"))]) == [("shop.b", "p/1", False)]
+    with _filter([row("p", 1, tags=("a",))]) as (row_filter, _):
+        assert _sent(row_filter, [row("p", 1, tags=("a", "b"))]) == [("shop.b", "p/1", False)]
 
 
-def test_what_was_given_up_stays_so_and_what_waits_is_left_to_the_relay() -> None:
+def test_discarded_events_stay_discarded_and_parked_ones_are_left_to_the_relay() -> None:
     waiting = ParkedEntity("p", ((2, 2),), 2, "too large", 0)
     ledger = ParkedLedger({"p": waiting}, discarded={("p", 1): _REQUEST})
-    with _sieve([], ledger) as (sieve, _):
-        assert _sent(sieve, [row("p", 1), row("p", 2)]) == [("shop.a", "p/2", False)]
-        assert sieve.waits(row("p", 2))
-        assert not sieve.waits(row("p", 3))
+    with _filter([], ledger) as (row_filter, _):
+        assert _sent(row_filter, [row("p", 1), row("p", 2)]) == [("shop.a", "p/2", False)]
+        assert row_filter.is_parked(row("p", 2))
+        assert not row_filter.is_parked(row("p", 3))
 
 
-def test_the_number_of_an_event_that_was_given_up_and_lost_may_be_used_again() -> None:
+def test_the_sequence_number_of_a_discarded_and_lost_event_may_be_reused() -> None:
     ledger = ParkedLedger(discarded={("p", 1): _REQUEST})
-    with _sieve([], ledger) as (sieve, _):
+    with _filter([], ledger) as (row_filter, _):
         again = row("p", 1, timestamp_ms=_REQUEST.requested_at_ms + 1)
-        assert _sent(sieve, [again]) == [("shop.a", "p/1", False)]
+        assert _sent(row_filter, [again]) == [("shop.a", "p/1", False)]
 
 
 @pytest.mark.parametrize(("by_number", "records"), [(False, 1), (True, 0)])
 def test_events_that_were_rewritten_in_the_journal_are_the_same_by_number(
     by_number: bool, records: int
 ) -> None:
-    with _sieve([row("p", 1)], by_number=by_number) as (sieve, _):
-        assert len(_sent(sieve, [row("p", 1, payload=b"redacted")])) == records
+    with _filter([row("p", 1)], by_number=by_number) as (row_filter, _):
+        assert len(_sent(row_filter, [row("p", 1, payload=b"redacted")])) == records
 
 
-def test_records_of_events_that_their_owner_deleted_are_not_lost() -> None:
-    with _sieve([row("p", 1), row("p", 2), row("q", 1)]) as (_, index):
+def test_records_of_events_that_the_application_deleted_are_not_lost() -> None:
+    with _filter([row("p", 1), row("p", 2), row("q", 1)]) as (_, index):
         assert index.unexplained(None) == [b"p", b"q"]
         assert index.unexplained(b"p") == [b"q"]
         index.explain([], [(b"q", 1, 3)], [(b"p", 2)])
@@ -141,9 +143,9 @@ def test_records_of_events_that_their_owner_deleted_are_not_lost() -> None:
 
 
 def test_records_of_events_that_the_journal_keeps_elsewhere_are_not_lost() -> None:
-    """Purged copies: the journal's reader does not deliver them any more."""
-    with _sieve([row("p", 1), row("p", 2)]) as (sieve, index):
-        sieve.lack(row("p", 2, payload=b"another"))
+    """The journal's reader no longer returns purged outbox copies."""
+    with _filter([row("p", 1), row("p", 2)]) as (row_filter, index):
+        row_filter.missing(row("p", 2, payload=b"another"))
         assert index.unexplained(None) == [b"p"]
         index.explain([(b"p", "shop.a", 1), (b"p", "shop.a", 2)], [], [])
         assert [r.sequence_nr for r in index.lost()] == [2]
@@ -151,9 +153,9 @@ def test_records_of_events_that_the_journal_keeps_elsewhere_are_not_lost() -> No
 
 def test_findings_name_the_first_of_each_kind_and_keep_the_numbers_as_runs() -> None:
     findings = DiffReport()
-    with _sieve([row("p", n) for n in (*range(1, 20), 30)]) as (sieve, index):
+    with _filter([row("p", n) for n in (*range(1, 20), 30)]) as (row_filter, index):
         for event in (row("p", 1, payload=b"another"), row("new", 1)):
-            findings.add_missing(event, sieve.lack(event))
+            findings.add_missing(event, row_filter.missing(event))
         for record in index.lost():
             findings.add_lost(record)
     assert findings.lost == {"p": ((1, 19), (30, 30))}

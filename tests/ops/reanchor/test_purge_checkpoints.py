@@ -1,4 +1,4 @@
-"""To look at a journal leaves its outbox, and what protects it, as they are."""
+"""Comparing a journal changes neither its outbox nor its purge checkpoints."""
 
 import json
 from pathlib import Path
@@ -19,7 +19,7 @@ from tests.journals.sqlite.test_outbox import OutboxFile
 
 @pytest.fixture
 def forgotten(tmp_path: Path) -> tuple[OutboxFile, Reading]:
-    """A reader whose claim was deleted, and then a row that it had not read."""
+    """Return a reader whose checkpoint was deleted, followed by a row that it had not read."""
     subject = OutboxFile(tmp_path / "journal.db", ACTOR_TS)
     subject.installer().install(None)
     subject.commit(("a", 1))
@@ -35,7 +35,7 @@ def forgotten(tmp_path: Path) -> tuple[OutboxFile, Reading]:
 
 
 def configured(subject: OutboxFile, start: str = "beginning") -> Config:
-    """With brokers that nobody asks."""
+    """Return a configuration whose brokers are never contacted."""
     file = subject.path.with_name("bridge.yaml")
     journal = {"url": subject.url, "layout": "actor-ts", "table": ACTOR_TS.table, "start": start}
     kafka = {"bootstrap_servers": "unused:9092"}
@@ -44,7 +44,7 @@ def configured(subject: OutboxFile, start: str = "beginning") -> Config:
 
 
 def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cursor]:
-    """Replace all that asks them; the result is what gets committed."""
+    """Replace all calls to the brokers, and return the list of committed cursors."""
     committed: list[Cursor] = []
 
     def commit(*arguments: object) -> None:
@@ -68,7 +68,7 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
     return committed
 
 
-def test_a_cursor_that_needs_purged_rows_stays_refused_until_it_is_anchored_anew(
+def test_a_cursor_that_needs_purged_rows_is_refused_until_it_is_reanchored(
     forgotten: tuple[OutboxFile, Reading], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     subject, reading = forgotten
@@ -83,7 +83,7 @@ def test_a_cursor_that_needs_purged_rows_stays_refused_until_it_is_anchored_anew
     subject.close()
 
 
-def test_the_same_history_is_no_excuse_for_purged_rows(
+def test_same_history_also_refuses_purged_rows(
     forgotten: tuple[OutboxFile, Reading], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     subject, reading = forgotten

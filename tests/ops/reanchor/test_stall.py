@@ -1,4 +1,4 @@
-"""A journal whose next rows wait for somebody else is asked again with pauses, and named once."""
+"""A journal that is stalled by an open transaction is polled with pauses, and logged once."""
 
 from typing import cast
 
@@ -12,7 +12,7 @@ from tests.envelope.rows import row
 
 
 class _Stalling:
-    """Gives its row once a transaction has ended."""
+    """Returns its row once a transaction has ended."""
 
     def __init__(self) -> None:
         self.ended = False
@@ -31,7 +31,7 @@ class _Stalling:
         self.pauses += 1
 
 
-def test_a_journal_that_stalls_is_asked_now_and_then_and_named_once() -> None:
+def test_a_stalled_journal_is_polled_with_pauses_and_logged_once() -> None:
     journal = _Stalling()
     with capture_logs() as logs:
         found = list(all_rows(cast("JournalReader", journal), GapsPosition(0), journal.pause))

@@ -1,4 +1,4 @@
-"""Whether it can be known what the topics are meant to hold; asked before anything is changed."""
+"""Re-anchoring refuses, before changing anything, if its start point cannot be determined."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -91,7 +91,7 @@ def test_restored_topics_keep_their_partitions_or_are_refused(subject: OutboxFil
 def test_after_start_now_a_database_from_before_that_moment_is_refused(
     subject: OutboxFile, monkeypatch: pytest.MonkeyPatch, *, early: bool
 ) -> None:
-    """It hands out numbers anew that lie below the beginning."""
+    """It reuses ids below the start position."""
     if early:
         subject.save_copy()
     subject.commit(("before", 4), ("before", 5))
@@ -120,7 +120,7 @@ def test_after_start_now_a_database_from_before_that_moment_is_refused(
         compared.close()
         return compared.findings.count(Difference.MISSING)
 
-    # Having looked at it once proves nothing.
+    # An earlier comparison proves nothing.
     for pid, why in (("b", "numbered up to 3"), ("c", "none of its events")):
         if early:
             with pytest.raises(OperatorError, match=f"restored from a state before.*{why}"):

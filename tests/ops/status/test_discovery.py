@@ -1,4 +1,4 @@
-"""What `status` says of how events were found, and what it advises."""
+"""The discovery statistics and tuning advice of `bridge status`."""
 
 from collections import Counter
 
@@ -48,7 +48,7 @@ def test_the_shards_are_shown_together() -> None:
     assert discovery.ordering == "watermark"
     facts = dict(discovery_lines(discovery))
     assert facts["found by"] == "index 1,001, backtracking 1, feed 1, sweep 1, doubt 1"
-    assert facts["given up"] == "3 numbers, of which 1 came after all"
+    assert facts["expired"] == "3 sequence numbers; 1 arrived later"
     assert facts["clock skew"].startswith("2 events were up to 5,000 ms ahead")
     assert facts["stream"].startswith("lost 2 times")
     assert facts["advice"].startswith("a sweep takes 61,000 ms, reconcile_period_ms is 60,000")

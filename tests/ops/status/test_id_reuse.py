@@ -1,4 +1,4 @@
-"""A table that is emptied between two relays: its ids begin anew and pass the cursor."""
+"""A table is emptied between two relay runs, so its ids restart and pass the cursor."""
 
 from pathlib import Path
 from typing import Any
@@ -62,7 +62,7 @@ def test_events_below_the_cursor_are_not_lost(
     assert bare_shop.bridge("init").code == 0
     write("p", 5)
     bare_shop.relay()
-    bare_shop.relay()  # it notes what the first one has published
+    bare_shop.relay()  # records the events that the first run published
     assert bare_shop.status()["problems"] == []
     with engine.begin() as connection:
         for statement in _RESETS[database]:

@@ -59,7 +59,7 @@ def test_lag_counts_committed_rows_only_and_the_blocker_is_named(shop: Shop) -> 
         found = shop.status()
         assert found["lag"]["rows"] == 2
         assert 60 <= found["lag"]["oldest_age_s"] < 120
-        # The stranger has a number but has written nothing here: it holds nothing back.
+        # The other session has a transaction id but has not written here, so it blocks nothing.
         [blocker] = found["blockers"]
         assert blocker["application"] == "slow-checkout"
         assert blocker["pid"] == slow.info.backend_pid
@@ -73,8 +73,8 @@ def test_lag_counts_committed_rows_only_and_the_blocker_is_named(shop: Shop) -> 
         assert (found["lag"]["rows"], found["blockers"]) == (3, [])
 
 
-def test_rows_behind_an_open_transaction_stay_lag_after_it_ends(shop: Shop) -> None:
-    """The relay has passed its number; the row that appears behind the cursor still counts."""
+def test_rows_of_an_open_transaction_count_as_lag_after_it_commits(shop: Shop) -> None:
+    """The relay has passed the transaction's id; its row still counts once it is visible."""
     with shop.connect() as slow:
         shop.append(slow, "q", 1)
         shop.publish(2)
@@ -85,7 +85,7 @@ def test_rows_behind_an_open_transaction_stay_lag_after_it_ends(shop: Shop) -> N
     assert shop.status()["lag"]["rows"] == 0
 
 
-def test_missing_ids_are_shown_with_who_holds_them(shop: Shop) -> None:
+def test_missing_ids_are_shown_with_their_transactions(shop: Shop) -> None:
     shop.configure(journal={"ordering": "gaps"})
     assert shop.bridge("init").code == 0
     with shop.connect("slow-checkout") as slow:
@@ -116,7 +116,7 @@ def test_a_prepared_transaction_is_named(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize("install", ["outbox", "columns"])
-def test_rows_past_the_installation_are_reported(bare_shop: Shop, install: str) -> None:
+def test_rows_that_bypassed_the_installation_are_reported(bare_shop: Shop, install: str) -> None:
     insert = "INSERT INTO events VALUES ('p', {}, '{{}}', 'red', 1700000000000)"
     bare_shop.configure(journal={"layout": "actor-ts", "install": install})
     bare_shop.execute(
@@ -130,13 +130,14 @@ def test_rows_past_the_installation_are_reported(bare_shop: Shop, install: str) 
     insert = insert.replace("events", f"events {columns}")
     bare_shop.execute(insert.format(2))
     found = bare_shop.status()
-    assert (found["lag"]["rows"], found["bypassed"]["rows"]) == (2, 0)  # one of them is history
+    # one of them is in the backfill
+    assert (found["lag"]["rows"], found["bypassed"]["rows"]) == (2, 0)
     bare_shop.relay()
     assert bare_shop.status()["lag"]["rows"] == 0
     bare_shop.execute(_EMPTY_OUTBOX, insert.format(3))
     found = bare_shop.status(code=6)
     assert (found["lag"]["rows"], found["bypassed"]["rows"]) == (0, 1)
-    assert "written past the installation" in found["problems"][0]
+    assert "bypassed the installation" in found["problems"][0]
     errors = [c for c in checks(bare_shop) if c["level"] == "error"]
     assert any("disabled" in error["what"] for error in errors)
 
@@ -178,7 +179,7 @@ def test_a_tag_topic_that_is_gone_is_a_problem(shop: Shop) -> None:
     assert "was deleted" in shop.status(code=6)["problems"][0]
 
 
-def test_what_cannot_be_asked_hides_nothing_else(shop: Shop) -> None:
+def test_a_failed_query_hides_nothing_else(shop: Shop) -> None:
     shop.publish(1)
     shop.execute("ALTER TABLE bridge_events RENAME TO elsewhere")
     found = shop.status(code=3)

@@ -104,7 +104,7 @@ class Shop:
     def produce(
         self, pid: bytes | None, headers: Headers, tag: str = "red", partition: int | None = None
     ) -> None:
-        """Write into a topic past the relay."""
+        """Write to a topic, bypassing the relay."""
         producer = Producer(
             {"bootstrap.servers": self.servers, "partitioner": "murmur2_random", "log_level": 0}
         )
@@ -113,7 +113,7 @@ class Shop:
         wait_until(lambda: producer.flush(1) == 0, 60, "the record is delivered")
 
     def verify(self, code: int, *flags: str) -> dict[str, Any]:
-        """The report of `verify --json`, which must end with `code`."""
+        """Return the report of `verify --json`, which must exit with `code`."""
         self.capsys.readouterr()
         ended = run(["-c", str(self.file), "verify", "--json", *flags])
         out, err = self.capsys.readouterr()

@@ -1,4 +1,4 @@
-"""Content, repeated keys, and what was not compared, from the command to its last line."""
+"""Content, repeated keys and coverage, tested through the command's output."""
 
 import pytest
 
@@ -37,7 +37,7 @@ def test_a_rewritten_row_is_changed_unless_only_keys_are_compared(shop: Shop) ->
         shop.sql(f"UPDATE bridge_events SET {change} WHERE sequence_nr = {number}")
     report = shop.verify(code=1)
     details = [example["detail"] for example in report["examples"]["changed"]]
-    assert details == ["another payload", "another type", "another time"]
+    assert details == ["different payload", "different type", "different time"]
     assert report["coverage"]["compared"] == 1
     assert shop.differences(0, "--keys-only") == {}
     said = "no difference in keys and order; not compared: payloads, types and times"
@@ -77,7 +77,7 @@ def test_samples_and_watching_compare_the_table_and_not_the_copy(
         report = watch.round().report
     assert [example.sequence_nr for example in report.examples(FindingKind.CHANGED)] == [2]
     monkeypatch.setattr(
-        "bridge.ops.verify.run.random.randrange", lambda shares: partition_of(b"a", shares)
+        "bridge.ops.verify.run.random.randrange", lambda buckets: partition_of(b"a", buckets)
     )
     monkeypatch.setattr("bridge.ops.verify.selected_rows._BLOCK", 1)
     report = verify(config, "orders", sample=1 / 12)

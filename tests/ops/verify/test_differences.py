@@ -1,4 +1,4 @@
-"""Each kind of difference, made by hand behind the relay's back, is found and named."""
+"""Each kind of difference, injected without the relay's knowledge, is found and reported."""
 
 from bridge.cli.entry_point import run
 from bridge.config import load_config
@@ -20,7 +20,7 @@ def test_a_sample_holds_whole_entities_and_all_of_their_records(shop: Shop) -> N
         shop.append(f"entity-{number}", 1, 3, ["red", "blue"])
     shop.relay()
     report = verify(load_config(shop.file, {}), "orders", sample=0.25)
-    assert (report.shares, report.clean) == (4, True)
+    assert (report.buckets, report.clean) == (4, True)
     assert report.rows in range(3, 72, 3)
     assert report.records == 2 * report.rows
 
@@ -30,7 +30,7 @@ def test_before_the_first_relay_everything_is_yet_to_be_published(shop: Shop) ->
     assert shop.differences(code=0) == {"not_published_yet": 3}
 
 
-def test_a_row_behind_the_cursor_without_a_record_is_missing(shop: Shop) -> None:
+def test_a_row_before_the_cursor_without_a_record_is_missing(shop: Shop) -> None:
     shop.append("a", 1, 3)
     shop.relay()
     shop.append("b", 7, 7)
@@ -49,7 +49,7 @@ def test_a_row_behind_the_cursor_without_a_record_is_missing(shop: Shop) -> None
     ]
 
 
-def test_a_second_record_is_duplicated_and_not_inverted_as_well(shop: Shop) -> None:
+def test_a_second_record_is_duplicated_and_not_also_out_of_order(shop: Shop) -> None:
     shop.append("a", 1, 3)
     shop.relay()
     shop.produce(b"a", ours("a", 1))
@@ -64,21 +64,21 @@ def test_a_second_record_is_duplicated_and_not_inverted_as_well(shop: Shop) -> N
     assert example["offset"] >= 3
 
 
-def test_a_number_that_goes_down_is_inverted_unless_marked_late(shop: Shop) -> None:
+def test_a_lower_sequence_number_is_out_of_order_unless_marked_late(shop: Shop) -> None:
     shop.append("a", 1, 1)
     shop.append("a", 4, 4)
     shop.relay()
-    shop.append("a", 2, 3)  # not relayed: their records come from somebody else
+    shop.append("a", 2, 3)  # not relayed: another producer writes their records
     shop.produce(b"a", ours("a", 2))
     shop.produce(b"a", ours("a", 3, ("bridge_late", "true")))
     report = shop.verify(code=1)
     assert (report["inverted"], report["late"]) == (1, 1)
     assert report["examples"]["inverted"][0]["sequence_nr"] == 2
-    assert report["examples"]["inverted"][0]["detail"] == "behind number 4"
+    assert report["examples"]["inverted"][0]["detail"] == "after sequence number 4"
     assert report["examples"]["late"][0]["sequence_nr"] == 3
 
 
-def test_an_entity_in_a_second_partition_is_inverted_where_it_does_not_belong(shop: Shop) -> None:
+def test_a_record_in_the_wrong_partition_is_out_of_order(shop: Shop) -> None:
     shop.append("a", 1, 2)
     shop.relay()
     home = shop.verify(code=0)
@@ -97,7 +97,7 @@ def test_an_entity_in_a_second_partition_is_inverted_where_it_does_not_belong(sh
     assert report["examples"]["inverted"][0]["persistence_id"] == "b"
 
 
-def test_records_that_are_not_ours_are_unexpected_with_the_reason(shop: Shop) -> None:
+def test_records_of_other_producers_are_unexpected_with_the_reason(shop: Shop) -> None:
     shop.append("a", 1, 2)
     shop.relay()
     shop.produce(b"ghost", ours("ghost", 1))
@@ -112,8 +112,8 @@ def test_records_that_are_not_ours_are_unexpected_with_the_reason(shop: Shop) ->
         "the journal holds no such event for this topic",
         "it has no header ce_id or ce_sequence",
         "it has no key",
-        "ce_id does not name the event of key and ce_sequence",
-        "ce_sequence is no sequence number: b'x'",
+        "ce_id does not match the key and ce_sequence",
+        "ce_sequence is not a sequence number: b'x'",
     }
 
 
@@ -127,7 +127,7 @@ def test_a_record_in_the_topic_of_another_tag_is_unexpected(shop: Shop) -> None:
     assert report["examples"]["unexpected"][0]["topic"] == shop.topic("blue")
 
 
-def test_a_topic_that_no_tag_has_made_is_looked_at_too(shop: Shop) -> None:
+def test_a_topic_without_a_known_tag_is_compared_too(shop: Shop) -> None:
     shop.append("a", 1, 1)
     shop.relay()
     shop.append("b", 1, 1, ["blue"])
@@ -145,7 +145,7 @@ def test_a_deleted_prefix_is_compacted_and_a_hole_is_not(shop: Shop) -> None:
     assert shop.differences(code=1) == {"compacted": 2, "unexpected": 1}
 
 
-def test_rows_committed_behind_the_cursor_are_pending(shop: Shop) -> None:
+def test_rows_committed_after_the_cursor_are_pending(shop: Shop) -> None:
     shop.append("a", 1, 3)
     shop.relay()
     shop.append("a", 4, 6)
@@ -162,7 +162,7 @@ def test_names_of_topics_follow_the_configuration(shop: Shop) -> None:
     assert (report["rows"], report["records"]) == (3, 5)
 
 
-def test_rows_from_before_start_now_are_told_apart(shop: Shop) -> None:
+def test_rows_from_before_start_now_are_counted_separately(shop: Shop) -> None:
     shop.configure({"start": "now"})
     shop.append("a", 1, 2)
     shop.relay()
@@ -186,5 +186,5 @@ def test_the_text_names_the_examples_and_says_what_to_do(shop: Shop) -> None:
     assert run(["-c", str(shop.file), "verify"]) == 1
     text = shop.capsys.readouterr().out
     assert "'ghost'/9 in" in text
-    assert "→ somebody else writes to the topic" in text
+    assert "→ another producer writes to the topic" in text
     assert text.rstrip().endswith("journal and topics differ")

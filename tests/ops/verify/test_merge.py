@@ -63,7 +63,7 @@ def test_outcomes(
         ([have(2, 0), have(1, 0, topic=1)], []),
     ],
 )
-def test_inversions(found: list[FoundRecord], offsets: list[int]) -> None:
+def test_out_of_order_records(found: list[FoundRecord], offsets: list[int]) -> None:
     assert [record.offset for record, _ in out_of_order_records(found, at_home)] == offsets
     noted: list[tuple[int, bytes]] = []
     by_number = sorted(found, key=lambda record: (record.topic, record.sequence_nr))

@@ -25,7 +25,7 @@ def _blocks_of_any_size(request: pytest.FixtureRequest, monkeypatch: pytest.Monk
 
 @pytest.fixture
 def foreign(mysql_url: str) -> MysqlSubject:
-    """Two events of the history whose ids its key takes for equal; of the others one is deleted."""
+    """Two backfill events whose ids the key's collation equates; one later event is deleted."""
     journal = MysqlSubject(mysql_url, ACTOR_TS)
     journal.commit(("Old", 1), ("old", 2), timestamp_ms=5)
     journal.installer().install(None)
@@ -63,7 +63,7 @@ def test_every_event_is_there_once_also_one_that_only_the_outbox_holds(
         assert set(source.entities()) == {b"Old", b"old", b"new", b"z"}
 
 
-def test_chosen_entities_are_told_apart_byte_by_byte(foreign: MysqlSubject) -> None:
+def test_selected_entities_are_distinguished_byte_by_byte(foreign: MysqlSubject) -> None:
     with _source(foreign) as source:
         assert _keys(source.rows_of([b"old", b"new", b"nobody", b"\xff"])) == [
             ("new", 1),
@@ -92,7 +92,7 @@ def test_new_rows_have_the_content_of_the_table(foreign: MysqlSubject) -> None:
     assert found == {record_content(b"redacted", {})[0]}
 
 
-def test_two_readings_may_go_on_side_by_side(foreign: MysqlSubject) -> None:
+def test_two_scans_can_run_side_by_side(foreign: MysqlSubject) -> None:
     with _source(foreign) as source:
         pairs = list(zip(source.rows(), source.rows(), strict=True))
         assert len(pairs) == 5
@@ -108,7 +108,7 @@ def test_two_readings_may_go_on_side_by_side(foreign: MysqlSubject) -> None:
         (BackfillPosition(by_entity=False, after=(5, "old", 2)), None, "Old old"),
     ],
 )
-def test_the_cursor_tells_what_is_published(
+def test_the_cursor_determines_which_rows_are_published(
     foreign: MysqlSubject, position: Position, origin: Position | None, expected: str
 ) -> None:
     names = {("Old", 1): "Old", ("old", 2): "old", ("new", 1): "new1", ("z", 7): "z"}
@@ -121,7 +121,7 @@ def test_the_cursor_tells_what_is_published(
         assert _keys(source.rows_since(cursor)) == pending
 
 
-def test_our_own_layout_has_no_history(mysql_url: str) -> None:
+def test_layout_bridge_has_no_backfill(mysql_url: str) -> None:
     journal = MysqlSubject(mysql_url, BRIDGE)
     journal.installer().install(None)
     journal.commit(("a", 1), ("a", 2), ("b", 1))

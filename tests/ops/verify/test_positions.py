@@ -1,4 +1,4 @@
-"""What the cursor's position says about each row, on both databases."""
+"""How the cursor's position classifies each row, on both databases."""
 
 import sqlite3
 from dataclasses import replace
@@ -42,7 +42,7 @@ def states(source: VerifySource) -> list[int]:
 
 
 def assert_narrowed(source: VerifySource, at: Cursor | None) -> None:
-    """What is asked for in part is a part of the whole; `at` is the source's own cursor."""
+    """Assert that partial queries return a subset of all rows; `at` is the source's cursor."""
     rows = sorted(source.rows())
     assert sorted(source.rows_since(at)) == [row for row in rows if row.state == P]
     assert sorted(source.rows_since(None)) == rows
@@ -55,7 +55,7 @@ def assert_narrowed(source: VerifySource, at: Cursor | None) -> None:
 @pytest.mark.parametrize(
     ("after", "expected"), [(None, [E, P, P, P]), (1, [E, E, P, P]), (2, [E, E, E, P])]
 )
-def test_a_window_in_progress_is_published_up_to_its_place(
+def test_a_window_in_progress_is_published_up_to_its_sort_key(
     shop: Shop, after: int | None, expected: list[RowState]
 ) -> None:
     shop.append("a", 1, 1)
@@ -72,7 +72,7 @@ def test_a_window_in_progress_is_published_up_to_its_place(
     assert_narrowed(PostgresSource(shop.url, table, at), at)
 
 
-def test_rows_are_told_by_their_ids(shop: Shop) -> None:
+def test_rows_are_classified_by_their_ids(shop: Shop) -> None:
     shop.append("a", 1, 5)
     table = JournalTable("bridge", None, "public", "bridge_events", by_id=True)
     at = cursor(GapsPosition(4, IdRanges(((2, 2),)), IdRanges(((3, 3),))), GapsPosition(1))
@@ -84,7 +84,7 @@ def test_rows_are_told_by_their_ids(shop: Shop) -> None:
 
 @pytest.mark.parametrize("install", ["outbox", "columns"])
 @pytest.mark.parametrize("by_entity", [False, True])
-def test_history_is_published_up_to_its_place(
+def test_the_backfill_is_published_up_to_its_sort_key(
     foreign_shop: Shop, install: str, by_entity: bool
 ) -> None:
     foreign_shop.configure({"layout": "actor-ts", "install": install})
@@ -148,7 +148,7 @@ def snapshot(shop: Shop) -> PgSnapshot:
 
 @pytest.fixture
 def lite(tmp_path: Path) -> Path:
-    """A file with both layouts: history a/1 and a/2, relayed rows b/1 and c/1, c/1 deleted."""
+    """A file with both layouts: backfill a/1 and a/2, relayed rows b/1 and c/1, c/1 deleted."""
     file = tmp_path / "journal ?#.db"
     ddl = files("bridge").joinpath("journals/sqlite/sql/bridge.sql").read_text(encoding="utf-8")
     db = sqlite3.connect(file)
@@ -200,7 +200,7 @@ def test_sqlite_rows_of_an_outbox(lite: Path, at: Cursor | None, expected: list[
     assert_narrowed(SqliteSource(lite, ACTOR_TS, at), at)
 
 
-def test_sqlite_tells_deleted_rows_and_what_is_kept(lite: Path) -> None:
+def test_sqlite_detects_deleted_rows_and_the_lowest_retained_number(lite: Path) -> None:
     source = SqliteSource(lite, ACTOR_TS, None)
     assert {(r.persistence_id, r.gone) for r in source.rows()} == {
         (b"a", False),
@@ -211,6 +211,6 @@ def test_sqlite_tells_deleted_rows_and_what_is_kept(lite: Path) -> None:
     source.close()
 
 
-def test_a_missing_sqlite_table_is_a_matter_of_setup(lite: Path) -> None:
+def test_a_missing_sqlite_table_is_a_setup_error(lite: Path) -> None:
     with pytest.raises(SetupError, match="no such table"):
         list(SqliteSource(lite, replace(ACTOR_TS, table="absent"), None).rows())

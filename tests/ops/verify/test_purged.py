@@ -10,7 +10,7 @@ from tests.integration.purging import purge_all
 from tests.ops.verify.shop import Shop, ours
 
 
-def test_purged_events_are_told_from_foreign_and_bypassed_ones(foreign_shop: Shop) -> None:
+def test_purged_events_are_distinguished_from_foreign_and_bypassed_ones(foreign_shop: Shop) -> None:
     shop = foreign_shop
     shop.configure({"layout": "actor-ts"})
     shop.append("a", 1, 2)
@@ -29,7 +29,7 @@ def test_purged_events_are_told_from_foreign_and_bypassed_ones(foreign_shop: Sho
     assert shop.differences(code=1) == {"compacted": 5, "unexpected": 2, "missing": 1}
 
 
-def test_what_is_purged_while_the_topics_are_read_is_looked_for_behind_their_ends(
+def test_events_purged_during_the_read_are_searched_above_the_high_watermarks(
     foreign_shop: Shop,
 ) -> None:
     shop = foreign_shop
@@ -39,7 +39,7 @@ def test_what_is_purged_while_the_topics_are_read_is_looked_for_behind_their_end
     shop.relay()
     config = load_config(shop.file, {})
     brokers = brokers_of(config)
-    moment = capture_offsets(config, "orders", brokers)
+    captured = capture_offsets(config, "orders", brokers)
     shop.append("a", 4, 6)
     shop.relay()
     purge_all(shop.file)
@@ -47,7 +47,7 @@ def test_what_is_purged_while_the_topics_are_read_is_looked_for_behind_their_end
     shop.append("a", 7, 7)
     shop.sql("UPDATE bridge_purged SET last_nr = 7")
     report = Report("orders")
-    compare(config, brokers, moment, Selection(), report)
+    compare(config, brokers, captured, Selection(), report)
     assert {kind: n for kind in FindingKind if (n := report.count(kind))} == {
         FindingKind.MISSING: 1
     }

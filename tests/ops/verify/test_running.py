@@ -1,4 +1,4 @@
-"""Beside a running relay and running writers: no false alarm, and bounded memory."""
+"""With a relay and writers running, `verify` raises no false alarm and its memory is bounded."""
 
 import re
 import subprocess

@@ -1,4 +1,4 @@
-"""Journals of layout actor-ts: history, compaction, rows that only the outbox still holds."""
+"""Journals of layout actor-ts: backfill, compaction, rows that only the outbox still holds."""
 
 import pytest
 
@@ -8,7 +8,7 @@ INSTALLS = pytest.mark.parametrize("install", ["outbox", "columns"])
 
 
 def prepare(shop: Shop, install: str, start: str = "beginning") -> None:
-    """Two rows of history, then the installation, then two more rows."""
+    """Write two rows, install, then write two more rows."""
     shop.configure({"layout": "actor-ts", "install": install, "start": start})
     shop.append("a", 1, 2, ["red", "blue"])
     shop.init()
@@ -17,7 +17,7 @@ def prepare(shop: Shop, install: str, start: str = "beginning") -> None:
 
 
 @INSTALLS
-def test_history_and_new_rows_agree(foreign_shop: Shop, install: str) -> None:
+def test_backfill_and_new_rows_agree(foreign_shop: Shop, install: str) -> None:
     prepare(foreign_shop, install)
     assert foreign_shop.differences(code=0) == {"not_published_yet": 6}
     foreign_shop.relay()
@@ -26,7 +26,7 @@ def test_history_and_new_rows_agree(foreign_shop: Shop, install: str) -> None:
 
 
 @INSTALLS
-def test_history_is_before_start_now(foreign_shop: Shop, install: str) -> None:
+def test_the_backfill_is_before_start_now(foreign_shop: Shop, install: str) -> None:
     prepare(foreign_shop, install, start="now")
     foreign_shop.relay()
     foreign_shop.append("a", 5, 5, ["red"])
@@ -46,9 +46,7 @@ def test_a_compacted_entity_is_recognised_by_its_meta_row(foreign_shop: Shop, in
 
 
 @INSTALLS
-def test_a_row_that_was_written_past_the_trigger_is_missing(
-    foreign_shop: Shop, install: str
-) -> None:
+def test_a_row_that_bypassed_the_trigger_is_missing(foreign_shop: Shop, install: str) -> None:
     prepare(foreign_shop, install)
     foreign_shop.relay()
     foreign_shop.sql("ALTER TABLE events DISABLE TRIGGER ALL")

@@ -1,4 +1,4 @@
-"""What the cursor says about each row of a journal that is read from the write-ahead log."""
+"""How the cursor classifies each row of a journal that is read from the write-ahead log."""
 
 import psycopg
 
@@ -22,7 +22,7 @@ def _here(shop: Shop) -> WalPosition:
     return WalPosition(lsn(row[0]))
 
 
-def test_rows_are_told_by_the_log_behind_the_cursor(foreign_shop: Shop) -> None:
+def test_rows_are_classified_by_the_wal_after_the_cursor(foreign_shop: Shop) -> None:
     shop = foreign_shop
     shop.configure({"layout": "actor-ts", "ordering": "wal"})
     shop.append("a", 1, 2)

@@ -1,4 +1,4 @@
-"""Watching beside a running relay: every difference is found, and nothing else is said."""
+"""With a relay running, `--watch` finds every difference and reports nothing else."""
 
 import json
 import signal
@@ -30,10 +30,10 @@ _HIDDEN = "hidden"
 
 @pytest.fixture
 def relay(shop: Shop) -> Iterator[Relay]:
-    """A relay that is running; what it does not know of is configured afterwards."""
+    """Run a relay; the hidden tag is configured after it has started."""
     shop.configure({"on_inversion": "late"}, {"exclude": [_HIDDEN]})
     shop.append("first", 1, 1, ["red", "blue"])
-    shop.relay()  # a topic that is being made cannot be looked at
+    shop.relay()  # a topic that is being created cannot be read yet
     with Relay(Bridge(shop.file, shop.file.parent / "relay.log")) as running:
         yield running
         running.check_alive()
@@ -57,8 +57,8 @@ def next_round(rounds: VerifyWatcher) -> Round:
 
 
 def differences(found: Round) -> dict[FindingKind, list[Event]]:
-    """Events by the kind of difference that a round has told."""
-    kinds = (kind for kind in FindingKind if kind.fault and found.report.count(kind))
+    """Return the events that a round has reported, by kind of difference."""
+    kinds = (kind for kind in FindingKind if kind.is_difference and found.report.count(kind))
     return {
         kind: [(e.persistence_id, e.sequence_nr) for e in found.report.examples(kind)]
         for kind in kinds
@@ -70,7 +70,7 @@ def published(shop: Shop) -> None:
     wait_until(lambda: not shop.verify(code=0)["not_published_yet"], 60, "the relay")
 
 
-def past_the_relay(shop: Shop, pid: str, seq: int) -> None:
+def bypass_the_relay(shop: Shop, pid: str, seq: int) -> None:
     """Commit an event that no window of the relay holds."""
     shop.sql(
         "INSERT INTO bridge_events"
@@ -81,7 +81,7 @@ def past_the_relay(shop: Shop, pid: str, seq: int) -> None:
 
 
 @pytest.mark.usefixtures("relay")
-def test_what_is_new_is_judged_by_the_next_round(shop: Shop) -> None:
+def test_new_events_are_compared_by_the_next_round(shop: Shop) -> None:
     shop.append("twice", 1, 3)
     shop.append("order", 1, 1)
     shop.append("order", 4, 4)
@@ -91,30 +91,30 @@ def test_what_is_new_is_judged_by_the_next_round(shop: Shop) -> None:
         assert differences(next_round(rounds)) == {}
         shop.append("skipped", 1, 2, [_HIDDEN])
         shop.append("after", 1, 1)
-        past_the_relay(shop, "order", 2)
+        bypass_the_relay(shop, "order", 2)
         shop.produce(b"order", ours("order", 2))
         shop.produce(b"twice", ours("twice", 2))
         shop.produce(b"ghost", ours("ghost", 1))
         shop.produce(None, [], partition=0)
-        told: dict[FindingKind, list[Event]] = defaultdict(list)
+        reported: dict[FindingKind, list[Event]] = defaultdict(list)
 
-        def all_told() -> bool:
+        def all_reported() -> bool:
             for kind, events in differences(next_round(rounds)).items():
-                told[kind] += events
-            return FindingKind.MISSING in told  # once the relay's cursor is behind it
+                reported[kind] += events
+            return FindingKind.MISSING in reported  # once the relay's cursor has passed it
 
-        wait_until(all_told, 30, "the differences")
-        assert {kind: sorted(events, key=str) for kind, events in told.items()} == {
+        wait_until(all_reported, 30, "the differences")
+        assert {kind: sorted(events, key=str) for kind, events in reported.items()} == {
             FindingKind.MISSING: [("skipped", 1), ("skipped", 2)],
             FindingKind.INVERTED: [("order", 2)],
             FindingKind.DUPLICATED: [("twice", 2)],
             FindingKind.UNEXPECTED: [("ghost", 1), (None, None)],
         }
-        assert differences(next_round(rounds)) == {}  # each is told once
+        assert differences(next_round(rounds)) == {}  # each is reported once
 
 
 @pytest.mark.usefixtures("relay")
-def test_one_rotation_finds_what_is_wrong_with_old_events(shop: Shop) -> None:
+def test_one_rotation_finds_differences_in_old_events(shop: Shop) -> None:
     entities = [f"old-{number}" for number in range(12)]
     for pid in entities:
         shop.append(pid, 1, 1)
@@ -122,18 +122,18 @@ def test_one_rotation_finds_what_is_wrong_with_old_events(shop: Shop) -> None:
     with watch(shop, sample=0.3) as rounds:
         assert differences(next_round(rounds)) == {}
         for pid in entities:
-            past_the_relay(shop, pid, 2)
-        shares = [next_round(rounds) for _ in range(4)]
-    assert {found.shares for found in shares} == {4}
-    told = [differences(found).get(FindingKind.MISSING, []) for found in shares]
-    assert sorted(event for events in told for event in events) == sorted(
+            bypass_the_relay(shop, pid, 2)
+        buckets = [next_round(rounds) for _ in range(4)]
+    assert {found.buckets for found in buckets} == {4}
+    reported = [differences(found).get(FindingKind.MISSING, []) for found in buckets]
+    assert sorted(event for events in reported for event in events) == sorted(
         (pid, 2) for pid in entities
     )
-    assert sum(map(bool, told)) > 1
+    assert sum(map(bool, reported)) > 1
 
 
 @pytest.mark.usefixtures("relay")
-def test_what_relay_and_operators_do_meanwhile_is_no_difference(
+def test_concurrent_relay_and_operator_activity_is_no_difference(
     shop: Shop, kafka: KafkaBroker
 ) -> None:
     administrator = Administrator(kafka.bootstrap_servers)
@@ -151,7 +151,7 @@ def test_what_relay_and_operators_do_meanwhile_is_no_difference(
         wait_until(lambda: not parked(pid) or run(again) == 0, 60, f"{pid} to be released")
 
     def release() -> None:
-        wait_until(lambda: parked("large") and parked("given up"), 60, "both to be parked")
+        wait_until(lambda: parked("large") and parked("discarded"), 60, "both to be parked")
         administrator.set_topic(narrow, "max.message.bytes", "20000")
         let_out("large", "replay", "large")
 
@@ -161,12 +161,12 @@ def test_what_relay_and_operators_do_meanwhile_is_no_difference(
 
     steps: list[Callable[[], None]] = [
         lambda: shop.append("large", 1, 3, ["narrow"], padding=5_000),
-        lambda: shop.append("given up", 1, 2, ["narrow"], padding=5_000),
+        lambda: shop.append("discarded", 1, 2, ["narrow"], padding=5_000),
         lambda: shop.append("late", 5, 5),
         lambda: shop.append("late", 4, 4),
         lambda: shop.append("again", 1, 3),
         release,
-        lambda: let_out("given up", "discard", "given up", "1"),
+        lambda: let_out("discarded", "discard", "discarded", "1"),
         rewrite,
         lambda: shop.sql(
             "DELETE FROM bridge_events WHERE persistence_id = 'w0' AND sequence_nr < 9"
@@ -182,7 +182,7 @@ def test_what_relay_and_operators_do_meanwhile_is_no_difference(
     assert set(counted) == {"late", "discarded", "compacted"}, counted
 
 
-def test_the_command_prints_lines_and_ends_by_a_signal(shop: Shop) -> None:
+def test_the_command_prints_lines_and_stops_at_a_signal(shop: Shop) -> None:
     shop.append("a", 1, 2)
     shop.relay()
     log = shop.file.parent / "watch.log"
@@ -196,11 +196,11 @@ def test_the_command_prints_lines_and_ends_by_a_signal(shop: Shop) -> None:
         first = wait_until(lines, 60, "the first round")[0]
         assert (first["journal"], first["round"], first["shares"]) == ("orders", 1, 2)
         shop.produce(b"ghost", ours("ghost", 7))
-        told = wait_until(lambda: [x for x in lines() if "difference" in x], 60, "the ghost")
-        assert (told[0]["difference"], told[0]["persistence_id"]) == ("unexpected", "ghost")
+        reported = wait_until(lambda: [x for x in lines() if "difference" in x], 60, "the ghost")
+        assert (reported[0]["difference"], reported[0]["persistence_id"]) == ("unexpected", "ghost")
         watching.send(signal.SIGINT)
         assert watching.wait() == 1
     log.unlink()
     with Relay(Bridge(shop.file, log), "verify", "--watch", "--sample", "0%") as watching:
         wait_until(lines, 60, "the first round")
-        assert watching.terminate() == 0  # nothing new, nothing to be said
+        assert watching.terminate() == 0  # nothing new to report
