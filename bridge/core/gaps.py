@@ -1,15 +1,15 @@
-"""Ids that are missing in a journal: how many are borne, and when one can no longer appear.
+"""Gap handling for journals read by auto-increment id: decide when a missing id can expire.
 
-An id is taken at the insert and becomes visible at the commit, or never. So a missing id is given
-up only when no transaction can be left that holds it. In this order, and in no other:
+An id is allocated at insert and becomes visible at commit, or never. A missing id may therefore
+expire only when no open transaction can still hold it. The steps must happen in this order:
 
-1. a read finds it *missing*: whoever took it had done so before;
-2. then the *fence* is taken: everybody who may hold an id by now;
-3. the fence *passes*: none of them is left;
-4. a read that begins after that finds it missing *again*: it was rolled back.
+1. A read finds the id *missing*, so it was allocated before that read.
+2. The *horizon* is taken: all in-flight transactions that may hold an id by now.
+3. The horizon *passes*: all of these transactions have ended.
+4. A read that starts after that finds the id missing *again*: it was rolled back.
 
-A fence taken before the first read lets somebody slip in between. Without the second read, what was
-committed after the first one would be given up.
+A horizon taken before the first read would miss a transaction that starts in between. Without the
+second read, ids committed after the first read would expire.
 """
 
 from collections.abc import Collection, Sequence
@@ -31,81 +31,82 @@ __all__ = [
 ]
 
 MAX_MISSING = 50_000
-"""Ranges of missing ids that are borne. All of them are in each cursor, a few bytes each, and are
-looked for by each poll. Beyond it the relay goes no further until some are there or given up."""
+"""Most ranges of missing ids to tolerate. Every cursor stores them (a few bytes each) and every
+poll queries them. At the limit the relay stalls until some appear or expire.
+"""
 
 MANY_MISSING = 1_000
-"""Ranges from which on it is asked which of them can hold an id at all; see `never_allocated`."""
+"""From this many ranges on, drop those that cannot hold an id; see `never_allocated`."""
 
 
 class IllegalStageError(Exception):
-    """A fence was reported that nobody had asked for: a defect of the adapter."""
+    """An adapter reported a horizon out of turn, which is a bug in the adapter."""
 
 
 class ExpiryStage(Enum):
-    """How far the ids in doubt have come."""
+    """The progress of the current set of missing ids towards expiry."""
 
     NOTHING = "no id is missing"
-    MISSING = "ids were found missing, and no fence was taken since"
-    FENCED = "the fence was taken behind that, and has not passed"
-    PASSED = "the fence has passed, and nothing was read since"
+    MISSING = "ids were found missing, and no horizon was taken since"
+    WAITING = "the horizon was taken, and has not passed"
+    PASSED = "the horizon has passed, and nothing was read since"
 
 
 class GapExpiry:
-    """Tells which missing ids can no longer appear; one lot of them after the other.
+    """Decides which missing ids can no longer appear, one set of ids at a time.
 
-    It is made anew with each connection: what was seen of one server says nothing about the next.
+    Create a new instance for each connection: observations of one server do not apply to the next.
 
     Args:
-        period_ms: pause between two questions about a fence.
+        period_ms: pause between two checks of a horizon.
     """
 
     def __init__(self, period_ms: float) -> None:
         self.stage = ExpiryStage.NOTHING
         self._period_ms = period_ms
-        self._doubted = NO_IDS
-        self._ask_at_ms = float("-inf")
+        self._candidates = NO_IDS
+        self._check_at_ms = float("-inf")
 
     def read(self, missing: IdRanges, up_to: int | None) -> IdRanges:
-        """A read has ended that began after all that was reported before; the ids to give up.
+        """Record a read that started after all earlier calls, and return the ids that expire.
 
         Args:
-            missing: what is missing behind it.
-            up_to: the read has looked at nothing above this id; None: at everything.
+            missing: the ids that are missing after the read.
+            up_to: the highest id that the read covered; None if it covered all.
         """
         seen = missing if up_to is None else missing.up_to(up_to)
         gone = NO_IDS
         if self.stage is ExpiryStage.PASSED:
-            gone = self._doubted & seen
+            gone = self._candidates & seen
             seen -= gone
-        if self.stage is not ExpiryStage.FENCED:
-            self._doubted = seen
+        if self.stage is not ExpiryStage.WAITING:
+            self._candidates = seen
             self.stage = ExpiryStage.MISSING if seen else ExpiryStage.NOTHING
         return gone
 
     def wants_horizon(self, now_ms: float) -> bool:
-        """Whether a fence is to be taken now."""
-        return self.stage is ExpiryStage.MISSING and now_ms >= self._ask_at_ms
+        """Return whether to take a horizon now."""
+        return self.stage is ExpiryStage.MISSING and now_ms >= self._check_at_ms
 
     def wants_horizon_check(self, now_ms: float) -> bool:
-        """Whether it is to be asked now if the fence has passed."""
-        return self.stage is ExpiryStage.FENCED and now_ms >= self._ask_at_ms
+        """Return whether to check now if the horizon has passed."""
+        return self.stage is ExpiryStage.WAITING and now_ms >= self._check_at_ms
 
     def horizon_taken(self, now_ms: float) -> None:
-        """The fence was taken, after the last read."""
+        """Record that the horizon was taken after the last read."""
         self._require(ExpiryStage.MISSING)
-        self.stage = ExpiryStage.FENCED
-        self._ask_at_ms = now_ms  # mostly there is nobody to wait for
+        self.stage = ExpiryStage.WAITING
+        self._check_at_ms = now_ms  # usually no transaction is in flight
 
     def horizon_pending(self, now_ms: float) -> None:
-        """Somebody is left, or nobody can tell."""
-        self._ask_at_ms = now_ms + self._period_ms
+        """Record that a transaction of the horizon is still open, or that this is unknown."""
+        self._check_at_ms = now_ms + self._period_ms
 
     def horizon_passed(self, now_ms: float) -> None:
-        """Nobody of the fence is left."""
-        self._require(ExpiryStage.FENCED)
+        """Record that all transactions of the horizon have ended."""
+        self._require(ExpiryStage.WAITING)
         self.stage = ExpiryStage.PASSED
-        self._ask_at_ms = now_ms + self._period_ms
+        self._check_at_ms = now_ms + self._period_ms
 
     def _require(self, stage: ExpiryStage) -> None:
         if self.stage is not stage:
@@ -113,9 +114,10 @@ class GapExpiry:
 
 
 def rows_within_gap_limit(position: GapsPosition, ids: Sequence[int]) -> int:
-    """How many of these rows, the first ones, can be taken without too many ids missing.
+    """Return how many of the first rows can be read without exceeding `MAX_MISSING`.
 
-    Not always as many as possible; but all if they can be, and the first if it alone can be.
+    The result is not always the maximum. It is all rows if all fit, and at least one if the first
+    fits.
     """
     count = len(ids)
     while count and len(position.having_taken(ids[:count]).missing.ranges) > MAX_MISSING:
@@ -124,7 +126,7 @@ def rows_within_gap_limit(position: GapsPosition, ids: Sequence[int]) -> int:
 
 
 def late_rows(position: GapsPosition, rows: Sequence[JournalRow]) -> Collection[RowKey]:
-    """Those of the rows behind a position whose ids had been given up there."""
+    """Return the keys of the rows whose ids had already expired at `position`."""
     retired = position.retired
     if not retired:
         return ()
@@ -132,14 +134,11 @@ def late_rows(position: GapsPosition, rows: Sequence[JournalRow]) -> Collection[
 
 
 def never_allocated(missing: IdRanges, increment: int) -> IdRanges:
-    """Of ranges that lie between ids taken, those that are too short to hold another one.
+    """Return the missing ranges that are too short to contain an id, given the id increment.
 
-    Where ids are handed out in steps, each row leaves such a range behind, and while any writer's
-    transaction is open none of them could be given up. They are told only if the ids behind all
-    ranges agree with the steps: else somebody uses the ids between (hi/lo allocation).
-
-    Args:
-        increment: the steps in which the database hands out ids.
+    With an increment above 1 every row leaves such a range, and none could expire while any writer
+    has an open transaction. Nothing is returned unless the ids after all ranges match the
+    increment: otherwise a writer uses the ids in between (hi/lo allocation).
     """
     residues = {(last + 1) % increment for _, last in missing.ranges}
     if increment == 1 or len(residues) != 1:

@@ -1,1 +1,1 @@
-"""Kafka adapters: transactional publisher, cursor store, topics, and the triage of their errors."""
+"""Kafka adapters: producer, consumers, state topics, administration and error classification."""

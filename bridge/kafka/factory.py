@@ -1,4 +1,4 @@
-"""Configuration → the Kafka side's parts; nothing is connected yet."""
+"""Builds Kafka adapters from the configuration. A `settings` argument overrides the cluster."""
 
 import json
 from collections.abc import Sequence
@@ -38,12 +38,12 @@ __all__ = [
 
 
 def kafka_settings(config: Config) -> KafkaSettings:
-    """How to reach the brokers."""
+    """Return the configured connection settings."""
     return KafkaSettings(config.kafka.bootstrap_servers, config.kafka.properties)
 
 
 def kafka_topics(config: Config) -> KafkaTopics:
-    """Topic administration with the configured defaults."""
+    """Return topic administration with the configured defaults."""
     defaults = TopicDefaults(config.topics.partitions, config.topics.replication_factor)
     return KafkaTopics(kafka_settings(config), defaults)
 
@@ -51,11 +51,7 @@ def kafka_topics(config: Config) -> KafkaTopics:
 def cursor_store(
     config: Config, journal: str, shard: int, settings: KafkaSettings | None = None
 ) -> KafkaCursorStore:
-    """The cursors of a shard.
-
-    Args:
-        settings: in place of the configured ones.
-    """
+    """Return the reader of a shard's cursors."""
     topic = cursor_topic_name(config.app, journal)
     return KafkaCursorStore(settings or kafka_settings(config), topic, shard)
 
@@ -63,11 +59,7 @@ def cursor_store(
 def parked_store(
     config: Config, journal: str, shard: int, settings: KafkaSettings | None = None
 ) -> KafkaParkedStore:
-    """What is parked of a shard; the topic has to exist.
-
-    Args:
-        settings: in place of the configured ones.
-    """
+    """Return the reader of a shard's parked entities; the topic must exist."""
     topic = parked_topic_name(config.app, journal)
     return KafkaParkedStore(settings or kafka_settings(config), topic, shard)
 
@@ -75,13 +67,10 @@ def parked_store(
 def read_parked(
     config: Config, journal: str, topics: KafkaTopics, settings: KafkaSettings | None = None
 ) -> ParkedLedger:
-    """Everything that is parked of a journal; nothing before a relay has created the topic.
-
-    Args:
-        settings: in place of the configured ones.
+    """Read the parked entities of all shards; empty if the topic does not exist yet.
 
     Raises:
-        BridgeError: the brokers cannot be asked, or the topic cannot be read.
+        BridgeError: the brokers cannot be queried, or the topic cannot be read.
     """
     whole = ParkedLedger()
     name = parked_topic_name(config.app, journal)
@@ -101,11 +90,10 @@ def published_heads(
     *,
     cached: bool = False,
 ) -> KafkaHeads:
-    """What is published of the entities of a shard; of all of them where there is but one.
+    """Return the reader of a shard's published heads; by default, of all entities.
 
     Args:
-        settings: in place of the configured ones.
-        cached: what was read is kept in the configured folder.
+        cached: keep the cache in ``relay.cache_dir``.
     """
     name = heads_topic_name(config.app, journal)
     folder = config.relay.cache_dir if cached else None
@@ -118,7 +106,7 @@ def _heads_topic(topics: KafkaTopics, name: str) -> TopicFacts:
     found = topics.facts([name]).get(name)
     if found is None:
         raise OperatorError(
-            f"topic {name} is gone, and with it what is published of each entity",
+            f"topic {name} is gone, and with it the published head of each entity",
             "restore it; without it every event would be published again",
             code="state-lost",
         )
@@ -126,12 +114,12 @@ def _heads_topic(topics: KafkaTopics, name: str) -> TopicFacts:
 
 
 def relay_group(config: Config, journal: str) -> RelayGroup:
-    """The group of a journal's relays, looked at from outside."""
+    """Return a read-only view of a journal's relay group."""
     return RelayGroup(kafka_settings(config), relay_group_name(config.app, journal))
 
 
 def topic_names(config: Config, journal: str) -> TopicNames:
-    """Which topics a journal's tags go to."""
+    """Return a journal's mapping from tags to topics."""
     others = [_own_names(config, name) for name in config.journals if name != journal]
     return _own_names(config, journal, others)
 

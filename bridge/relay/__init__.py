@@ -1,1 +1,1 @@
-"""The relay: drives the pure machine with real adapters."""
+"""The relay: runs the state machine of `bridge.core.relay` against real databases and Kafka."""

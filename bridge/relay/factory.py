@@ -1,5 +1,6 @@
-"""Configuration → relay: every part wired, nothing started."""
+"""Builds a relay from the configuration, without starting it."""
 
+import math
 import os
 import secrets
 import socket
@@ -24,6 +25,7 @@ from bridge.relay.process.standalone import StandaloneMembership
 from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory
+from bridge.retry import attempts
 
 __all__ = ["assemble_relay", "process_name", "require_no_running_relays"]
 
@@ -41,13 +43,13 @@ def assemble_relay(
     owner: str | None = None,
     observer: ShardObserver | None = None,
 ) -> RelayInstance:
-    """Make a relay of one journal.
+    """Build the relay for one journal.
 
-    Until caught up it runs all shards, and only while no group of relays shares them out.
+    With `until_caught_up` it runs all shards itself, and only while the relay group is empty.
 
     Args:
-        brokers: in place of the configured ones; they have no groups, the relay is alone there.
-        owner: the relay's name in cursors and in its group; None: a new `process_name`.
+        brokers: replaces the configured cluster; the relay then runs standalone, without a group.
+        owner: the relay's name in cursors and in its group; defaults to a new `process_name`.
     """
     given, brokers = brokers, brokers or brokers_of(config)
     runtime, shards = ThreadRuntime(), config.relay.shards
@@ -61,7 +63,7 @@ def assemble_relay(
             owner,
             config.relay.session_timeout_ms,
         )
-    maker = KafkaShardFactory(
+    factory = KafkaShardFactory(
         config,
         journal,
         owner,
@@ -81,13 +83,13 @@ def assemble_relay(
     )
     purger = _purger(config, journal, brokers, runtime)
     if membership is not None:
-        return RelayInstance(settings, membership, maker, runtime, purger)
+        return RelayInstance(settings, membership, factory, runtime, purger)
     alone = StandaloneMembership(
         shards,
         lambda: None if given else require_no_running_relays(config, journal, brokers),
         runtime,
     )
-    return RelayInstance(settings, alone, maker, runtime, purger)
+    return RelayInstance(settings, alone, factory, runtime, purger)
 
 
 def _purger(
@@ -100,33 +102,34 @@ def _purger(
 
 
 def process_name() -> str:
-    """This process as cursors and the group name it; no other has the same."""
+    """Return a unique name for this process, for cursors and the relay group."""
     return f"{socket.gethostname()}/{os.getpid()}/{secrets.token_hex(4)}"
 
 
 def require_no_running_relays(config: Config, journal: str, brokers: Brokers) -> None:
-    """Return once the group of relays is empty.
+    """Wait until the relay group is empty.
 
-    A relay that was killed stays a member until its session has timed out: so long it is waited.
+    A killed relay stays a member until its session times out, so the wait lasts at least that long.
 
     Raises:
-        FencedError: relays run for this journal.
+        FencedError: relays are running for this journal.
     """
     group = RelayGroup(brokers.settings, relay_group_name(config.app, journal))
     session_s = config.relay.session_timeout_ms / 1000 + _LEAVE_MARGIN_S
     began = changed = time.monotonic()
     before: Sequence[GroupMember] | None = None
-    while True:
-        asked = time.monotonic()  # a slow answer tells of the past
+    for _ in attempts(math.inf, _LEAVE_PAUSE_S):
+        requested = time.monotonic()  # a slow response describes the past
         if (members := group.members()) == []:
             return
-        if members != before:  # a rebalance begins every session anew, that of a dead member too
+        if members != before:  # a rebalance restarts every session, even a dead member's
             before, changed = members, time.monotonic()
-        if (members and asked > changed + session_s) or asked > began + session_s + _REBALANCE_S:
+        if (
+            members and requested > changed + session_s
+        ) or requested > began + session_s + _REBALANCE_S:
             names = ", ".join(member.owner for member in members or ()) or "unknown ones"
             raise FencedError(
                 f"journal {journal}: relays are running for it: {names}",
                 "stop them first; `bridge status` shows how far they have published",
                 code="relays-running",
             )
-        time.sleep(_LEAVE_PAUSE_S)

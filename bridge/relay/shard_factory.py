@@ -1,4 +1,4 @@
-"""The relays of a journal's shards, wired from the configuration."""
+"""Builds the drivers of a journal's shards from the configuration."""
 
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -48,16 +48,18 @@ BATCH_BYTES = 1_048_588
 _PROBE_WAIT_MS = 1_000.0
 
 _LOG_COMMIT_MS = 10_000.0
-"""How often a relay commits how far it is in a log that has nothing for it: the log is purged."""
+"""How often an idle WAL or binlog reader commits its position, because the server purges its
+log.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class ReshardingStep:
-    """What a relay does while all cursors are being changed; then it ends.
+    """The task of a relay that runs as one step of resharding or re-anchoring, and then stops.
 
     Attributes:
-        until: where the journal ends for it; None: where it does.
-        sieve: holds back what the topics have already; None: the cursor says what that is.
+        until: the position to stop at; None for the end of the journal.
+        sieve: drops records that the topics already have.
     """
 
     change: Resharding
@@ -66,19 +68,18 @@ class ReshardingStep:
 
 
 def publisher_of(config: Config, journal: str, shard: int, brokers: Brokers) -> KafkaPublisher:
-    """The publisher of a shard, not connected: its `open` fences all earlier ones."""
+    """Return a shard's publisher, unconnected; its `open` fences all earlier ones."""
     name = f"{config.app}--{journal}--{shard}"
     topic = cursor_topic_name(config.app, journal)
     return brokers.publisher(brokers.settings, name, topic, shard, name.encode())
 
 
 class KafkaShardFactory:
-    """Makes the relays of shards; see :class:`bridge.relay.process.instance.ShardFactory`.
+    """Implements :class:`bridge.relay.process.instance.ShardFactory`.
 
     Args:
-        owner: this process, as cursors name it.
-        membership: of the group that shares out the shards; None: nobody does.
-        shards: how many there are.
+        owner: this process's name in cursors.
+        membership: None for a relay without a group.
     """
 
     def __init__(
@@ -111,7 +112,7 @@ class KafkaShardFactory:
         self._probed: Inbox[tuple[Exception] | tuple[()]] = runtime.inbox()
 
     def prepare(self) -> None:
-        """See the protocol; internal topics that are missing are created."""
+        """Check the database connection, and create missing internal topics."""
         if self._membership is not None:
             self._require_journal()
         self._internal = ensure_internal_topics(
@@ -130,7 +131,6 @@ class KafkaShardFactory:
             )
 
     def interrupt(self) -> None:
-        """See the protocol."""
         self._probed.put(())
 
     def _require_journal(self) -> None:
@@ -154,18 +154,15 @@ class KafkaShardFactory:
             self._probed.put(())
 
     def warm(self, shard: int) -> None:
-        """See the protocol."""
         if shard not in self._standbys:
             clients = self._clients(shard)
             self._standbys[shard] = Standby(shard, clients, self._batch_bytes(), self._runtime)
 
     def close(self) -> None:
-        """See the protocol."""
         while self._standbys:
             self._standbys.popitem()[1].close()
 
     def driver(self, shard: int) -> RelayDriver:
-        """See the protocol."""
         config, journal, runtime = self._config, self._journal, self._runtime
         settings = self._brokers.settings
         names = topic_names(config, journal)
@@ -222,11 +219,11 @@ class KafkaShardFactory:
                 cursors,
                 KafkaSiblings(settings, cursor_topic, shard, self._shards),
                 parked_store(config, journal, shard, settings),
-                None if self._membership is None else _Held(self._membership, shard),
+                None if self._membership is None else _GroupOwnership(self._membership, shard),
                 config.relay.transaction_max_ms,
                 runtime,
                 heads=self._heads,
-                recalled_heads=clients.heads.take_recalled_ends if clients.heads else dict,
+                loaded_head_ends=clients.heads.take_recalled_ends if clients.heads else dict,
             ),
             runtime,
             shard,
@@ -234,7 +231,7 @@ class KafkaShardFactory:
         )
 
     def _published(self, shard: int) -> KafkaHeads | None:
-        """What is published of the shard's entities, where its cursor does not say it."""
+        """Return the shard's published heads; None for orderings that do not use them."""
         if self._heads is None:
             return None
         topics, settings = self._brokers.topics, self._brokers.settings
@@ -243,7 +240,7 @@ class KafkaShardFactory:
         )
 
     def _clients(self, shard: int) -> ShardClients:
-        """Those that were kept ready, else new ones."""
+        """Return the standby's clients if they are ready, else new ones."""
         standby = self._standbys.pop(shard, None)
         if standby is not None and (ready := standby.take_over()):
             return ready
@@ -279,7 +276,7 @@ class KafkaShardFactory:
             resharding=None if self._step is None else self._step.change,
             routing=routing_of(self._config, self._journal),
         )
-        # The end of what a sieve holds back has to be committed like an idle relay's place.
+        # Commit the position after filtered rows at once, as an idle relay eventually would.
         if self._step is not None and self._step.sieve is not None:
             return replace(settings, idle_commit_ms=0)
         if self._config.journals[self._journal].strategy in ("wal", "binlog"):
@@ -295,8 +292,8 @@ def _stored_in(journal: Journal) -> str | None:
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
-    """Whether the group wants this relay to run a shard."""
+class _GroupOwnership:
+    """Implements `Ownership` by querying the relay group."""
 
     membership: GroupMembership
     shard: int

@@ -20,7 +20,7 @@ from bridge.core.model.positions import MAX_RETIRED, GapsPosition
 
 @dataclass
 class Table:
-    """Ids are handed out in order; a transaction holds some until its end."""
+    """Allocates ids in order; a transaction holds its ids until it ends."""
 
     next_id: int = 1
     open: dict[int, list[int]] = field(default_factory=dict)
@@ -43,9 +43,10 @@ class Table:
 
 
 class Reader:
-    """What an adapter does with the core: read, fence, read again; restarts lose all but the place.
+    """Uses the core as an adapter does: read, take a horizon, read again.
 
-    Each effect of the fence is a step of its own, so that writers come between any two.
+    A restart keeps only the position. Each step of the horizon is separate, so that writers can run
+    between any two.
     """
 
     def __init__(self, table: Table) -> None:
@@ -105,9 +106,11 @@ def test_each_committed_row_is_published_once_whatever_comes_between(
         getattr(reader if name in {"read", "ask"} else table, name)(*args)
         here = reader.position
         taken = IdRanges.between(1, here.highest) - here.left_out(here.highest)
-        assert taken == IdRanges.of(sorted(reader.published)), "the place tells what was published"
+        assert taken == IdRanges.of(sorted(reader.published)), (
+            "the position records the published ids"
+        )
         held = {id_ for ids in table.open.values() for id_ in ids}
-        assert not any(id_ in here.retired for id_ in held | table.visible), "given up too early"
+        assert not any(id_ in here.retired for id_ in held | table.visible), "expired too early"
     while table.open:
         table.end(0, True)
     for _ in range(5):
@@ -115,17 +118,17 @@ def test_each_committed_row_is_published_once_whatever_comes_between(
         reader.ask()
         reader.ask()
     assert sorted(reader.published) == sorted(table.visible)
-    assert not reader.position.missing, "nobody is left who could commit them"
+    assert not reader.position.missing, "no transaction can commit them"
 
 
-def test_two_readers_meet_behind_all_that_either_has_taken() -> None:
+def test_joined_is_the_union_of_two_readers() -> None:
     first = GapsPosition(9, IdRanges(((2, 3), (8, 8))), IdRanges(((5, 5),)))
     second = GapsPosition(7, IdRanges(((3, 5),)))
     assert first.joined(second) == second.joined(first)
     assert first.joined(second) == GapsPosition(9, IdRanges(((3, 3), (8, 8))), IdRanges(((5, 5),)))
 
 
-def test_what_all_readers_have_taken_is_what_none_of_them_left_out() -> None:
+def test_shared_is_the_intersection_of_two_readers() -> None:
     first = GapsPosition(9, IdRanges(((2, 3), (8, 8))), IdRanges(((5, 5),)))
     second = GapsPosition(7, IdRanges(((4, 4),)), IdRanges(((5, 5),)))
     shared = first.shared(second)
@@ -139,7 +142,7 @@ def test_a_thousand_rollbacks_and_a_late_first_id_take_no_room() -> None:
     assert position.missing.ranges == ((1, 29_999_999), (30_000_001, 30_001_000))
 
 
-def test_ids_given_up_long_ago_are_forgotten() -> None:
+def test_ids_that_expired_long_ago_are_forgotten() -> None:
     position = GapsPosition(0).having_taken(range(2, 5_000, 2))
     position = position.without(position.missing)
     assert not position.missing
@@ -147,7 +150,7 @@ def test_ids_given_up_long_ago_are_forgotten() -> None:
     assert 4_997 in position.retired
 
 
-def test_at_the_bound_no_row_is_taken_that_leaves_more_missing(
+def test_at_the_limit_no_row_is_read_that_adds_missing_ids(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(gaps, "MAX_MISSING", 3)
@@ -159,14 +162,14 @@ def test_at_the_bound_no_row_is_taken_that_leaves_more_missing(
     assert rows_within_gap_limit(position, [10, 12]) == 1
 
 
-def test_ids_between_steps_are_told_from_ids_that_somebody_may_hold() -> None:
+def test_ids_skipped_by_the_increment_are_recognized() -> None:
     position = GapsPosition(1).having_taken([11, 21, 31, 61, 71])
     assert never_allocated(position.missing, 10).ranges == ((2, 10), (12, 20), (22, 30), (62, 70))
     assert never_allocated(position.missing, 1) == NO_IDS
     assert never_allocated(position.having_taken([73]).missing, 10) == NO_IDS, "hi/lo allocation"
 
 
-def test_a_fence_that_nobody_asked_for_is_a_defect() -> None:
+def test_an_unrequested_horizon_raises() -> None:
     retirement = GapExpiry(10)
     with pytest.raises(IllegalStageError):
         retirement.horizon_taken(0)
@@ -176,7 +179,7 @@ def test_a_fence_that_nobody_asked_for_is_a_defect() -> None:
     assert retirement.stage is ExpiryStage.MISSING
 
 
-def test_the_fence_is_asked_once_a_period() -> None:
+def test_the_horizon_is_checked_once_a_period() -> None:
     retirement = GapExpiry(10)
     assert retirement.read(IdRanges.between(1, 3), None) == NO_IDS
     assert retirement.wants_horizon(0)

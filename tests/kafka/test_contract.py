@@ -92,7 +92,7 @@ class RealSubject(KafkaSubject):
 
 
 def read_committed(servers: str, topic: str, *, ended: bool = True) -> list[Seen]:
-    """What readers get up to the last stable offset; see `KafkaSubject.committed`."""
+    """Return the committed records up to the LSO; see `KafkaSubject.committed`."""
     if ended:
         KafkaTopics(KafkaSettings(servers, {}), TopicDefaults(1, 1)).await_visible([topic], 60)
     consumer = Consumer(
@@ -136,10 +136,10 @@ class TestKafkaPublisher(PublisherContract):
 
 
 class TestKafkaCursorStore(CursorStoreContract):
-    def test_a_leader_that_does_not_answer_is_not_one_without_a_cursor(
+    def test_a_silent_leader_does_not_look_like_a_missing_cursor(
         self, subject: RealSubject, kafka: KafkaBroker, app: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        """The client then tells an offset below 0, and no error."""
+        """The client then reports a negative offset, and no error."""
         publisher = subject.publisher()
         assert (publisher.open(BATCH_BYTES) or publisher.begin()) is None
         assert publisher.commit(encode_cursor(a_cursor(7))) is None

@@ -6,6 +6,7 @@ from typing import Any, cast
 
 import pytest
 
+from bridge import retry
 from bridge.config import Config
 from bridge.errors import FencedError
 from bridge.kafka.consume.membership import GroupMember
@@ -24,7 +25,7 @@ _SESSION_S = 6
 def _require_no_running_relays(
     monkeypatch: pytest.MonkeyPatch, *answers: Sequence[str] | None, each_s: float
 ) -> None:
-    """Of a group that tells these members, or None in a rebalance, each time after so long."""
+    """Wait on a group that reports these members (None: rebalancing), each after a delay."""
     left = list(answers)
 
     def members() -> list[GroupMember] | None:
@@ -33,11 +34,14 @@ def _require_no_running_relays(
 
     clock = SimpleNamespace(monotonic=lambda: -len(left) * each_s, sleep=lambda _: None)
     monkeypatch.setattr(assemble, "time", clock)
+    monkeypatch.setattr(retry, "time", clock)
     monkeypatch.setattr(assemble, "RelayGroup", lambda *_: SimpleNamespace(members=members))
     assemble.require_no_running_relays(_CONFIG, "orders", cast(Any, SimpleNamespace(settings=None)))
 
 
-def test_a_slow_answer_does_not_make_a_dead_relay_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_response_does_not_make_a_dead_relay_look_alive(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     _require_no_running_relays(monkeypatch, ["killed"], [], each_s=3_600)
 
 
@@ -57,7 +61,7 @@ def test_a_member_that_outlives_its_session_is_named(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize("answers", [[None, None], [None, ["restless"]]])
-def test_a_group_that_never_settles_is_not_waited_for_for_ever(
+def test_the_wait_for_a_group_that_never_settles_is_bounded(
     monkeypatch: pytest.MonkeyPatch, answers: Sequence[Sequence[str] | None]
 ) -> None:
     with pytest.raises(FencedError, match="relays are running for it"):

@@ -1,4 +1,4 @@
-"""All deliberate faults of the product."""
+"""All mutations: deliberate bugs that the simulation must find."""
 
 from tests.simulation.counting_mutations import COUNTING_MUTATIONS
 from tests.simulation.gaps_mutations import GAPS_MUTATIONS

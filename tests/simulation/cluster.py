@@ -1,4 +1,4 @@
-"""The servers of a world: what they do is reported to the truth."""
+"""The simulated broker and database, which report to the oracle."""
 
 from collections import Counter
 from dataclasses import replace
@@ -8,7 +8,7 @@ from bridge.envelope.cursor_codec import decode_cursor
 from bridge.envelope.records import OutboundRecord
 from bridge.journals.memory.database import MemoryDatabase, State, StoredRow
 from bridge.kafka.memory.broker import MemoryBroker, ProducerSession
-from bridge.kafka.memory.broker import _Fate as Fate
+from bridge.kafka.memory.broker import _Outcome as Outcome
 from bridge.kafka.memory.broker import _Owner as Owner
 from bridge.kafka.memory.broker import _Transaction as Transaction
 from tests.simulation.oracle import Oracle
@@ -23,22 +23,21 @@ _INVISIBLE = 0.15
 
 
 class SimBroker(MemoryBroker):
-    """A broker whose commits are looked at, and may be asked for twice.
+    """A broker that reports its commits to the oracle, and accepts repeated commit requests.
 
-    Committed records can stay invisible for a while: their markers are still to be written, and the
-    last stable offset lies before them.
+    Committed records can stay invisible for a while, until their markers are written.
 
     Attributes:
-        leader_epoch: of all partitions; another one leads them after each outage.
-        deposed: last stable offset and end of partitions, as their former leader still tells them.
+        leader_epoch: of all partitions; it increases with each outage.
+        deposed: the stale LSO and high watermark that a former leader still reports, by partition.
     """
 
-    def __init__(self, truth: Oracle, rng: Random, counts: Counter[str]) -> None:
+    def __init__(self, oracle: Oracle, rng: Random, counts: Counter[str]) -> None:
         super().__init__()
         self.leader_epoch = 1
         self.deposed: dict[tuple[str, int], tuple[int, int]] = {}
         self._counts = counts
-        self._truth = truth
+        self._oracle = oracle
         self._rng = rng
         self._unmarked: list[tuple[float, Transaction]] = []
         self._written: dict[int, list[tuple[int, OutboundRecord]]] = {}
@@ -46,27 +45,24 @@ class SimBroker(MemoryBroker):
         self._undecided: dict[tuple[int, str, int], list[tuple[int, OutboundRecord]]] = {}
 
     def advance(self, ms: float) -> None:
-        """See the base."""
         super().advance(ms)
         due = [entry for entry in self._unmarked if entry[0] <= self._now_ms]
         for entry in due:
-            entry[1].fate = Fate.COMMITTED
+            entry[1].outcome = Outcome.COMMITTED
             self._unmarked.remove(entry)
 
     def begin(self, session: ProducerSession) -> None:
-        """See the base."""
         self._committed.discard(session)
         super().begin(session)
 
     def produce(self, session: ProducerSession, record: OutboundRecord) -> int:
-        """See the base."""
         offset = super().produce(session, record)
         transaction = self._owners[session.transactional_id].transaction
         self._written.setdefault(id(transaction), []).append((offset, record))
         return offset
 
     def commit(self, session: ProducerSession) -> None:
-        """Commit; asked again for what is committed already, say yes as Kafka does."""
+        """Commit. As in Kafka, repeating a successful commit succeeds."""
         owner = self._owners[session.transactional_id]
         done = session in self._committed and owner.epoch == session.epoch
         if done and owner.transaction is None:
@@ -90,21 +86,21 @@ class SimBroker(MemoryBroker):
         owner = self._owners[session.transactional_id]
         return owner.transaction if owner.epoch == session.epoch else None
 
-    def _finish(self, owner: Owner, fate: Fate) -> None:
+    def _finish(self, owner: Owner, outcome: Outcome) -> None:
         transaction = owner.transaction
         records = self._written.pop(id(transaction), [])
-        super()._finish(owner, fate)
+        super()._finish(owner, outcome)
         if transaction is None:
             return
-        decided = self._decided(owner, records, committed=fate is Fate.COMMITTED)
-        if fate is Fate.COMMITTED:
+        decided = self._decided(owner, records, committed=outcome is Outcome.COMMITTED)
+        if outcome is Outcome.COMMITTED:
             if self._rng.random() < _INVISIBLE:
-                transaction.fate = Fate.OPEN
+                transaction.outcome = Outcome.OPEN
                 self._unmarked.append((self._now_ms + self._rng.uniform(1, 400), transaction))
-            self._truth.commit_records(decided)
+            self._oracle.commit_records(decided)
             for _, record in decided:
                 if record.topic == CURSORS and record.value is not None:
-                    self._truth.commit_cursor(decode_cursor(record.value))
+                    self._oracle.commit_cursor(decode_cursor(record.value))
 
     def _decided(
         self, owner: Owner, records: list[tuple[int, OutboundRecord]], *, committed: bool
@@ -120,36 +116,34 @@ class SimBroker(MemoryBroker):
             self._counts["unmarked"] += 1
             self._undecided.setdefault(where, []).append(entry)
             if committed:
-                self._truth.owe(record)
+                self._oracle.owe(record)
         return decided
 
 
 class SimDatabase(MemoryDatabase):
-    """A database whose log is looked at."""
+    """A database that reports its log to the oracle."""
 
-    def __init__(self, truth: Oracle) -> None:
+    def __init__(self, oracle: Oracle) -> None:
         super().__init__()
-        self._truth = truth
+        self._oracle = oracle
 
     def gives_id(self, txid: int) -> bool:  # noqa: ARG002
         """Whether a transaction can insert now, or has to wait for another one."""
         return True
 
     def flush(self) -> None:
-        """See the base."""
         for ended in self._log[self._flushed :]:
-            self._truth.flush_rows(ended.rows)
+            self._oracle.flush_rows(ended.rows)
         super().flush()
 
     def crash(self) -> None:
-        """See the base."""
         lost = [row for ended in self._log[self._flushed :] for row in ended.rows]
         super().crash()
-        self._truth.lose_rows(lost)
+        self._oracle.lose_rows(lost)
 
     def _finish(self, txid: int, rows: tuple[StoredRow, ...], state: State) -> None:
         super()._finish(txid, rows, state)
-        self._truth.commit_rows(rows, len(self._log) - 1)
+        self._oracle.commit_rows(rows, len(self._log) - 1)
 
 
 class CountingDatabase(SimDatabase):
@@ -159,17 +153,15 @@ class CountingDatabase(SimDatabase):
 
     @property
     def highest_ordering(self) -> int:
-        """What the counter shows to others."""
+        """The counter's value as other transactions see it."""
         return max((int(stored.row.place[0]) for stored in self.rows()), default=0)
 
     def gives_id(self, txid: int) -> bool:
-        """See the base."""
         if self._holder is None:
             self._holder = txid
         return self._holder == txid
 
     def crash(self) -> None:
-        """See the base."""
         super().crash()
         if not self.is_prepared(self._holder):
             self._release()

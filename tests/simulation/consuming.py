@@ -34,12 +34,11 @@ class SimTopics:
         self._topics = MemoryTopics(link, 0)
 
     def identities(self, names: Iterable[str]) -> Mapping[str, TopicIdentity]:
-        """See the protocol."""
         found = self._topics.facts(names)
         return {n: TopicIdentity(n, facts.topic_id, facts.partitions) for n, facts in found.items()}
 
     def await_visible(self, names: Iterable[str]) -> None:
-        """See the protocol; these worlds wait for effects instead."""
+        """Do nothing: simulations wait for effects instead."""
 
 
 class SimLogs:
@@ -50,7 +49,6 @@ class SimLogs:
         self._broker = broker
 
     def ranges(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogRange]:
-        """See the protocol."""
         with _translated():
             return {
                 place: LogRange(0, self._link.end(*place), self._broker.leader_epoch)
@@ -58,19 +56,17 @@ class SimLogs:
             }
 
     def leader_epochs(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, int | None]:
-        """See the protocol."""
         return {place: log.leader_epoch for place, log in self.ranges(places).items()}
 
     def was_truncated(self, place: PartitionId, offset: int, leader_epoch: int) -> bool:  # noqa: ARG002
-        """See the protocol."""
         return False
 
 
 class SimConsumer:
-    """A member of a group that gives up everything in each round, as the real client does.
+    """A group member that revokes all partitions in each rebalance, as the real client does.
 
     Args:
-        places: all partitions that the group may share out, in the coordinator's order.
+        places: all partitions that the group may assign, in the coordinator's order.
     """
 
     def __init__(
@@ -87,12 +83,10 @@ class SimConsumer:
         self._serving: asyncio.Task[None] | None = None
 
     async def start(self, listener: RebalanceListener) -> None:
-        """See the protocol."""
         self._listener = listener
         self._serving = asyncio.create_task(self._serve())
 
     async def stop(self) -> None:
-        """See the protocol."""
         if self._serving is None:
             return
         self._serving.cancel()
@@ -100,18 +94,15 @@ class SimConsumer:
         number = self._number
         if number is not None:
             with suppress(BrokerError):
-                await self._ask(lambda: self._group.leave(number))
+                await self._request(lambda: self._group.leave(number))
 
     def subscribe(self, topics: Collection[str]) -> None:
-        """See the protocol."""
         self._topics = topics
 
     def assigned(self) -> Collection[PartitionId]:
-        """See the protocol."""
         return [place for place in self._given if place[0] in self._topics]
 
     def seek(self, place: PartitionId, offset: int) -> bool:
-        """See the protocol."""
         if place in self._given:
             self._positions[place] = offset
         return place in self._given
@@ -119,7 +110,6 @@ class SimConsumer:
     async def fetch(
         self, places: Collection[PartitionId], max_records: int
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
-        """See the protocol."""
         wanted = {place: self._positions[place] for place in places if place in self._positions}
         with _translated():
             read = await asyncio.to_thread(self._read, wanted, max_records)
@@ -134,7 +124,6 @@ class SimConsumer:
         return fetched
 
     async def position(self, place: PartitionId) -> int | None:
-        """See the protocol."""
         return self._positions.get(place)
 
     def _read(
@@ -156,40 +145,42 @@ class SimConsumer:
         while True:
             try:
                 await self._take_part()
-                await self._show_life()
-                await self._give_up()
+                await self._heartbeat()
+                await self._revoke()
             except UnknownMemberError:
                 self._number = None
-                await self._give_up()
+                await self._revoke()
             except BrokerError:
                 await asyncio.sleep(_ROUND_PAUSE_S)
 
     async def _take_part(self) -> None:
         known = self._number
-        self._number = number = await self._ask(
+        self._number = number = await self._request(
             lambda: self._group.join(known, self._owner, _SESSION_MS, frozenset())
         )
-        while (given := await self._ask(lambda: self._group.given(number))) is None:
+        while (given := await self._request(lambda: self._group.given(number))) is None:
             await asyncio.sleep(_ROUND_PAUSE_S)
-            if await self._ask(lambda: self._group.heartbeat(number)):
+            if await self._request(lambda: self._group.heartbeat(number)):
                 return  # another round has begun
         self._given = tuple(self._places[index] for index in sorted(given))
         self._listener.assigned()
 
-    async def _show_life(self) -> None:
-        """Return when another round begins; what was given is kept while no broker answers."""
+    async def _heartbeat(self) -> None:
+        """Send heartbeats until the next rebalance; keep the assignment while no broker
+        responds.
+        """
         number, called = self._number, False
         while not called and number is not None:
             await asyncio.sleep(_HEARTBEAT_S)
             with suppress(BrokerError):
-                called = await self._ask(lambda: self._group.heartbeat(number))
+                called = await self._request(lambda: self._group.heartbeat(number))
 
-    async def _give_up(self) -> None:
+    async def _revoke(self) -> None:
         await self._listener.revoked()
         self._given = ()
         self._positions.clear()
 
-    async def _ask(self, request: Callable[[], T]) -> T:
+    async def _request(self, request: Callable[[], T]) -> T:
         return await asyncio.to_thread(self._link.ask, request)
 
 
@@ -200,8 +191,8 @@ def _inbound(topic: str, record: StoredRecord) -> InboundRecord:
 
 @contextmanager
 def _translated() -> Iterator[None]:
-    """What the brokers refuse, as the product's own adapters say it."""
+    """Translate broker errors as the real adapters do."""
     try:
         yield
     except BrokerError as e:
-        raise UnavailableError(f"brokers: {e.name}", "it goes on by itself") from e
+        raise UnavailableError(f"brokers: {e.name}", "it is retried") from e

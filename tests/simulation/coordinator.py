@@ -22,14 +22,14 @@ class _Member:
 
 
 class Coordinator:
-    """Shares out `shards` shards as Kafka does with the classic protocol and a sticky assignor.
+    """Assigns `shards` shards as Kafka does with the classic protocol and a sticky assignor.
 
-    A shard that is to move is first taken from its owner, and given to the other one in the round
-    that the owner begins once it has let go. Nothing happens by itself: time moves by `advance`.
+    A shard that moves is first revoked from its owner, and assigned in the round that the owner
+    starts afterwards. Time passes only through `advance`.
 
     Args:
-        rng: chooses when a round is to mix the shards up.
-        require_reachable: raises the error of brokers that are down.
+        rng: decides how `mix` shuffles the shards.
+        require_reachable: raises an error while the brokers are down.
     """
 
     def __init__(self, shards: int, rng: Random, require_reachable: Callable[[], None]) -> None:
@@ -43,18 +43,18 @@ class Coordinator:
         self._mixing = False
 
     def advance(self, ms: float) -> None:
-        """Time passes for the sessions; not while no broker is there to judge them."""
+        """Advance the session timers, unless the brokers are down."""
         self._now_ms += ms
         for number, member in list(self._members.items()):
             if self._now_ms - member.seen_ms > member.session_ms:
                 self._remove(number)
 
     def mix(self) -> None:
-        """Begin a round after which shards are with others than before."""
+        """Start a round that reassigns shards."""
         self._mixing = True
         self._begin_round()
 
-    # --- what members ask -------------------------------------------------------------------
+    # --- requests of members ---
 
     def join(self, number: int | None, owner: str, session_ms: float, owned: frozenset[int]) -> int:
         """Take part in the round, or begin one; the result is the member's number.
@@ -71,30 +71,30 @@ class Coordinator:
         member = self._seen(number)
         if self._settled:
             self._begin_round()
-        # What it has lost meanwhile may be somebody else's: only what it was given counts.
+        # A shard that it has lost may have a new owner, so only its last assignment counts.
         member.owned, member.joined = owned & member.given, True
         self._end_round()
         return number
 
     def given(self, number: int) -> frozenset[int] | None:
-        """The shards of a member; None while the round goes on."""
+        """Return a member's shards; None during a round."""
         self._require_reachable()
         member = self._seen(number)
         return member.given if self._settled else None
 
     def heartbeat(self, number: int) -> bool:
-        """Whether a round goes on that the member should take part in."""
+        """Return whether the member must rejoin for a new round."""
         self._require_reachable()
         return not self._seen(number).joined
 
     def leave(self, number: int) -> None:
-        """Its shards go to others at once."""
+        """Remove a member; its shards are reassigned at once."""
         self._require_reachable()
         if number in self._members:
             self._remove(number)
 
     def describe(self) -> list[tuple[str, frozenset[int]]] | None:
-        """Owners and their shards; None while a round goes on."""
+        """Return the owners and their shards; None during a round."""
         self._require_reachable()
         if not self._settled:
             return None
@@ -135,7 +135,7 @@ class Coordinator:
         self._settled = True
 
     def _wanted(self, owners: Mapping[int, int]) -> dict[int, int]:
-        """Who is to have each shard in the end: evenly, with as few moves as that takes."""
+        """Return the target assignment: even, with the fewest moves."""
         numbers = list(self._members)
         if not numbers:
             return {}

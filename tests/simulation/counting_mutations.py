@@ -25,7 +25,7 @@ _MANY_WRITERS = {
 def _highest_ids_read_last() -> AbstractContextManager[object]:
     def page(link: GenericLink, above: int, missing: Any, limits: Any, _: int) -> IdRow:
         lower = link.among(missing, limits)
-        link.weather.scheduler.sleep(50.0)  # others commit a cause, and its effect
+        link.network.scheduler.sleep(50.0)  # others commit a cause, and its effect
         return link.above(above, limits).behind(lower, limits)
 
     return patch.object(statements, "page_by_id", page)

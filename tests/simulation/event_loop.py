@@ -14,7 +14,7 @@ _IDLE_MS = 60_000.0
 
 
 class SimLoop(asyncio.BaseEventLoop):
-    """The loop of one fiber. Others run only while it waits, as they do beside a real one."""
+    """The event loop of one fiber. Other fibers run only while it waits."""
 
     def __init__(self, scheduler: Scheduler, process: Process) -> None:
         super().__init__()
@@ -26,11 +26,10 @@ class SimLoop(asyncio.BaseEventLoop):
         self.set_exception_handler(lambda *_: None)
 
     def time(self) -> float:
-        """See the base."""
         return self._scheduler.now_ms / 1000
 
     def select(self, timeout_s: float | None) -> tuple[()]:
-        """What a selector does, without anything to select: wait, or be woken."""
+        """Act as a selector without file descriptors: wait, or be woken."""
         if timeout_s == 0:
             return ()
         # Both are the thread's, and other fibers of it may run loops as well.
@@ -51,7 +50,6 @@ class SimLoop(asyncio.BaseEventLoop):
         func: Callable[..., Any],
         *args: Any,
     ) -> "asyncio.Future[Any]":
-        """See the base."""
         future: asyncio.Future[Any] = self.create_future()
 
         def run() -> None:
@@ -89,7 +87,7 @@ class SimLoop(asyncio.BaseEventLoop):
 
 
 def run_coroutine(loop: SimLoop, main: Coroutine[Any, Any, None]) -> None:
-    """What `asyncio.run` does."""
+    """Run a coroutine like `asyncio.run`."""
     try:
         loop.run_until_complete(main)
     finally:

@@ -22,7 +22,7 @@ _PREPARED = {**_BY_IDS, "faults": frozenset({"prepared", "database_crash"})}
 
 
 def _no_second_read() -> AbstractContextManager[object]:
-    """What a fence says is applied to rows that were read before it passed."""
+    """Apply a passed horizon to a read from before it passed."""
     page = GapsJournal._page
 
     def fence_first(journal: GapsJournal, *read: Any) -> Any:
@@ -33,7 +33,7 @@ def _no_second_read() -> AbstractContextManager[object]:
 
 
 def _fence_before_first_read() -> AbstractContextManager[object]:
-    """The fence is the one that was taken when the journal was attached."""
+    """Use the horizon that was taken when the journal was attached."""
     attach = GapsJournal.attach
 
     def early(journal: GapsJournal, cursor: Cursor | None) -> Attached:
@@ -45,7 +45,7 @@ def _fence_before_first_read() -> AbstractContextManager[object]:
     return patch.object(GapsJournal, "attach", early)
 
 
-def _nobody_fenced() -> AbstractContextManager[object]:
+def _empty_horizon() -> AbstractContextManager[object]:
     return patch.object(MemoryFence, "has_passed", lambda fence: True)  # noqa: ARG005
 
 
@@ -64,7 +64,7 @@ def _missing_not_in_cursor() -> AbstractContextManager[object]:
 GAPS_MUTATIONS = (
     Mutation("ids-given-up-without-second-read", 500, _no_second_read, world=_BY_IDS),
     Mutation("fence-before-first-read", 200, _fence_before_first_read, world=_BY_IDS),
-    Mutation("ids-given-up-without-fence", 100, _nobody_fenced, world=_BY_IDS),
+    Mutation("ids-given-up-without-fence", 100, _empty_horizon, world=_BY_IDS),
     Mutation("prepared-not-waited-for", 100, _prepared_not_fenced, world=_PREPARED),
     Mutation("missing-ids-not-in-cursor", 100, _missing_not_in_cursor, world=_BY_IDS),
 )

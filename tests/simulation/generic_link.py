@@ -1,4 +1,4 @@
-"""A journal on any other database: what the product does by SQLAlchemy, in the world's own."""
+"""The generic SQL journal, with simulated statements instead of SQLAlchemy."""
 
 from collections.abc import Callable
 
@@ -18,32 +18,29 @@ _IDS_AT_ONCE = 20
 
 
 class GenericLink(MemoryGaps):
-    """Writers go on between the statements of a page, and nobody tells who may hold an id.
+    """Writers run between the statements of a page, and there is no transaction horizon.
 
     Args:
-        weather: on the way to the database.
-        counted: ids are taken from a counter: nobody holds one that is missing.
+        counted: ids come from a counter table, so no transaction holds a missing id.
     """
 
     def __init__(
         self,
         database: SimDatabase,
-        weather: NetworkModel,
+        network: NetworkModel,
         token: Callable[[], str],
         shard: int,
         *,
         counted: bool,
     ) -> None:
         super().__init__("shop", "orders", database, token, shard)
-        self.weather = weather
+        self.network = network
         self._counted = counted
 
     def handed_out(self) -> int | None:
-        """See the protocol."""
         return super().handed_out() if self._counted else None
 
     def highest(self) -> int | None:
-        """See the protocol."""
         if self._counted:
             return super().highest()
         return max((id_ for id_, _ in self._by_id()), default=None)
@@ -51,32 +48,26 @@ class GenericLink(MemoryGaps):
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """See the protocol."""
         found = page_by_id(self, above, missing, limits, _IDS_AT_ONCE)
         return found.rows, found.more
 
     def above(self, id_: int, limits: PageLimits) -> IdRow:
-        """See :class:`bridge.journals.generic.page_assembly.PageQueries`."""
-        self.weather.travel()
+        self.network.travel()
         return IdRow(*super().read(id_, NO_IDS, limits))
 
     def among(self, ids: IdRanges, limits: PageLimits) -> IdRow:
-        """See the protocol."""
-        self.weather.travel()
+        self.network.travel()
         return IdRow(*super().read(self._database.highest_ordering, ids, limits))
 
     def there(self, ids: IdRanges, limit: int) -> list[int]:
-        """See the protocol."""
-        self.weather.travel()
+        self.network.travel()
         self._require_connected()
         return [id_ for id_, _ in self._by_id() if id_ in ids][:limit]
 
     def make_durable(self) -> None:
-        """See the protocol."""
-        self.weather.travel()
+        self.network.travel()
         self._require_connected()
         super().make_durable()
 
     def take_fence(self) -> TransactionHorizon | None:
-        """See the protocol."""
         return EmptyHorizon() if self._counted else None

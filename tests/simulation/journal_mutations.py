@@ -96,7 +96,7 @@ def _witness_driven_out() -> AbstractContextManager[object]:
 
 
 def _begins_on_a_restored_journal() -> AbstractContextManager[object]:
-    return patch.object(ShardReader, "_require_past_of_siblings", lambda lane: None)  # noqa: ARG005
+    return patch.object(ShardReader, "_require_siblings_accept", lambda reader: None)  # noqa: ARG005
 
 
 JOURNAL_MUTATIONS = (

@@ -21,14 +21,14 @@ _SETTLE_LIMIT_MS = 10_000.0
 
 
 class SimMembership:
-    """Joins, shows that it lives, and takes what each round decides.
+    """Joins the group, sends heartbeats, and applies each round's assignment.
 
-    As with the real client, a task of its own talks to the coordinator, and what that has decided
-    takes effect when the relay polls; so long the task takes part in no further round.
+    As in the real client, a separate task talks to the coordinator, and its result takes effect
+    when the relay polls. Until then the task joins no further round.
 
     Args:
-        owner: this relay as cursors name it.
-        call: performs a request, or fails as the network does, with BrokerError.
+        owner: this relay's name in cursors.
+        call: performs a request, or raises BrokerError for a network fault.
     """
 
     def __init__(
@@ -54,13 +54,11 @@ class SimMembership:
         self.assigned: frozenset[int] = frozenset()
 
     def join(self, revoked: Revoked) -> None:
-        """See the protocol."""
         self._revoked = revoked
         self._join_until_ms = self._runtime.clock_ms() + _JOIN_LIMIT_MS
         self._runtime.spawn("group", self._serve)
 
     def poll(self, wait_ms: float) -> None:
-        """See the protocol."""
         for given in self._news.get(wait_ms) or ():
             gone = self.assigned - given
             self.assigned -= gone
@@ -72,26 +70,23 @@ class SimMembership:
             self._untold -= 1
             self._done.put(True)
         if not self._joined and self._runtime.clock_ms() > self._join_until_ms:
-            raise UnavailableError("the group did not take this relay in", "see the brokers")
+            raise UnavailableError("the group did not admit this relay", "see the brokers")
 
     def holds(self, shard: int) -> bool:
-        """See the real one."""
         deadline_ms = self._runtime.clock_ms() + _SETTLE_LIMIT_MS
         while (members := self._members()) is None:
             if self._runtime.clock_ms() > deadline_ms:
-                raise UnavailableError("the group is being rebalanced", "it goes on by itself")
+                raise UnavailableError("the group is being rebalanced", "it is retried")
             self._runtime.pause(_ROUND_PAUSE_MS)
         return any(owner == self._owner and shard in shards for owner, shards in members)
 
     def has_others(self) -> bool:
-        """See the real one."""
         try:
             return any(owner != self._owner for owner, _ in self._members() or ())
         except UnavailableError:
             return False
 
     def close(self) -> None:
-        """See the protocol."""
         self._left = True
         gone, self.assigned = self.assigned, frozenset()
         if gone:
@@ -101,13 +96,13 @@ class SimMembership:
             try:
                 self._call(lambda: self._coordinator.leave(number))
             except BrokerError:
-                return  # nobody hears of it; its session will time out
+                return  # the coordinator is not notified; the session will time out
 
     def _members(self) -> list[tuple[str, frozenset[int]]] | None:
         try:
-            return self._ask(self._coordinator.describe)
+            return self._request(self._coordinator.describe)
         except BrokerError as e:
-            raise UnavailableError(f"asking for the members: {e.name}", "see the brokers") from e
+            raise UnavailableError(f"describing the group: {e.name}", "see the brokers") from e
 
     def _serve(self) -> None:
         while not self._left:
@@ -120,34 +115,34 @@ class SimMembership:
             except UnknownMemberError:
                 self._number = None
                 self._rejoining = True
-                self._tell(frozenset())
+                self._deliver(frozenset())
             except BrokerError:
                 self._runtime.pause(_ROUND_PAUSE_MS)
 
     def _take_part(self) -> None:
         known, owned = self._number, self.assigned
-        self._number = number = self._ask(
+        self._number = number = self._request(
             lambda: self._coordinator.join(known, self._owner, self._session_ms, owned)
         )
-        while (given := self._ask(lambda: self._coordinator.given(number))) is None:
+        while (given := self._request(lambda: self._coordinator.given(number))) is None:
             self._runtime.pause(_ROUND_PAUSE_MS)
-            if self._ask(lambda: self._coordinator.heartbeat(number)):
+            if self._request(lambda: self._coordinator.heartbeat(number)):
                 return  # another round has begun
         self._rejoining = False
-        self._tell(given)
+        self._deliver(given)
 
     def _show_life(self) -> None:
         number = self._number
         if number is None or self._left:
             return
-        if self._ask(lambda: self._coordinator.heartbeat(number)):
+        if self._request(lambda: self._coordinator.heartbeat(number)):
             self._rejoining = True  # never back: `poll` may have set it meanwhile
 
-    def _tell(self, given: frozenset[int]) -> None:
+    def _deliver(self, given: frozenset[int]) -> None:
         self._untold += 1
         self._news.put((given,))
 
-    def _ask(self, request: Callable[[], T]) -> T:
+    def _request(self, request: Callable[[], T]) -> T:
         answer: list[T] = []
         self._call(lambda: answer.append(request()))
         return answer[0]

@@ -1,6 +1,6 @@
-"""Deliberate faults of the product: what the simulation has to find.
+"""Mutations: deliberate bugs that the simulation must find.
 
-Each replaces one decision on which a promise rests. A simulation that lets one pass proves nothing.
+Each replaces one decision that a guarantee depends on. A simulation that misses one proves nothing.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -15,24 +15,24 @@ __all__ = ["Mutation"]
 
 @dataclass(frozen=True, slots=True)
 class Mutation:
-    """A fault, and within how many seeds it is found.
+    """A deliberate bug, and within how many seeds it must be found.
 
     Attributes:
-        makes: replaces what has to be replaced, for as long as the context lasts.
-        trouble: faults of the world without which this one does no harm.
-        world: what else of the plans is set, by its name, so that it shows soon.
+        apply: returns a context manager that patches the product.
+        required_faults: injected faults without which the bug does no harm.
+        world: further `Plan` fields that make it show sooner.
     """
 
     name: str
     within: int
-    makes: Callable[[], AbstractContextManager[object]]
-    trouble: frozenset[str] = frozenset()
+    apply: Callable[[], AbstractContextManager[object]]
+    required_faults: frozenset[str] = frozenset()
     world: Mapping[str, Any] = field(default_factory=dict)
 
     def plans(self) -> Iterator[Plan]:
-        """The worlds in which it has to be found."""
+        """Yield the plans in which it must be found."""
         for seed in range(self.within):
             plan = Plan.of_seed(seed)
-            faults = plan.faults - {"prepared", "stale_leader"} | self.trouble
+            faults = plan.faults - {"prepared", "stale_leader"} | self.required_faults
             usual = {"faults": faults, "projections": 0, "ordering": "snapshot"}
             yield replace(plan, **{**usual, **self.world})

@@ -1,4 +1,4 @@
-"""What lies between a process and the servers: calls take time, fail, and lose their answers."""
+"""The simulated network: calls take time, fail, and lose their responses."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -54,10 +54,10 @@ _CHANCE = {
 
 
 class NetworkModel:
-    """Decides the fate of each call.
+    """Decides the delay and outcome of each call.
 
     Attributes:
-        calm: nothing fails any more.
+        calm: no more faults are injected.
     """
 
     def __init__(
@@ -71,7 +71,7 @@ class NetworkModel:
         self.calm = False
 
     def reach(self, process: Process, request: Callable[[], T]) -> T:
-        """A process asks a broker; raises BrokerError when the network does not have it."""
+        """Send a request to a broker; raise BrokerError for a network fault."""
         self.travel()
         if process.cut_off_until_ms > self.scheduler.now_ms or self.hits("unavailable"):
             raise BrokerError("_TRANSPORT")
@@ -95,7 +95,7 @@ class NetworkModel:
         return way
 
     def travel(self, legs: int = 1) -> None:
-        """A message is under way, there and back so often: others may run before it arrives."""
+        """Sleep for the latency of `legs` messages, so that others can run."""
         self.scheduler.sleep(self.delay_ms() * legs)
 
     def delay_ms(self) -> float:
@@ -112,105 +112,98 @@ class NetworkModel:
 class BrokerLink(MemoryBroker):
     """The brokers as one process reaches them."""
 
-    def __init__(self, broker: SimBroker, weather: NetworkModel, process: Process) -> None:
+    def __init__(self, broker: SimBroker, network: NetworkModel, process: Process) -> None:
         super().__init__()
         self._broker = broker
-        self._weather = weather
+        self._network = network
         self._process = process
 
     def ask(self, request: Callable[[], T]) -> T:
-        """Any other request; raises BrokerError when the network does not have it."""
-        return self._weather.reach(self._process, request)
+        """Send any other request; raise BrokerError for a network fault."""
+        return self._network.reach(self._process, request)
 
     def create_topic(self, name: str, partitions: int, settings: Mapping[str, str]) -> None:
-        """See the base."""
         self.ask(lambda: self._broker.create_topic(name, partitions, settings))
 
     def topics(self) -> Mapping[str, MemoryTopic]:
-        """See the base."""
         return self.ask(self._broker.topics)
 
     def end(self, topic: str, partition: int) -> int:
-        """See the base."""
-        return self.ask(lambda: self._told((topic, partition))[1])
+        return self.ask(lambda: self._reported((topic, partition))[1])
 
     def stable(self, topic: str, partition: int) -> int:
-        """See the base."""
-        return self.ask(lambda: self._told((topic, partition))[0])
+        return self.ask(lambda: self._reported((topic, partition))[0])
 
     def ends(self, places: Iterable[tuple[str, int]]) -> dict[tuple[str, int], tuple[int, int]]:
-        """See the base."""
-        return self.ask(lambda: {place: self._told(place) for place in self._broker.ends(places)})
+        return self.ask(
+            lambda: {place: self._reported(place) for place in self._broker.ends(places)}
+        )
 
-    def _told(self, place: tuple[str, int]) -> tuple[int, int]:
-        """Last stable offset and end, from the leader or from one that was deposed."""
+    def _reported(self, place: tuple[str, int]) -> tuple[int, int]:
+        """Return LSO and high watermark, from the leader or from a deposed one."""
         true = self._broker.stable(*place), self._broker.end(*place)
         stale = self._broker.deposed.get(place)
-        return stale if stale and stale != true and self._weather.hits("stale_leader") else true
+        return stale if stale and stale != true and self._network.hits("stale_leader") else true
 
     def written(self, topic: str, partition: int) -> list[StoredRecord]:
-        """See the base."""
         return self.ask(lambda: self._broker.written(topic, partition))
 
     def committed(self, topic: str, partition: int) -> list[StoredRecord]:
-        """See the base."""
         return self.ask(lambda: self._broker.committed(topic, partition))
 
     def init(self, transactional_id: str) -> ProducerSession:
-        """See the base."""
         return self.ask(lambda: self._broker.init(transactional_id))
 
     def begin(self, session: ProducerSession) -> None:
-        """See the base: a client does this by itself."""
+        """Begin a transaction; a client does this without a request."""
         self._broker.begin(session)
 
     def produce(self, session: ProducerSession, record: OutboundRecord) -> int:
-        """See the base."""
         return self.ask(lambda: self._broker.produce(session, record))
 
     def abort(self, session: ProducerSession) -> None:
-        """See the base; when it fails, nobody hears of it."""
+        """Abort, ignoring any failure."""
         with suppress(BrokerError):
             self.ask(lambda: self._broker.abort(session))
 
     def commit(self, session: ProducerSession) -> None:
-        """Commit; on an unknown outcome the client tries again, or gives up at some time."""
-        self._weather.travel()
-        if self._process.cut_off_until_ms > self._weather.scheduler.now_ms:
+        """Commit; after an unknown outcome the client retries, and eventually fails."""
+        self._network.travel()
+        if self._process.cut_off_until_ms > self._network.scheduler.now_ms:
             raise BrokerError("_TIMED_OUT")
-        if self._weather.hits("unknown_commit"):
+        if self._network.hits("unknown_commit"):
             self._lose_answer(session)
         else:
             self._broker.commit(session)
-        if self._weather.hits("duplicate_response"):
+        if self._network.hits("duplicate_response"):
             self._broker.commit(session)
-        self._weather.travel()
+        self._network.travel()
 
     def _lose_answer(self, session: ProducerSession) -> None:
-        way = self._weather.choose("unknown_commit", ("before", "after", "delayed"))
+        way = self._network.choose("unknown_commit", ("before", "after", "delayed"))
         if way == "after":
             self._broker.commit(session)
         elif way == "delayed":
             self._commit_later(session)
-        self._weather.travel()
-        if self._weather.choose("unknown_commit", ("repeated", "given_up")) == "given_up":
+        self._network.travel()
+        if self._network.choose("unknown_commit", ("repeated", "given_up")) == "given_up":
             raise BrokerError("_TIMED_OUT")
         self._broker.commit(session)
 
     def _commit_later(self, session: ProducerSession) -> None:
-        """The request is still under way when its sender has given up, or is dead."""
+        """Deliver the commit after its sender has timed out or died."""
         transaction = self._broker.transaction_of(session)
-        delay_ms = self._weather.scheduler.now_ms % 7 * 300.0
+        delay_ms = self._network.scheduler.now_ms % 7 * 300.0
 
         def arrive() -> None:
-            self._weather.scheduler.sleep(delay_ms)
+            self._network.scheduler.sleep(delay_ms)
             if transaction is not None and self._broker.transaction_of(session) is transaction:
                 try:
                     self._broker.commit(session)
                 except BrokerError:
-                    return  # nobody waits for the answer
+                    return  # no client waits for the response
 
-        self._weather.scheduler.spawn(Process("request"), arrive)
+        self._network.scheduler.spawn(Process("request"), arrive)
 
 
 class JournalLink:
@@ -218,77 +211,70 @@ class JournalLink:
     :class:`bridge.journals.ports.journal.JournalReader`.
     """
 
-    def __init__(self, journal: JournalReader, weather: NetworkModel) -> None:
+    def __init__(self, journal: JournalReader, network: NetworkModel) -> None:
         self._journal = journal
-        self._weather = weather
+        self._network = network
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See the protocol."""
         return self._call(lambda: self._journal.attach(cursor))
 
     def read(self, position: Position, *, settle: bool) -> Page:
-        """See the protocol."""
         return self._call(lambda: self._journal.read(position, settle=settle))
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         return self._call(lambda: self._journal.read_entity(persistence_id, first, last))
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         return self._call(lambda: self._journal.renew_witness(committed))
 
     def interrupt(self) -> None:
-        """See the protocol."""
+        pass
 
     def close(self) -> None:
-        """See the protocol."""
         self._journal.close()
 
     def _call(self, effect: Callable[[], T]) -> T:
-        self._weather.travel()
-        if self._weather.hits("unavailable"):
-            raise UnavailableError("the connection to the journal broke", "it is made anew")
+        self._network.travel()
+        if self._network.hits("unavailable"):
+            raise UnavailableError("the connection to the journal broke", "it is reopened")
         answer = effect()
-        self._weather.travel()
-        if self._weather.hits("lost_answer"):
-            raise UnavailableError("the connection to the journal broke", "it is made anew")
+        self._network.travel()
+        if self._network.hits("lost_answer"):
+            raise UnavailableError("the connection to the journal broke", "it is reopened")
         return answer
 
 
 class GapsLink(MemoryGaps):
-    """A journal that is asked several things for a page: writers go on in between."""
+    """A journal that needs several queries per page; writers run in between."""
 
     def __init__(
-        self, database: SimDatabase, weather: NetworkModel, token: Callable[[], str], shard: int
+        self, database: SimDatabase, network: NetworkModel, token: Callable[[], str], shard: int
     ) -> None:
         super().__init__("shop", "orders", database, token, shard)
-        self._weather = weather
+        self._network = network
 
     def take_fence(self) -> MemoryFence:
-        """See the protocol."""
-        self._weather.travel()
-        return _FenceLink(self._database, self._weather)
+        self._network.travel()
+        return _HorizonLink(self._database, self._network)
 
 
 class _FeedLink(MemoryFeed):
-    """Writers go on between two reads, and the place of the reader is lost now and then."""
+    """A change feed whose resume token is sometimes lost; writers run between reads."""
 
-    def __init__(self, database: MemoryDatabase, weather: NetworkModel) -> None:
+    def __init__(self, database: MemoryDatabase, network: NetworkModel) -> None:
         super().__init__(database)
-        self._weather = weather
+        self._network = network
 
     def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
-        """See the protocol."""
         answer = super().read(after, limits)
-        self._weather.travel()
-        return FeedLost("it has moved on") if self._weather.hits("lost_answer") else answer
+        self._network.travel()
+        return FeedLost("it has moved on") if self._network.hits("lost_answer") else answer
 
 
 class StoreLink(MemoryUnorderedStore):
-    """A store without an order: writers go on between two questions, and its index is late.
+    """An unordered store with a lagging index; writers run between requests.
 
     Of ten events one is never in the index, and three only after a while.
     """
@@ -296,7 +282,7 @@ class StoreLink(MemoryUnorderedStore):
     def __init__(
         self,
         database: SimDatabase,
-        weather: NetworkModel,
+        network: NetworkModel,
         token: Callable[[], str],
         shard: int,
         *,
@@ -306,29 +292,26 @@ class StoreLink(MemoryUnorderedStore):
             "shop",
             "orders",
             database,
-            lambda: STORE_BEGAN_MS + int(weather.scheduler.now_ms),
+            lambda: STORE_BEGAN_MS + int(network.scheduler.now_ms),
             indexes=self._indexes,
-            feed=_FeedLink(database, weather) if fed else None,
+            feed=_FeedLink(database, network) if fed else None,
             token=token,
             shard=shard,
         )
-        self._weather = weather
+        self._network = network
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See the protocol."""
-        self._weather.travel()
+        self._network.travel()
         return super().index(after, until_ms, limit)
 
     def entities(self, after: str) -> EntitiesListed:
-        """See the protocol."""
-        self._weather.travel()
+        self._network.travel()
         return super().entities(after)
 
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
-        """See the protocol."""
-        self._weather.travel()
+        self._network.travel()
         return super().read(ranges, limits, thorough=thorough)
 
     def _indexes(self, row: JournalRow) -> bool:
@@ -337,14 +320,13 @@ class StoreLink(MemoryUnorderedStore):
         return luck > 3 or (luck > 0 and age_ms > luck * 1_500)
 
 
-class _FenceLink(MemoryFence):
-    """It takes some questions to find out."""
+class _HorizonLink(MemoryFence):
+    """A transaction horizon whose check takes several queries."""
 
-    def __init__(self, database: MemoryDatabase, weather: NetworkModel) -> None:
+    def __init__(self, database: MemoryDatabase, network: NetworkModel) -> None:
         super().__init__(database)
-        self._weather = weather
+        self._network = network
 
     def has_passed(self) -> bool:
-        """See the protocol."""
-        self._weather.travel(legs=20)
+        self._network.travel(legs=20)
         return super().has_passed()

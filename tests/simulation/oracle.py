@@ -1,4 +1,4 @@
-"""What really happened, and the promises held against it after every commit."""
+"""The oracle: the ground truth, against which the guarantees are checked after every commit."""
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
@@ -30,7 +30,7 @@ SUBSCRIBED = ("a", "b")
 
 
 class InvariantError(BaseException):
-    """A promise of the delivery guarantees does not hold; no handler of the product may take it."""
+    """A delivery guarantee is violated. No exception handler of the product may catch this."""
 
 
 def topic_of(tag: str) -> str:
@@ -65,14 +65,14 @@ class Oracle:
 
     Args:
         inversions: writers may commit an entity's events out of order.
-        shards: of the journal.
-        ordered: the journal's ordering tells causes from effects.
+        shards: the journal's number of shards.
+        ordered: the journal's ordering puts causes before effects.
 
     Attributes:
-        failure: the first promise that was broken.
-        pending: committed rows, as the journal has them, that are not in all their topics yet.
-        parked: what waits for its release, as committed.
-        unapplied: published events that the read model should have, and has not.
+        failure: the first violated guarantee.
+        pending: committed rows that are not in all their topics yet.
+        parked: the committed parked state.
+        unapplied: published events that the read model still lacks.
     """
 
     def __init__(
@@ -109,7 +109,7 @@ class Oracle:
     def write(
         self, key: tuple[str, int], tags: Iterable[str], causes: Iterable[int]
     ) -> ExpectedRow:
-        """A writer inserts a row; nobody sees it yet."""
+        """Record an inserted row, which is not visible yet."""
         topics = frozenset(topic_of(tag) for tag in tags)
         row = ExpectedRow(len(self.rows), key, topics, tuple(causes), self.restored)
         self.rows[row.number] = row
@@ -133,11 +133,11 @@ class Oracle:
         """A crash took rows back."""
         for row in stored:
             number = number_of(row.row)
-            truth = self.rows[number]
-            if truth.durable:
+            oracle = self.rows[number]
+            if oracle.durable:
                 continue  # a repetition of it was lost
             self.pending.pop(number, None)
-            self.require(not truth.published, f"row {truth.key} was lost, and is published")
+            self.require(not oracle.published, f"row {oracle.key} was lost, and is published")
 
     def restore(self) -> None:
         """An old backup takes the journal's place."""
@@ -154,14 +154,14 @@ class Oracle:
                 self.parked.apply(record.key, record.value)
                 continue
             place = (record.topic, record.partition)
-            behind = offset > self._offsets.get(place, -1)
-            self.require(behind, f"two producers write {place} at a time")
+            after = offset > self._offsets.get(place, -1)
+            self.require(after, f"two producers write {place} at a time")
             self._offsets[place] = offset
             if not record.topic.startswith("shop--"):
                 self._commit_record(record)
 
     def owe(self, record: OutboundRecord) -> None:
-        """A record was committed, and its partition did not learn of it: no reader gets it yet."""
+        """Record a committed record that is invisible because its marker is missing."""
         if not record.topic.startswith("shop--"):
             self._counts["owed"] += 1
             self._owed.add((record.topic, int(record.value or b"")))
@@ -194,14 +194,14 @@ class Oracle:
         entity = (record.topic, record.partition, pid)
         late = LATE_HEADER in record.headers
         head = self._heads.get(entity, 0)
-        self.require(late or number > head, f"{where}: behind number {head} of its entity")
+        self.require(late or number > head, f"{where}: after sequence number {head} of its entity")
         self.require(self._inversions or not late, f"{where}: marked late for nothing")
         self._counts["late_marked"] += late
         self._heads[entity] = max(head, number)
 
     def _check_causes(self, row: ExpectedRow, topic: str, partition: int, where: str) -> None:
         effect = self._awaited.get((row.number, topic), {}).get(partition)
-        self.require(effect is None, f"{where}: behind an effect of it")
+        self.require(effect is None, f"{where}: after one of its effects")
         for number in row.causes:
             cause = self.rows[number]
             waits = topic in cause.topics and topic not in cause.published
@@ -227,7 +227,7 @@ class Oracle:
             if Shard.of(row.key[0], self._shards) != cursor.shard or self._is_parked(*row.key):
                 continue
             self.require(
-                not _behind(cursor, stored, self._places[row.number]),
+                not _is_covered(cursor, stored, self._places[row.number]),
                 f"the cursor {cursor.position} has passed row {row.key}, which is not published",
             )
 
@@ -243,8 +243,8 @@ class Oracle:
             key = (event.key.entity.decode(), event.sequence_nr)
             where = f"event {key} of {place}"
             self.require(key not in self._applied, f"{where} was applied twice")
-            behind = event.offset > self._applied_to.get(place, -1)
-            self.require(behind, f"{where} was applied after what stands behind it")
+            after = event.offset > self._applied_to.get(place, -1)
+            self.require(after, f"{where} was applied after a later offset")
             self._applied.add(key)
             self.unapplied.discard(key)
             self._applied_to[place] = event.offset
@@ -256,7 +256,7 @@ class Oracle:
         return self._cursors.values()
 
     def require(self, holds: bool, otherwise: str) -> None:
-        """Keep the first promise that was broken; raises it, too."""
+        """Check an invariant; remember and raise the first violation."""
         if not holds:
             error = InvariantError(otherwise)
             self.failure = self.failure or error
@@ -268,8 +268,8 @@ def number_of(row: JournalRow) -> int:
     return int(row.payload or b"")
 
 
-def _behind(cursor: Cursor, stored: StoredRow, place: tuple[int, int]) -> bool:
-    """Whether the cursor says that the row, which has this place in the log, is published."""
+def _is_covered(cursor: Cursor, stored: StoredRow, place: tuple[int, int]) -> bool:
+    """Return whether the cursor claims that the row at this log position is published."""
     match cursor.position:
         case WindowPosition() as window:
             if window.old.sees(stored.txid):
@@ -279,12 +279,12 @@ def _behind(cursor: Cursor, stored: StoredRow, place: tuple[int, int]) -> bool:
         case GapsPosition() as gaps:
             id_ = int(stored.row.place[0])
             return id_ <= gaps.highest and id_ not in gaps.missing
-        case WalPosition() as behind:
-            return behind.took(place)
+        case WalPosition() as after:
+            return after.took(place)
         case BinlogPosition(taken, rows):
             return place <= (taken.size, rows)
         case WatermarkPosition():
-            return False  # heads say what is published
+            return False  # the heads record what is published
     raise TypeError(f"no position of these worlds: {cursor.position}")
 
 

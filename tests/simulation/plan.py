@@ -1,4 +1,4 @@
-"""What determines a run completely: a plan. And its sources of chance, one for each concern."""
+"""The plan that fully determines a simulation run, and its random streams."""
 
 import os
 from dataclasses import dataclass
@@ -34,30 +34,29 @@ FAULTS = (
 """Everything that can go wrong, by the name under which it is switched on."""
 
 _RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4}
-"""Faults that change what a world promises or goes through: in this share of the plans."""
+"""Faults that change the guarantees or the course of a run, with their share of the plans."""
 
 _APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"}
 """Faults of four plans in ten, each drawn from a stream of its own: the others stay as they are."""
 
 BY_HEADS = ("watermark", "change_stream")
-"""Orderings under which heads say what is published."""
+"""The orderings that use published heads."""
 
 _ORDERINGS = ("snapshot", "snapshot", "gaps", "wal", "watermark")
-_WITHOUT_FENCES = ("generic", "counter")
+_WITHOUT_HORIZON = ("generic", "counter")
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """One world.
+    """The parameters of one simulation run.
 
     Attributes:
-        steps: how many steps of the scheduler there is trouble for; then all must end well.
-        relays: processes that run the relay, or stand ready to take over.
-        shards: of the journal; 0: one, and no group says who runs it.
+        steps: scheduler steps with faults; after them the run must finish cleanly.
+        relays: relay processes, including standbys.
+        shards: the number of shards; 0 means one shard and no group.
         projections: processes that build the read model together.
-        ordering: how the relays read the journal: ``snapshot``, ``gaps``, ``wal``, ``binlog``,
-            ``watermark``, ``change_stream``, ``counter``, or ``generic``: by ids where nobody tells
-            who may hold one.
+        ordering: ``snapshot``, ``gaps``, ``wal``, ``binlog``, ``watermark``, ``change_stream``,
+            ``counter``, or ``generic`` (by id, without a transaction horizon).
     """
 
     seed: int
@@ -78,7 +77,7 @@ class Plan:
         faults = frozenset(name for name in usual if rng.random() < _RARE.get(name, 0.85))
         faults |= {name for name, of in _APART.items() if Random(f"{seed}:{of}").random() < 0.4}
         generic = Random(f"{seed}:generic")
-        orderings = _WITHOUT_FENCES if generic.random() < 0.2 else _ORDERINGS
+        orderings = _WITHOUT_HORIZON if generic.random() < 0.2 else _ORDERINGS
         ordering = Random(f"{seed}:ordering").choice(orderings)
         if ordering == "watermark":
             ordering = Random(f"{seed}:feed").choice(BY_HEADS)
@@ -100,7 +99,7 @@ class Plan:
 
     @classmethod
     def of_environment(cls, seed: int) -> "Plan":
-        """The seed's plan, with what ``STEPS``, ``FAULTS``, ``RELAYS``… say instead."""
+        """Return the seed's plan, overridden by ``STEPS``, ``FAULTS``, ``RELAYS`` and so on."""
         plan, env = cls.of_seed(seed), os.environ
         faults = env.get("FAULTS")
         named = frozenset(faults.split(",")) - {"none"} if faults else plan.faults
@@ -130,7 +129,7 @@ class Plan:
 
 
 class RandomStreams:
-    """Chance by concern: a fault that is switched off leaves the draws of the others alone."""
+    """One random stream per concern, so that disabling a fault leaves the other draws alone."""
 
     def __init__(self, plan: Plan) -> None:
         self._seed = plan.seed

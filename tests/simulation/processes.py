@@ -1,4 +1,4 @@
-"""Processes that whoever runs them starts again when they end."""
+"""Simulated processes, and a supervisor that restarts them."""
 
 from collections.abc import Callable, Sequence
 from random import Random
@@ -11,12 +11,12 @@ __all__ = ["ProcessSlots", "SimProcess"]
 
 
 class SimProcess(Process):
-    """One life of a process that does the product's work.
+    """One run of a relay or projection process.
 
     Attributes:
-        end: why it ended by itself.
+        end: the error that it exited with.
         fiber: its main thread.
-        stopped_at_ms: when it was asked to end.
+        stopped_at_ms: when a stop was requested.
     """
 
     fiber: Fiber
@@ -28,7 +28,7 @@ class SimProcess(Process):
 
     @property
     def errors(self) -> Sequence[BaseException | None]:
-        """Everything that has gone wrong and was not mended."""
+        """The errors that have not been resolved."""
         return [self.end]
 
     def stop(self, now_ms: float) -> None:
@@ -38,7 +38,7 @@ class SimProcess(Process):
             self.finish()
 
     def finish(self) -> None:
-        """Ask the product for a clean end."""
+        """Request a clean stop from the product."""
         raise NotImplementedError
 
 
@@ -49,32 +49,32 @@ class ProcessSlots(Generic[L]):
     """Keeps `number` processes of a kind alive.
 
     Args:
-        start: begins a new life.
-        rng: how long it takes until somebody does so.
+        start: starts a new process.
+        rng: decides the restart delays.
     """
 
     def __init__(self, number: int, start: Callable[[], L], rng: Random) -> None:
         self._start = start
         self._rng = rng
-        self.lives: list[L | None] = [None] * number
+        self.processes: list[L | None] = [None] * number
         self._start_at_ms = [4_000.0 * slot for slot in range(number)]
 
     def keep(self, now_ms: float, slots: int | None = None) -> None:
-        """Start what is due; only in the first `slots` when it is to be quiet."""
-        for slot, life in enumerate(self.lives[:slots]):
-            if life is not None and not life.alive:
+        """Start the processes that are due, optionally only in the first `slots`."""
+        for slot, process in enumerate(self.processes[:slots]):
+            if process is not None and not process.alive:
                 pause_ms = self._rng.choice((10.0, 300.0, 3_000.0))
-                if isinstance(life.end, FencedError):
-                    # It gave way: somebody else is at work.
+                if isinstance(process.end, FencedError):
+                    # It was fenced, so another relay is running.
                     pause_ms = self._rng.uniform(2_000, 20_000)
-                self._start_at_ms[slot], self.lives[slot] = now_ms + pause_ms, None
-            elif life is None and now_ms >= self._start_at_ms[slot]:
-                self.lives[slot] = self._start()
+                self._start_at_ms[slot], self.processes[slot] = now_ms + pause_ms, None
+            elif process is None and now_ms >= self._start_at_ms[slot]:
+                self.processes[slot] = self._start()
 
     def replace(self, old: L) -> None:
-        """Begin a new life in the slot of one that lives on."""
-        self.lives[self.lives.index(old)] = self._start()
+        """Start a new process in the slot of one that keeps running."""
+        self.processes[self.processes.index(old)] = self._start()
 
     def alive(self) -> list[L]:
-        """Those that live."""
-        return [life for life in self.lives if life is not None and life.alive]
+        """Return the running processes."""
+        return [process for process in self.processes if process is not None and process.alive]

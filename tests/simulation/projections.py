@@ -21,14 +21,14 @@ __all__ = ["ProjectionProcess", "Projections"]
 
 
 class ProjectionProcess(SimProcess):
-    """One life of a worker."""
+    """One run of a projection worker."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
         self._running: tuple[SimLoop, Worker] | None = None
 
     def run(self, loop: SimLoop, worker: Worker) -> None:
-        """Work until it is stopped or cannot go on."""
+        """Work until stopped or failed."""
         self._running = loop, worker
         if self.stopped_at_ms is not None:
             worker.stop()
@@ -38,20 +38,18 @@ class ProjectionProcess(SimProcess):
             self.end = e
 
     def finish(self) -> None:
-        """See the base."""
         if self._running is None:
-            return  # it will look before it begins
+            return  # it checks for a stop before it begins
         loop, worker = self._running
         if not loop.is_closed():
             loop.call_soon_threadsafe(worker.stop)
 
 
 class Projections:
-    """Starts workers of one projection, which share out the partitions of its topics.
+    """Starts the workers of one projection, which share the partitions of its topics.
 
     Args:
-        partitions: of each topic.
-        group: says who reads what.
+        partitions: the partition count of each topic.
     """
 
     def __init__(
@@ -59,15 +57,15 @@ class Projections:
         scheduler: Scheduler,
         broker: SimBroker,
         group: Coordinator,
-        truth: Oracle,
-        weather: NetworkModel,
+        oracle: Oracle,
+        network: NetworkModel,
         partitions: int,
     ) -> None:
         self._scheduler = scheduler
         self._broker = broker
         self._group = group
-        self._truth = truth
-        self._weather = weather
+        self._oracle = oracle
+        self._network = network
         self._places = places(partitions)
         self._store = MemoryStore()
         self._started = 0
@@ -84,8 +82,8 @@ class Projections:
         return process
 
     def _worker(self, process: ProjectionProcess) -> Worker:
-        link = BrokerLink(self._broker, self._weather, process)
-        store = StoreLink(self._store, self._truth, self._weather, process)
+        link = BrokerLink(self._broker, self._network, process)
+        store = StoreLink(self._store, self._oracle, self._network, process)
         projection = Projection(
             "totals", tags=SUBSCRIBED, handler=store.apply, store=store, batch_max_records=7
         )
@@ -101,5 +99,5 @@ class Projections:
 
 
 def places(partitions: int) -> list[tuple[str, int]]:
-    """What a group has to share out, by the coordinator's numbers."""
+    """Return the partitions to assign, in the coordinator's order."""
     return [(topic_of(tag), number) for tag in SUBSCRIBED for number in range(partitions)]

@@ -29,37 +29,33 @@ class StoreLink:
     """See :class:`bridge.projections.stores.base.OffsetStore`."""
 
     def __init__(
-        self, store: MemoryStore, truth: Oracle, weather: NetworkModel, process: Process
+        self, store: MemoryStore, oracle: Oracle, network: NetworkModel, process: Process
     ) -> None:
         self._store = store
-        self._truth = truth
-        self._weather = weather
+        self._oracle = oracle
+        self._network = network
         self._process = process
 
     async def apply(self, event: Event, tx: dict[str, tuple[int, ...]]) -> None:
-        """The handler: an entity's numbers, in the order in which they came; it takes its time."""
-        await asyncio.sleep(self._weather.handling_ms() / 1000)
+        """Handle an event: append its sequence number to its entity's list, after a delay."""
+        await asyncio.sleep(self._network.handling_ms() / 1000)
         tx[event.persistence_id] = (*tx.get(event.persistence_id, ()), event.sequence_nr)
 
     async def open(self) -> None:
-        """See the protocol."""
         await self._travel()
 
     async def close(self) -> None:
-        """See the protocol."""
+        pass
 
     async def stored(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
-        """See the protocol."""
         await self._travel()
         return await self._back(await self._store.stored(projection))
 
     async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
-        """See the protocol."""
         await self._travel()
         return await self._back(await self._store.claim(key, topic_id, initial))
 
     async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
-        """See the protocol."""
         await self._travel()
         return await self._back(await self._store.known(key, entities))
 
@@ -67,31 +63,28 @@ class StoreLink:
     async def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AsyncIterator[dict[Any, Any]]:
-        """See the protocol."""
         await self._travel()
         async with self._store.advance(claim, to, seen) as rows:
             yield rows
             await self._travel()
-        self._truth.apply((claim.key.topic, claim.key.partition), seen)
+        self._oracle.apply((claim.key.topic, claim.key.partition), seen)
         await self._back(None)
 
     async def call_plain(self, tx: Any, function: Callable[[Any], object]) -> None:
-        """See the protocol."""
         await self._store.call_plain(tx, function)
 
     def is_gone(self, error: BaseException) -> bool:
-        """See the protocol."""
         return isinstance(error, UnavailableError)
 
     async def _travel(self) -> None:
         if not self._process.alive:
             raise ProcessGoneError
-        await asyncio.sleep(self._weather.delay_ms() / 1000)
-        if self._weather.hits("unavailable"):
-            raise UnavailableError("the connection to the read model broke", "it is made anew")
+        await asyncio.sleep(self._network.delay_ms() / 1000)
+        if self._network.hits("unavailable"):
+            raise UnavailableError("the connection to the read model broke", "it is reopened")
 
     async def _back(self, answer: T) -> T:
-        await asyncio.sleep(self._weather.delay_ms() / 1000)
-        if self._weather.hits("lost_answer"):
-            raise UnavailableError("the connection to the read model broke", "it is made anew")
+        await asyncio.sleep(self._network.delay_ms() / 1000)
+        if self._network.hits("lost_answer"):
+            raise UnavailableError("the connection to the read model broke", "it is reopened")
         return answer

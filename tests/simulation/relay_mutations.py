@@ -1,4 +1,4 @@
-"""Deliberate faults in what a relay remembers of rows, entities and other shards."""
+"""Mutations of the relay's state: queued rows, the dedupe window and other shards."""
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
@@ -9,7 +9,6 @@ from unittest.mock import patch
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.sharding import Shard
 from bridge.core.relay import machine as relay_machine
-from bridge.core.relay import startup as relay_beginning
 from bridge.core.relay.accumulator import Accumulator
 from bridge.core.relay.batching import Batcher, EncodedRow
 from bridge.core.relay.dedupe import DedupeResult, DedupeWindow, _Run
@@ -42,30 +41,30 @@ def _no_generations() -> AbstractContextManager[object]:
 
 
 def _no_put_back() -> AbstractContextManager[object]:
-    return patch.object(Accumulator, "put_back", lambda intake, steps: None)  # noqa: ARG005
+    return patch.object(Accumulator, "put_back", lambda accumulator, steps: None)  # noqa: ARG005
 
 
-def _sightings(taken_for_next: set[DedupeResult]) -> AbstractContextManager[object]:
+def _misclassified(taken_for_next: set[DedupeResult]) -> AbstractContextManager[object]:
     observe = DedupeWindow.observe
 
-    def blind(heads: DedupeWindow, persistence_id: str, sequence_nr: int) -> DedupeResult:
-        sighting = observe(heads, persistence_id, sequence_nr)
-        return DedupeResult.NEXT if sighting in taken_for_next else sighting
+    def blind(window: DedupeWindow, persistence_id: str, sequence_nr: int) -> DedupeResult:
+        result = observe(window, persistence_id, sequence_nr)
+        return DedupeResult.NEXT if result in taken_for_next else result
 
     return patch.object(DedupeWindow, "observe", blind)
 
 
-def _heads_kept() -> AbstractContextManager[object]:
-    return patch.object(DedupeWindow, "clear", lambda heads: None)  # noqa: ARG005
+def _window_kept() -> AbstractContextManager[object]:
+    return patch.object(DedupeWindow, "clear", lambda window: None)  # noqa: ARG005
 
 
 @contextmanager
 def _read_ahead_kept() -> Iterator[None]:
     reset, clear = Accumulator.reset, Batcher.clear
 
-    def keeping(intake: Accumulator[Any], *args: Any) -> None:
+    def keeping(accumulator: Accumulator[Any], *args: Any) -> None:
         with patch.object(Batcher, "clear", lambda batcher: None):  # noqa: ARG005
-            reset(intake, *args)
+            reset(accumulator, *args)
 
     with patch.object(Accumulator, "reset", keeping), patch.object(Batcher, "clear", clear):
         yield
@@ -79,15 +78,15 @@ def _not_marked_late() -> AbstractContextManager[object]:
 
 
 def _inverted_as_next() -> AbstractContextManager[object]:
-    return _sightings({DedupeResult.INVERTED, DedupeResult.UNKNOWN})
+    return _misclassified({DedupeResult.INVERTED, DedupeResult.UNKNOWN})
 
 
 def _duplicates_as_next() -> AbstractContextManager[object]:
-    return _sightings({DedupeResult.DUPLICATE})
+    return _misclassified({DedupeResult.DUPLICATE})
 
 
 def _forgets_what_came_late() -> AbstractContextManager[object]:
-    return patch.object(_Run, "_judge_below", lambda *_: DedupeResult.UNKNOWN)
+    return patch.object(_Run, "_classify_below", lambda *_: DedupeResult.UNKNOWN)
 
 
 def _shards_not_told_apart() -> AbstractContextManager[object]:
@@ -95,12 +94,12 @@ def _shards_not_told_apart() -> AbstractContextManager[object]:
 
 
 def _begins_where_others_stand() -> AbstractContextManager[object]:
-    begin = relay_beginning.start_position
+    begin = relay_machine._start_position
 
     def at_sibling(settings: RelaySettings, attached: Attached, sibling: Cursor | None) -> Any:
         return begin(settings, attached, sibling and replace(sibling, origin=sibling.position))
 
-    return patch.object(relay_machine, "start_position", at_sibling)
+    return patch.object(relay_machine, "_start_position", at_sibling)
 
 
 def _goes_back_to_where_others_began() -> AbstractContextManager[object]:
@@ -120,7 +119,7 @@ RELAY_MUTATIONS = (
     Mutation("no-duplicate-filter", 100, _duplicates_as_next),
     Mutation("no-inversion-guard", 100, _inverted_as_next, _INVERSION),
     Mutation("late-not-marked", 100, _not_marked_late, _INVERSION),
-    Mutation("heads-kept-when-starting-over", 100, _heads_kept),
+    Mutation("heads-kept-when-starting-over", 100, _window_kept),
     Mutation("read-ahead-kept-when-starting-over", 100, _read_ahead_kept),
     Mutation("late-events-forgotten", 200, _forgets_what_came_late, world=_LATE_TWICE),
     Mutation("shards-not-told-apart", 100, _shards_not_told_apart),

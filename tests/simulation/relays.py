@@ -27,25 +27,23 @@ _POLL_MS = 400.0
 
 
 class RelayProcess(SimProcess):
-    """One life of a relay."""
+    """One run of a relay process."""
 
     instance: RelayInstance
 
     @property
     def errors(self) -> Sequence[BaseException | None]:
-        """See the base."""
         return [*self.instance.failures.values(), self.end]
 
     def finish(self) -> None:
-        """See the base."""
         self.instance.stop()
 
 
 class Relays:
-    """Starts relays. In a group they share out the shards; else each start takes over.
+    """Starts relays. In a group they share the shards; otherwise each new one takes over.
 
     Attributes:
-        grouped: whether a group says who runs what.
+        grouped: whether a group assigns the shards.
     """
 
     def __init__(
@@ -55,7 +53,7 @@ class Relays:
         broker: SimBroker,
         coordinator: Coordinator,
         database: SimDatabase,
-        weather: NetworkModel,
+        network: NetworkModel,
         counts: Counter[str],
     ) -> None:
         self.grouped = plan.shards > 0
@@ -66,7 +64,7 @@ class Relays:
         self._broker = broker
         self._coordinator = coordinator
         self._database = database
-        self._weather = weather
+        self._network = network
         self._counts = counts
         self._processes: list[RelayProcess] = []
         self._tokens = count(1)
@@ -102,14 +100,14 @@ class Relays:
         runtime = SimRuntime(self._scheduler, process)
         held: SimMembership | None = None
         if self.grouped:
-            call: Callable[[Callable[[], object]], object] = partial(self._weather.reach, process)
+            call: Callable[[Callable[[], object]], object] = partial(self._network.reach, process)
             held = SimMembership(self._coordinator, process.name, call, runtime)
         membership: Membership = held or StandaloneMembership(1, lambda: None, runtime)
         shards = SimShards(
             process.name,
             self._database,
-            BrokerLink(self._broker, self._weather, process),
-            self._weather,
+            BrokerLink(self._broker, self._network, process),
+            self._network,
             runtime,
             self._facts,
             self._partitions,

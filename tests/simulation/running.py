@@ -1,4 +1,4 @@
-"""Many seeds on all cores, or one seed again, as the environment asks."""
+"""Runs many seeds on all cores, or replays one, as set by environment variables."""
 
 import os
 import time
@@ -15,7 +15,7 @@ __all__ = ["main"]
 _SHRUNK = 3
 _CHUNK = 20
 _CHUNKS_OF_PROCESS = 25
-"""Processes are renewed: what killed fibers leave behind must not add up over a long run."""
+"""Worker processes are replaced periodically, because killed fibers leak memory."""
 
 _SHOWN = (
     ("crash", "crashes"),
@@ -85,7 +85,7 @@ def _run_many(seeds: range) -> int:
 
 
 def main() -> int:
-    """Run what is asked for; 1 when a promise was broken."""
+    """Run the simulations; return 1 if a guarantee was violated."""
     if seed := os.environ.get("SEED"):
         result = _run_seed(int(seed))
         print(result.failure or f"seed {seed} holds: {dict(result.counts)}")

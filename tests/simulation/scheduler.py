@@ -1,4 +1,4 @@
-"""Who runs next, and what time it is: fibers in place of threads, a clock that only jumps."""
+"""A deterministic scheduler: fibers instead of threads, and a simulated clock."""
 
 from collections import deque
 from collections.abc import Callable
@@ -21,9 +21,9 @@ class Process:
     """Fibers that live and die together.
 
     Attributes:
-        frozen_until_ms: it gets no time before; the world goes on.
-        cut_off_until_ms: it reaches no broker before.
-        wall_offset_ms: by how much its wall clock is wrong.
+        frozen_until_ms: it is not scheduled before this time.
+        cut_off_until_ms: it reaches no broker before this time.
+        wall_offset_ms: the error of its wall clock.
     """
 
     def __init__(self, name: str) -> None:
@@ -44,7 +44,7 @@ class Fiber:
         self.waiting: list[Fiber] = []
         self._run = run
         self.failure: BaseException | None = None
-        # Whoever makes it, its end leads back to the scheduler.
+        # Whichever fiber creates it, it returns to the scheduler when it ends.
         self.greenlet = greenlet(self._main, hub)
 
     def _main(self) -> None:
@@ -84,13 +84,13 @@ class Scheduler:
         return fiber
 
     def wake(self, fiber: Fiber, at_ms: float | None = None) -> None:
-        """Let a fiber go on, now or then; what was said before counts only if it comes first."""
+        """Schedule a fiber to resume; of several wake-ups the earliest counts."""
         self._count += 1
         at_ms = self.now_ms if at_ms is None else at_ms
         heappush(self._queue, (at_ms, self._random(), self._count, fiber, fiber.turn))
 
     def sleep(self, ms: float) -> None:
-        """Switch point: the current fiber goes on after `ms`, others run meanwhile."""
+        """Suspend the current fiber for `ms`, and let others run."""
         fiber = self.current
         if not fiber.process.alive:
             raise ProcessGoneError
@@ -125,7 +125,7 @@ class Scheduler:
         return None
 
     def kill(self, process: Process) -> None:
-        """Like ``kill -9``: its fibers end where they are, without a word to anybody."""
+        """Kill a process like ``kill -9``: its fibers end without any clean-up."""
         process.alive = False
         for fiber in process.fibers:
             if not fiber.done and fiber.greenlet:
@@ -156,23 +156,18 @@ class SimRuntime:
         self._process = process
 
     def clock_ms(self) -> float:
-        """See the protocol."""
         return self._scheduler.now_ms
 
     def wall_ms(self) -> int:
-        """See the protocol."""
         return WALL_MS + int(self._scheduler.now_ms) + self._process.wall_offset_ms
 
     def pause(self, ms: float) -> None:
-        """See the protocol."""
         self._scheduler.sleep(ms)
 
     def inbox(self) -> "_SimInbox":
-        """See the protocol."""
         return _SimInbox(self._scheduler)
 
     def spawn(self, name: str, run: Callable[[], None]) -> "_SimTask":  # noqa: ARG002
-        """See the protocol."""
         return _SimTask(self._scheduler, self._scheduler.spawn(self._process, run))
 
 
@@ -180,18 +175,18 @@ class _SimInbox:
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
         self._items: deque[Any] = deque()
-        self._taker: Fiber | None = None
+        self._waiter: Fiber | None = None
 
     def put(self, item: Any) -> None:
         self._items.append(item)
-        if self._taker is not None:
-            self._scheduler.wake(self._taker)
+        if self._waiter is not None:
+            self._scheduler.wake(self._waiter)
 
     def get(self, wait_ms: float) -> Any:
         if not self._items and wait_ms > 0:
-            self._taker = self._scheduler.current
+            self._waiter = self._scheduler.current
             self._scheduler.sleep(wait_ms)
-            self._taker = None
+            self._waiter = None
         return self._items.popleft() if self._items else None
 
 

@@ -1,4 +1,4 @@
-"""Makes the relays of shards on the servers of a world; see `bridge.relay.shard_factory`."""
+"""Builds shard drivers on the simulated servers; see `bridge.relay.shard_factory`."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -44,7 +44,7 @@ LETTERS = "shop--orders--dlq"
 _BATCH_BYTES = 1_048_588
 _LEFT_OPEN_MS = 1_000.0
 _BY_LOG = {"wal": MemoryWalJournal, "binlog": MemoryBinlogJournal}
-_LOOKS = WatermarkSettings(
+_SCANS = WatermarkSettings(
     delay_ms=50,
     backtrack_window_ms=2_000,
     backtrack_period_ms=300,
@@ -70,7 +70,7 @@ class SimShards:
     owner: str
     database: SimDatabase
     link: BrokerLink
-    weather: NetworkModel
+    network: NetworkModel
     runtime: SimRuntime
     facts: dict[str, TopicFacts]
     partitions: int
@@ -84,17 +84,15 @@ class SimShards:
         pass
 
     def prepare(self) -> None:
-        """See the protocol."""
         MemoryTopics(self.link, self.partitions).facts(self.facts)
 
     def warm(self, shard: int) -> None:
-        """See the protocol; connections cost nothing here."""
+        """Do nothing: connections cost nothing here."""
 
     def close(self) -> None:
-        """See the protocol."""
+        pass
 
     def driver(self, shard: int) -> RelayDriver:
-        """See the protocol."""
         names = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
         parking = ParkingRecords("/shop/orders", self.facts[LETTERS], self.facts[PARKED], shard)
         machine: RelayMachine[OutboundRecord] = RelayMachine(
@@ -105,8 +103,8 @@ class SimShards:
         topics = MemoryTopics(self.link, self.partitions)
         heads = HeadRecords(self.facts[HEADS]) if self.ordering in BY_HEADS else None
         published = MemoryHeads(self.link, HEADS, self._heads_partitions(shard))
-        journal_lane = ShardReader(
-            JournalLink(self._journal(shard, published), self.weather),
+        reader = ShardReader(
+            JournalLink(self._journal(shard, published), self.network),
             RowEncoder(names, "/shop/orders", late=self.late),
             TopicCatalog(topics, names, "shop--", 50, self.shards),
             parking,
@@ -123,7 +121,7 @@ class SimShards:
         name = f"shop--orders--{shard}"
         publisher = MemoryPublisher(self.link, name, CURSORS, shard, name.encode())
         cursors = MemoryCursorStore(self.link, CURSORS, shard)
-        publisher_lane = ShardPublisher(
+        shard_publisher = ShardPublisher(
             publisher,
             TransactionRecovery(
                 publisher,
@@ -142,23 +140,23 @@ class SimShards:
             runtime=self.runtime,
             chunk_steps=2,
             heads=heads,
-            recalled_heads=published.take_recalled_ends,
+            loaded_head_ends=published.take_recalled_ends,
         )
-        return RelayDriver(machine, journal_lane, publisher_lane, self.runtime)
+        return RelayDriver(machine, reader, shard_publisher, self.runtime)
 
     def _journal(self, shard: int, heads: MemoryHeads) -> JournalReader:
         limits, token = PageLimits(5, 10_000), lambda: f"witness-{next(self.tokens)}"
         if self.ordering in BY_HEADS:
             fed = self.ordering == "change_stream"
-            store = StoreLink(self.database, self.weather, token, shard, fed=fed)
+            store = StoreLink(self.database, self.network, token, shard, fed=fed)
             owned = Shard(shard, self.shards)
-            return WatermarkJournal(store, heads, limits, _LOOKS, owned, self.runtime.clock_ms)
+            return WatermarkJournal(store, heads, limits, _SCANS, owned, self.runtime.clock_ms)
         if self.ordering == "gaps":
-            database = GapsLink(self.database, self.weather, token, shard)
+            database = GapsLink(self.database, self.network, token, shard)
             return GapsJournal(database, limits, clock_ms=self.runtime.clock_ms)
         if self.ordering in ("generic", "counter"):
             counted = self.ordering == "counter"
-            generic = GenericLink(self.database, self.weather, token, shard, counted=counted)
+            generic = GenericLink(self.database, self.network, token, shard, counted=counted)
             return GapsJournal(generic, limits, clock_ms=self.runtime.clock_ms)
         kind = _BY_LOG.get(self.ordering, MemoryJournal)
         return kind(

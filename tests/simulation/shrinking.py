@@ -1,4 +1,4 @@
-"""From a plan that fails to a smaller one that still does."""
+"""Shrinks a failing plan to a smaller one that still fails."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -9,7 +9,7 @@ __all__ = ["shrink"]
 
 
 def shrink(plan: Plan, fails: Callable[[Plan], bool], *, tries: int = 200) -> Plan:
-    """A plan with less trouble, fewer actors and fewer steps; `fails` judges each candidate."""
+    """Return a plan with fewer faults, actors and steps for which `fails` is still true."""
     smaller = True
     while smaller:
         smaller = False

@@ -1,4 +1,4 @@
-"""Thousands of worlds fail on purpose: what relays log of it is not shown."""
+"""Suppresses the relays' logs, because thousands of runs fail on purpose."""
 
 import logging
 from collections.abc import Iterator

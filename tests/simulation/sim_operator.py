@@ -1,4 +1,4 @@
-"""Whoever looks after a world's relays: mends what kept events from being published."""
+"""The simulated operator, who fixes the cause of parked events and releases them."""
 
 from collections import Counter
 from itertools import count
@@ -15,21 +15,21 @@ __all__ = ["Operator"]
 
 _SMALL = {**TAG_TOPIC_CONFIG, "max.message.bytes": "2000"}
 _LARGE = 1_048_588
-_PATIENCE_MS = 5_000.0
+_PERIOD_MS = 5_000.0
 
 
 class Operator:
-    """Has made a topic too small for some events, and will find out at the end.
+    """Creates a topic that is too small for some events, and fixes it at the end of the run.
 
     Args:
         partitions: of each topic.
     """
 
     def __init__(
-        self, broker: SimBroker, truth: Oracle, shards: int, partitions: int, counts: Counter[str]
+        self, broker: SimBroker, oracle: Oracle, shards: int, partitions: int, counts: Counter[str]
     ) -> None:
         self._broker = broker
-        self._truth = truth
+        self._oracle = oracle
         self._shards = shards
         self._counts = counts
         self._numbers = count(1)
@@ -37,11 +37,11 @@ class Operator:
         broker.create_topic(topic_of(POISONED), partitions, _SMALL)
 
     def release(self, now_ms: float) -> None:
-        """Mend the topic, and ask now and then for the release of what waits."""
-        parked = self._truth.parked.entities
+        """Fix the topic, and periodically request the release of all parked entities."""
+        parked = self._oracle.parked.entities
         if not parked or not self._broker.reachable or now_ms < self._next_ms:
             return
-        self._next_ms = now_ms + _PATIENCE_MS
+        self._next_ms = now_ms + _PERIOD_MS
         self._broker.set_limit(topic_of(POISONED), _LARGE)
         session = self._broker.init("operator")
         self._broker.begin(session)

@@ -64,11 +64,11 @@ class _SimConsumers(ConsumerSubject):
         self._scheduler = scheduler
         self._process = Process("consumers")
         plan = Plan.of_seed(0)
-        weather = NetworkModel(plan, RandomStreams(plan), scheduler, Counter())
-        weather.calm = True
-        # What a world's broker adds is for the ground truth, and of no concern to a reader.
+        network = NetworkModel(plan, RandomStreams(plan), scheduler, Counter())
+        network.calm = True
+        # The simulated broker only adds reports to the oracle, which a consumer does not need.
         kafka.broker.deposed = {}
-        self._link = BrokerLink(cast("SimBroker", kafka.broker), weather, self._process)
+        self._link = BrokerLink(cast("SimBroker", kafka.broker), network, self._process)
 
     def consumer(self) -> SimConsumer:
         return SimConsumer(self._coordinator, self.places, self._link, "consumer")

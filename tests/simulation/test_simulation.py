@@ -1,4 +1,4 @@
-"""The promise under simulated trouble; and that the simulation would notice if it did not hold."""
+"""The guarantees hold under injected faults, and the simulation detects mutations."""
 
 import os
 import subprocess
@@ -53,7 +53,7 @@ _BLOCKS = [range(first, first + 25) for first in range(0, 100, 25)]
 
 @cache
 def _result(seed: int) -> Result:
-    """How the world of a seed ended; each is run once, whoever asks."""
+    """Return the result of a seed; each is run only once."""
     return run_plan(Plan.of_seed(seed))
 
 
@@ -64,7 +64,7 @@ def _quiet() -> Iterator[None]:
 
 
 @pytest.mark.parametrize("seeds", _BLOCKS, ids=lambda seeds: f"{seeds[0]}-{seeds[-1]}")
-def test_the_promise_holds(seeds: range) -> None:
+def test_the_guarantees_hold(seeds: range) -> None:
     results = [_result(seed) for seed in seeds]
     assert [(r.failure, r.plan.command) for r in results if r.failure] == []
 
@@ -77,7 +77,7 @@ def test_worlds_that_once_failed_hold(plan: Plan) -> None:
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.name)
 def test_deliberate_faults_are_found(mutation: Mutation) -> None:
     plans = sorted(mutation.plans(), key=lambda plan: plan.seed != _FIRST_SEEDS.get(mutation.name))
-    with mutation.makes():
+    with mutation.apply():
         failures = (run_plan(plan).failure for plan in plans)
         assert any(failures), f"not found within {mutation.within} seeds"
 
@@ -111,7 +111,7 @@ def test_every_fault_is_exercised() -> None:
 
 def test_a_failure_shrinks_to_what_it_needs() -> None:
     (no_filter,) = (m for m in MUTATIONS if m.name == "no-duplicate-filter")
-    with no_filter.makes():
+    with no_filter.apply():
         plan = next(plan for plan in no_filter.plans() if run_plan(plan).failure)
         small = shrink(plan, lambda candidate: run_plan(candidate).failure is not None)
         assert run_plan(small).failure is not None

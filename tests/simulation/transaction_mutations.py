@@ -16,7 +16,7 @@ from bridge.envelope.cursor_codec import decode_cursor, encode_cursor
 from bridge.errors import UnavailableError
 from bridge.kafka.memory.adapters import MemoryCursorStore, MemoryPublisher
 from bridge.kafka.memory.broker import BrokerError, MemoryBroker
-from bridge.relay.shard import transaction_recovery as aftermath
+from bridge.relay.shard import transaction_recovery as recovery
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.stale_reads import StaleReadGuard
 from bridge.relay.shard.transaction_recovery import RecoveredState, TransactionRecovery
@@ -38,16 +38,16 @@ def _no_fence() -> AbstractContextManager[object]:
 
 
 def _cursor_outside(*, first: bool) -> AbstractContextManager[object]:
-    def publish(lane: ShardPublisher, effect: Any, meanwhile: Callable[[], None]) -> Any:
-        steps, publisher = effect.batch.steps, lane.publisher
+    def publish(shard_publisher: ShardPublisher, effect: Any, prefetch: Callable[[], None]) -> Any:
+        steps, publisher = effect.batch.steps, shard_publisher.publisher
         cursor = effect.cursor.moved(steps[-1].position, rows_taken(steps), 0)
         records = [r for step in steps if step.row is not None for r in step.row.records]
-        behind: tuple[list[Any], Cursor] = ([], cursor)
+        after: tuple[list[Any], Cursor] = ([], cursor)
         before = (records, effect.cursor)
-        for sent, named in (behind, (records, cursor)) if first else (before, behind):
+        for sent, named in (after, (records, cursor)) if first else (before, after):
             if failure := publisher.begin() or publisher.send(sent):
                 return failure
-            meanwhile()
+            prefetch()
             if failure := publisher.commit(encode_cursor(named)):
                 return failure
         return Published(len(steps), cursor)
@@ -70,28 +70,28 @@ def _unknown_is_committed() -> AbstractContextManager[object]:
 def _unknown_is_resent() -> AbstractContextManager[object]:
     publish = ShardPublisher._publish
 
-    def again(lane: ShardPublisher, effect: Any, meanwhile: Callable[[], None]) -> Any:
-        outcome = publish(lane, effect, meanwhile)
+    def again(shard_publisher: ShardPublisher, effect: Any, prefetch: Callable[[], None]) -> Any:
+        outcome = publish(shard_publisher, effect, prefetch)
         if isinstance(outcome, Failed) and "committing" in outcome.error.what:
-            return lane.publisher.open(0) or publish(lane, effect, meanwhile)
+            return shard_publisher.publisher.open(0) or publish(shard_publisher, effect, prefetch)
         return outcome
 
     return patch.object(ShardPublisher, "_publish", again)
 
 
 def _cursor_kept() -> AbstractContextManager[object]:
-    recalled = RelayMachine._recalled
+    recalled = RelayMachine._cursor_read
 
     def keeping(machine: RelayMachine[Any], outcome: CursorRead) -> None:
         recalled(machine, replace(outcome, cursor=machine.cursor or outcome.cursor))
 
-    return patch.object(RelayMachine, "_recalled", keeping)
+    return patch.object(RelayMachine, "_cursor_read", keeping)
 
 
 @contextmanager
 def _cursor_up_to_stable() -> Iterator[None]:
-    def ends(aftermath: TransactionRecovery, places: Any) -> Any:
-        return aftermath._tails.ends(places)
+    def ends(recovery: TransactionRecovery, places: Any) -> Any:
+        return recovery._tails.ends(places)
 
     def latest(store: MemoryCursorStore) -> Cursor | None:
         try:
@@ -109,18 +109,18 @@ def _cursor_up_to_stable() -> Iterator[None]:
 
 @contextmanager
 def _marks_believed() -> Iterator[None]:
-    def recall(aftermath: TransactionRecovery) -> RecoveredState:
-        return RecoveredState(aftermath._cursors.latest(), TransactionId(1, 0))
+    def recall(recovery: TransactionRecovery) -> RecoveredState:
+        return RecoveredState(recovery._cursors.latest(), TransactionId(1, 0))
 
     with (
-        patch.object(TransactionRecovery, "recall", recall),
+        patch.multiple(TransactionRecovery, recall=recall),
         patch.object(TransactionRecovery, "ensure_no_open_transaction", lambda *_: None),
     ):
         yield
 
 
 def _nothing_restored() -> AbstractContextManager[object]:
-    return patch.object(aftermath, "committed_but_invisible", lambda *_: [])
+    return patch.object(recovery, "committed_but_invisible", lambda *_: [])
 
 
 def _ends_believed(topic: str) -> AbstractContextManager[object]:

@@ -24,25 +24,25 @@ def _heads_not_committed() -> AbstractContextManager[object]:
 
 
 def _heads_kept() -> AbstractContextManager[object]:
-    """What was read for a producer that has failed counts as published."""
+    """Keep uncommitted heads after a producer failure, as if they were published."""
     attach = WatermarkJournal.attach
 
     def keeping(journal: Any, cursor: Any) -> Any:
         before = journal._watermark
         attached = attach(journal, cursor)
         if before is not None:
-            journal._watermark._taker.ahead = before._taker.ahead
+            journal._watermark._collector.ahead = before._collector.ahead
         return attached
 
     return patch.object(WatermarkJournal, "attach", keeping)
 
 
 def _no_sweep() -> AbstractContextManager[object]:
-    def look(_: Sweep, position: Any, __: Any) -> Scan:
+    def scan(_: Sweep, position: Any, __: Any) -> Scan:
         yield from ()
         return ScanResult(position)
 
-    return patch.object(Sweep, "look", look)
+    return patch.object(Sweep, "scan", scan)
 
 
 def _part_of_a_page_not_counted() -> AbstractContextManager[object]:
@@ -50,11 +50,11 @@ def _part_of_a_page_not_counted() -> AbstractContextManager[object]:
 
 
 def _feed_believed() -> AbstractContextManager[object]:
-    """What the feed tells is published, though the index or a sweep has found it before."""
+    """Publish every event of the feed, even if the index or a sweep has found it before."""
 
-    def take(_: FeedScan, told: Any) -> Any:
+    def take(_: FeedScan, rows: Any) -> Any:
         yield from ()
-        return [ReadyEvent(0, row, PublishedHead(row.sequence_nr), False, None) for row in told], []
+        return [ReadyEvent(0, row, PublishedHead(row.sequence_nr), False, None) for row in rows], []
 
     return patch.object(FeedScan, "_take", take)
 

@@ -1,4 +1,4 @@
-"""One seeded world: it runs a plan step by step and checks the promise after each."""
+"""One seeded simulation run: executes a plan, and checks the guarantees after each step."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -23,7 +23,7 @@ _QUIET_STEPS = 40_000
 """Once nothing fails any more, so many may pass without an event being published or applied."""
 
 _STOP_LIMIT_MS = 120_000.0
-"""How long a process that is told to stop may take under the worst trouble."""
+"""How long a process may take to stop under the worst faults."""
 
 _SETTLE_MS = 1_500.0
 """How long nothing more may happen once all is published."""
@@ -31,7 +31,7 @@ _SETTLE_MS = 1_500.0
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """How a world ended: `failure` is None when every promise held."""
+    """The result of a run; `failure` is None if all guarantees held."""
 
     plan: Plan
     failure: str | None
@@ -40,10 +40,10 @@ class Result:
 
 
 class World:
-    """Everything there is.
+    """All servers and processes of a run.
 
     Attributes:
-        trace: grows different as soon as anything happens differently.
+        trace: a fingerprint that differs as soon as two runs diverge.
     """
 
     def __init__(self, plan: Plan) -> None:
@@ -53,15 +53,15 @@ class World:
         self._steps = self.trace = 0
         self._flush_at_ms = 0.0
         shards = max(1, plan.shards)
-        self.truth = Oracle(
+        self.oracle = Oracle(
             self.counts,
             inversions="inversion" in plan.faults,
             shards=shards,
             ordered=plan.ordering not in BY_HEADS,
         )
-        self._broker = SimBroker(self.truth, streams.of("markers"), self.counts)
+        self._broker = SimBroker(self.oracle, streams.of("markers"), self.counts)
         self._database = (CountingDatabase if plan.ordering == "counter" else SimDatabase)(
-            self.truth
+            self.oracle
         )
         reachable = self._broker.require_reachable
         partitions = PARTITIONS[shards]
@@ -70,9 +70,9 @@ class World:
             Coordinator(len(places(partitions)), streams.of("mixing_projections"), reachable),
         )
         self._scheduler = Scheduler(streams.of("scheduler"), self._advance)
-        self._weather = NetworkModel(plan, streams, self._scheduler, self.counts)
+        self._network = NetworkModel(plan, streams, self._scheduler, self.counts)
         self._writers = Writers(
-            plan, streams, self._scheduler, self._database, self.truth, self.counts
+            plan, streams, self._scheduler, self._database, self.oracle, self.counts
         )
         self._relays = Relays(
             plan,
@@ -80,13 +80,13 @@ class World:
             self._broker,
             self._groups[0],
             self._database,
-            self._weather,
+            self._network,
             self.counts,
         )
         projections = Projections(
-            self._scheduler, self._broker, self._groups[1], self.truth, self._weather, partitions
+            self._scheduler, self._broker, self._groups[1], self.oracle, self._network, partitions
         )
-        self._operator = Operator(self._broker, self.truth, shards, partitions, self.counts)
+        self._operator = Operator(self._broker, self.oracle, shards, partitions, self.counts)
         self._relay_slots = ProcessSlots(plan.relays, self._relays.start, streams.of("starts"))
         self._projection_slots = ProcessSlots(
             plan.projections, projections.start, streams.of("projection_starts")
@@ -95,25 +95,25 @@ class World:
             self._scheduler,
             self._broker,
             self._database,
-            self.truth,
+            self.oracle,
             self._groups,
             self._relays,
             self._relay_slots,
             self._projection_slots,
         )
-        self._mischief = Nemesis(plan, streams, field, self.counts)
+        self._nemesis = Nemesis(plan, streams, field, self.counts)
         self._scheduler.spawn(Process("clock"), self._tick)
 
     def run(self) -> None:
-        """Trouble for as many steps as planned, then quiet; raises BrokenPromiseError."""
+        """Inject faults for the planned steps, then run without; raises InvariantError."""
         while self._steps < self._plan.steps:
-            self._mischief.strike(self._steps)
+            self._nemesis.inject(self._steps)
             self._keep_alive()
             self._step()
-        self._weather.calm = True
+        self._network.calm = True
         self._writers.stopping = True
-        self._mischief.end()
-        if self.truth.restored:
+        self._nemesis.end()
+        if self.oracle.restored:
             self._expect_refusal()
         else:
             self._expect_everything()
@@ -129,7 +129,7 @@ class World:
                 group.advance(ms)
 
     def _tick(self) -> None:
-        """Time passes even when nobody waits for it."""
+        """Advance time even when no fiber is waiting."""
         while True:
             self._scheduler.sleep(250.0)
 
@@ -146,16 +146,16 @@ class World:
         if fiber is None:
             raise InvariantError("nothing runs, and nothing ever will")
         now_ms = self._scheduler.now_ms
-        self.trace = hash((self.trace, now_ms, fiber.turn, len(self.truth.pending)))
-        self._mischief.let_up(now_ms)
+        self.trace = hash((self.trace, now_ms, fiber.turn, len(self.oracle.pending)))
+        self._nemesis.heal(now_ms)
         if now_ms >= self._flush_at_ms:  # the database's own, some time after asynchronous commits
             self._database.flush()
             self._flush_at_ms = now_ms + self._streams.of("flush").expovariate(1 / 2_000)
         self._look_at(fiber)
 
     def _look_at(self, fiber: Fiber) -> None:
-        if self.truth.failure is not None:
-            raise self.truth.failure
+        if self.oracle.failure is not None:
+            raise self.oracle.failure
         if fiber.failure is not None:
             raise fiber.failure
         process = fiber.process
@@ -163,7 +163,7 @@ class World:
             self._look_at_life(process)
 
     def _look_at_life(self, process: SimProcess) -> None:
-        if not self.truth.restored and any(map(self._is_groundless, process.errors)):
+        if not self.oracle.restored and any(map(self._is_groundless, process.errors)):
             raise InvariantError(f"{process.name} stopped for no reason: {process.errors}")
         if process.fiber.done:
             self._scheduler.kill(process)
@@ -174,7 +174,9 @@ class World:
                 raise InvariantError(f"{process.name} does not stop")
 
     def _is_groundless(self, error: BaseException | None) -> bool:
-        """A shard without a cursor cannot test what a deposed leader says of other shards."""
+        """Return whether the error may come from a deposed leader, which a shard without a cursor
+        cannot detect for other shards.
+        """
         misled = "stale_leader" in self._plan.faults and self._plan.shards > 1
         return isinstance(error, OperatorError) and not (misled and error.code == "cursor-lost")
 
@@ -182,16 +184,16 @@ class World:
 
     def _expect_everything(self) -> None:
         limit = self._steps + _QUIET_STEPS
-        truth, applies = self.truth, self._plan.projections > 0
+        oracle, applies = self.oracle, self._plan.projections > 0
         left = (0, 0)
-        while truth.pending or not self._writers.done or (applies and truth.unapplied):
-            before, left = left, (len(truth.pending), len(truth.unapplied))
+        while oracle.pending or not self._writers.done or (applies and oracle.unapplied):
+            before, left = left, (len(oracle.pending), len(oracle.unapplied))
             if left < before:
                 limit = self._steps + _QUIET_STEPS
             if self._steps >= limit:
-                missing = sorted(truth.rows[number].key for number in truth.pending)
+                missing = sorted(oracle.rows[number].key for number in oracle.pending)
                 raise InvariantError(
-                    f"never published: {missing}, never applied: {sorted(truth.unapplied)}"
+                    f"never published: {missing}, never applied: {sorted(oracle.unapplied)}"
                 )
             self._operator.release(self._scheduler.now_ms)
             self._keep_alive(relays=1)
@@ -207,7 +209,7 @@ class World:
         process = self._relays.start()
         while process.alive:
             if self._steps >= limit:
-                raise InvariantError("the relay goes on with a restored database")
+                raise InvariantError("the relay continues on a restored database")
             self._step()
         if not isinstance(process.end, OperatorError):
             raise InvariantError(f"a restored database: {process.end}")

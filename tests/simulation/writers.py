@@ -1,4 +1,4 @@
-"""Applications that write to the journal as clumsily as they do in the field."""
+"""Simulated applications that write to the journal, with the mistakes that real ones make."""
 
 from collections import Counter
 from random import Random
@@ -13,12 +13,12 @@ __all__ = ["STORE_BEGAN_MS", "Writers"]
 
 _TAGS = ((), ("a",), ("a",), ("b",), ("a", "b"), ("a", "c"))
 STORE_BEGAN_MS = 1_700_000_000_000
-"""What the clock of the journal's store shows when a world begins."""
+"""The store's clock at the start of a run."""
 
 _POISONED = 0.02
 """Share of the events."""
 
-_PATIENCE_MS = 200.0
+_LOCK_PAUSE_MS = 200.0
 """Pause of a writer that waits for another one."""
 
 _IMPOSSIBLE = {
@@ -26,7 +26,7 @@ _IMPOSSIBLE = {
     "binlog": {"prepared"},  # the relay stops at such an event
     **{ordering: {"prepared"} for ordering in BY_HEADS},
 }
-"""What writers do not do, by the ordering."""
+"""The faults that writers do not cause, by ordering."""
 
 
 class Writers:
@@ -42,13 +42,13 @@ class Writers:
         streams: RandomStreams,
         scheduler: Scheduler,
         database: SimDatabase,
-        truth: Oracle,
+        oracle: Oracle,
         counts: Counter[str],
     ) -> None:
         self._plan = plan
         self._scheduler = scheduler
         self._database = database
-        self._truth = truth
+        self._oracle = oracle
         self._counts = counts
         self._poison = streams.of("poison")
         self._locked: set[str] = set()
@@ -64,10 +64,10 @@ class Writers:
         """Whether all of them have ended."""
         return all(fiber.done for fiber in self.fibers)
 
-    def has(self, trouble: str) -> bool:
-        """Whether writers cause this trouble."""
+    def has(self, fault: str) -> bool:
+        """Return whether writers cause this fault."""
         possible = self._plan.faults - _IMPOSSIBLE.get(self._plan.ordering, set())
-        return trouble in possible
+        return fault in possible
 
     def lock(self, rng: Random) -> str | None:
         """An entity that no other writer works on; None when there is none."""
@@ -95,7 +95,7 @@ class Writers:
     def insert(self, tx: MemoryTransaction, entity: str, number: int, rng: Random) -> None:
         """Insert an event, caused by what can be seen."""
         while not self._database.gives_id(tx.take_id()):
-            self.sleep(_PATIENCE_MS)
+            self.sleep(_LOCK_PAUSE_MS)
         seen = [number_of(stored.row) for stored in self._database.rows()][-12:]
         causes = rng.sample(seen, min(2, len(seen)))
         tags: tuple[str, ...] = rng.choice(_TAGS)
@@ -103,14 +103,14 @@ class Writers:
         if self.has("poison") and self._poison.random() < _POISONED:
             self._counts["poison"] += 1
             tags, size = (*tags, POISONED), 3_000
-        row = self._truth.write((entity, number), tags, causes)
+        row = self._oracle.write((entity, number), tags, causes)
         payload = str(row.number).encode().ljust(size)
         tx.append(entity, number, payload=payload, tags=tags, timestamp_ms=self._time_ms())
         self._counts["rows_written"] += 1
 
     def _time_ms(self) -> int:
         """The clock of a writer: some are wrong, and all are read before the commit."""
-        skew_ms = self._truth.last_number % 5 * 400 - 800
+        skew_ms = self._oracle.last_number % 5 * 400 - 800
         return STORE_BEGAN_MS + int(self._scheduler.now_ms) + skew_ms
 
     def repeat_one(self, rng: Random) -> None:
@@ -121,11 +121,11 @@ class Writers:
             self._counts["repeated_row"] += 1
 
     def sleep(self, ms: float) -> None:
-        """Others run."""
+        """Let other fibers run."""
         self._scheduler.sleep(ms)
 
     def count(self, what: str) -> None:
-        """One more of it."""
+        """Count an occurrence."""
         self._counts[what] += 1
 
 

@@ -1,4 +1,4 @@
-"""Growing pauses between tries, and between polls of a quiet journal."""
+"""Exponential backoff for retries and for polling an idle journal."""
 
 from dataclasses import dataclass
 
@@ -13,6 +13,6 @@ class Backoff:
     max_ms: float
 
     def delay_ms(self, failures: int) -> float:
-        """Pause before the next try after `failures` (≥ 1) tries without success."""
+        """Return the pause after `failures` (≥ 1) consecutive failures."""
         # The exponent is capped only so that a long quiet time cannot overflow a float.
         return min(self.max_ms, self.first_ms * 2.0 ** min(failures - 1, 60))

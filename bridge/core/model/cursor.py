@@ -1,4 +1,4 @@
-"""The cursor: all that a relay must know to go on exactly where the last transaction ended."""
+"""The cursor: the state that a relay needs to resume exactly after its last transaction."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -21,13 +21,13 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class JournalIdentity:
-    """Tells a journal's database from a copy, an old backup or another server.
+    """Distinguishes a journal's database from a copy, an old backup or another server.
 
     Attributes:
-        system: identifier of the server's data; for PostgreSQL its system identifier.
-        timeline: number of the history that the server writes; 0 where there is no such thing.
-        witness: random token that is in the journal's database since before the cursor that names
-            it was committed; None where nothing may be written there.
+        system: identifies the server's data; PostgreSQL's system identifier.
+        timeline: the server's timeline; 0 for databases without timelines.
+        witness: a random token written to the database before the cursor that names it was
+            committed; None if the relay may not write there.
     """
 
     system: str
@@ -37,7 +37,7 @@ class JournalIdentity:
 
 @dataclass(frozen=True, slots=True)
 class TopicIdentity:
-    """A tag topic as it was at first use: its records depend on both values staying so."""
+    """A tag topic's id and partition count at first use. Neither may change afterwards."""
 
     name: str
     topic_id: str
@@ -46,9 +46,9 @@ class TopicIdentity:
 
 @dataclass(frozen=True, slots=True)
 class Resharding:
-    """A change of all cursors of a journal that is not finished.
+    """An unfinished change to all cursors of a journal.
 
-    Equal numbers: the shards stay, their cursors are being re-anchored in the journal.
+    Equal shard counts mean that the cursors are being re-anchored.
     """
 
     before: int
@@ -56,7 +56,7 @@ class Resharding:
 
     @property
     def reanchors(self) -> bool:
-        """Whether the number of shards stays."""
+        """Whether this is a re-anchoring, which keeps the number of shards."""
         return self.before == self.after
 
 
@@ -68,7 +68,7 @@ class Routing:
         template: topic name in which only ``{tag}`` is left to fill in.
         mapping: (tag, topic), sorted.
         everything: the topic that gets every event, if there is one.
-        columns: where persistence id, sequence number and tags come from, as people read it.
+        columns: a readable description of the columns for persistence id, sequence number and tags.
     """
 
     template: str
@@ -87,10 +87,10 @@ class EventDigest(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LastEvents:
-    """The events that a shard took last, oldest first; see `bridge.core.model.restore_digests`.
+    """Digests of a shard's latest events, oldest first; see `bridge.core.model.restore_digests`.
 
     Attributes:
-        witness: named by the cursor that was committed with the newest of them.
+        witness: the witness of the cursor that was committed with the newest event.
     """
 
     witness: str | None
@@ -99,19 +99,19 @@ class LastEvents:
 
 @dataclass(frozen=True, slots=True)
 class Cursor:
-    """Where one shard of one journal stands. Committed in the transaction of its records.
+    """The progress of one shard of one journal, committed in the same transaction as its records.
 
     Attributes:
-        shard, shards: which one of how many; one that is not below `shards` is no more.
-        owner: the relay process that wrote it; tells a rival from a broker-side time-out.
-        origin: position at which the relay first started; rows before it were never meant.
-        position: everything before it is published, nothing behind it.
+        shard, shards: shard number and count. A shard numbered `shards` or higher was removed.
+        owner: the relay process that wrote the cursor. It distinguishes fencing by another relay
+            from a broker-side transaction time-out.
+        origin: the position at the relay's first start. Earlier rows are never published.
+        position: everything before it is published, and nothing after it.
         topics: the tag topics used so far.
-        rows: rows taken from the journal since the origin.
-        committed_at_ms: the relay's clock when it wrote the cursor; for people only.
-        resharding: all cursors of the journal are being changed, and no relay may run; None: they
-            are not.
-        routing, last_events: None in cursors of schemas before the fifth.
+        rows: rows read from the journal since the origin.
+        committed_at_ms: the relay's wall clock at the commit; for display only.
+        resharding: set while all cursors of the journal are being changed; no relay may run then.
+        routing, last_events: None in cursors older than schema version 5.
     """
 
     app: str
@@ -131,18 +131,18 @@ class Cursor:
 
     @property
     def in_use(self) -> bool:
-        """Whether the shard exists: their number may have become smaller."""
+        """Whether the shard still exists; resharding may have removed it."""
         return self.shard < self.shards
 
     def moved(self, position: Position, rows: int, at_ms: int) -> "Cursor":
-        """The cursor after `rows` more rows, standing at `position`."""
+        """Return the cursor at `position`, with `rows` added to its row count."""
         return replace(self, position=position, rows=self.rows + rows, committed_at_ms=at_ms)
 
 
 def furthest_behind(cursors: Iterable[Cursor]) -> Cursor | None:
-    """Of a journal's shards the one with most to do, knowing the topics of all; None of none.
+    """Return the cursor of the slowest shard, with the topics of all shards; None without cursors.
 
-    What it says to be published is published by every shard.
+    Every shard has published everything before the returned position.
     """
     ordered = sorted(cursors, key=lambda cursor: progress_key(cursor.position))
     if not ordered:

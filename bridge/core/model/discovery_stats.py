@@ -1,7 +1,7 @@
-"""How the events of a store without an order were found.
+"""Statistics on how the events of an unordered store were discovered.
 
-The counts are part of the cursor: committed with the records, they count each event exactly once,
-however often relays die.
+They are part of the cursor and committed with the records, so each event is counted exactly once,
+even across crashes.
 """
 
 from collections import Counter
@@ -15,11 +15,11 @@ from bridge.core.model.lateness import LatenessHistogram
 __all__ = ["DiscoverySample", "DiscoveryStats", "FoundBy"]
 
 _MAX_COUNT = 2**63 - 1
-"""What a cursor can hold. Numbers and times are the writers': they may be anything."""
+"""The largest value that a cursor can store. Writers may use any sequence number or timestamp."""
 
 
 class FoundBy(StrEnum):
-    """The kind of look that an event was published by."""
+    """The kind of scan that found an event. ``DOUBT`` is the recheck of a pending hole."""
 
     INDEX = "index"
     BACKTRACKING = "backtracking"
@@ -29,13 +29,13 @@ class FoundBy(StrEnum):
 
 
 class DiscoverySample(NamedTuple):
-    """What is counted of one event.
+    """The statistics of one event.
 
     Attributes:
-        lateness_ms: how long after its own time it was first seen; None: not measured.
-        ahead_ms: how far its time was ahead of the store's clock; 0 within what is tolerated.
-        given_up: how many numbers were given up right before it.
-        marked_late: its own number had been given up.
+        lateness_ms: time from its timestamp until it was first seen; None if not measured.
+        ahead_ms: how far its timestamp was ahead of the store's clock; 0 within the tolerance.
+        given_up: how many missing sequence numbers expired directly before it.
+        marked_late: its own sequence number had expired.
     """
 
     by: FoundBy
@@ -47,16 +47,16 @@ class DiscoverySample(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DiscoveryStats:
-    """Counts of one shard, or the sum of several.
+    """The statistics of one shard, or the sum of several.
 
     Attributes:
-        found: events by what found them; never changed in place.
-        given_up: numbers that were given up.
-        marked_late: events that appeared under such a number after all.
-        ahead: events whose time was further ahead of the store's clock than is tolerated.
-        ahead_ms: how far, at most.
-        feeds_lost: how often the place in the change feed was lost.
-        sweep_ms: how long the last whole sweep took, its rests included; 0: none has ended.
+        found: event counts by kind of scan; never mutated.
+        given_up: missing sequence numbers that expired.
+        marked_late: events that appeared after their sequence number had expired.
+        ahead: events whose timestamp was too far ahead of the store's clock.
+        ahead_ms: the largest such difference.
+        feeds_lost: how often the change feed could not be resumed.
+        sweep_ms: duration of the last complete sweep, pauses included; 0 before the first.
     """
 
     found: Counter[FoundBy] = field(default_factory=Counter, hash=False)
@@ -70,7 +70,7 @@ class DiscoveryStats:
 
     @classmethod
     def of(cls, finds: Sequence[DiscoverySample]) -> "DiscoveryStats":
-        """The counts of these events, one at least."""
+        """Aggregate one or more samples."""
         by, lateness_ms, ahead_ms, given_up, marked_late = zip(*finds, strict=True)
         return cls(
             Counter(by),
@@ -95,5 +95,5 @@ class DiscoveryStats:
 
     @property
     def by_name(self) -> dict[str, int]:
-        """Events by the name of what found them, every kind of look among them."""
+        """Event counts by the name of the scan, including zero counts."""
         return {by.value: self.found[by] for by in FoundBy}

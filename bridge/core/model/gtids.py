@@ -1,4 +1,4 @@
-"""Global transaction ids (GTIDs): which transactions of a binary log have been taken."""
+"""Global transaction ids (GTIDs) of MySQL and MariaDB, and sets of them."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ __all__ = ["NO_GTIDS", "Gtid", "GtidState", "SourceGtid"]
 
 
 class Gtid(NamedTuple):
-    """MariaDB's id of a transaction: within a domain, numbers rise in the order of the log."""
+    """A MariaDB GTID. Within a domain, numbers increase in binary log order."""
 
     domain: int
     server: int
@@ -19,7 +19,7 @@ class Gtid(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> "Gtid":
-        """Read ``0-1-17``."""
+        """Parse ``0-1-17``."""
         domain, server, number = map(int, text.split("-"))
         return cls(domain, server, number)
 
@@ -28,9 +28,9 @@ class Gtid(NamedTuple):
 
 
 class SourceGtid(NamedTuple):
-    """MySQL's id of a transaction: the `server_uuid` where it was committed, and its number there.
+    """A MySQL GTID: the `server_uuid` of the originating server, and a transaction number.
 
-    Numbers may be left out, and need not rise in the log of a replica.
+    Numbers may have gaps, and need not increase in a replica's binary log.
     """
 
     source: str
@@ -39,11 +39,11 @@ class SourceGtid(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class GtidState:
-    """A set of transactions. A server has ids of one kind, so one attribute stays empty.
+    """A set of transactions. A server uses one kind of GTID, so one attribute is always empty.
 
     Attributes:
-        last: MariaDB: all up to these; at most one of each domain, domains rising.
-        executed: MySQL's GTID set: the numbers of each source that has some, sources rising.
+        last: MariaDB: the last GTID of each domain, sorted by domain.
+        executed: MySQL: the transaction numbers of each source, sorted by source; none is empty.
     """
 
     last: tuple[Gtid, ...] = ()
@@ -51,10 +51,10 @@ class GtidState:
 
     @classmethod
     def parse(cls, text: str) -> "GtidState":
-        """Read ``0-1-17,1-1-4`` or ``uuid:1-17:19,uuid:1-4``, as the servers write it.
+        """Parse ``0-1-17,1-1-4`` or ``uuid:1-17:19,uuid:1-4``, as the servers print them.
 
         Raises:
-            ValueError: it is neither, or has tags (``uuid:tag:1``).
+            ValueError: the string has neither form, or has tags (``uuid:tag:1``).
         """
         parts = text.replace(",", " ").split()
         if ":" in text:
@@ -66,11 +66,11 @@ class GtidState:
 
     @property
     def size(self) -> int:
-        """How many transactions there are, if every domain began with number 1."""
+        """The number of transactions, assuming that every domain starts at 1."""
         return sum(gtid.number for gtid in self.last) + sum(ids.size for _, ids in self.executed)
 
     def having(self, gtid: Gtid | SourceGtid) -> "GtidState":
-        """The state behind a further transaction."""
+        """Return the set with `gtid` added."""
         if isinstance(gtid, SourceGtid):
             executed = dict(self.executed)
             executed[gtid.source] = executed.get(gtid.source, NO_IDS) | IdRanges.of([gtid.number])
@@ -79,14 +79,14 @@ class GtidState:
         return GtidState(tuple(sorted([*others, gtid])))
 
     def covers(self, other: "GtidState") -> bool:
-        """Whether every transaction of another state is in this one."""
+        """Return whether `other` is a subset of this set."""
         numbers, executed = {gtid.domain: gtid.number for gtid in self.last}, dict(self.executed)
         if any(ids - executed.get(source, NO_IDS) for source, ids in other.executed):
             return False
         return all(gtid.number <= numbers.get(gtid.domain, 0) for gtid in other.last)
 
     def earlier(self, transactions: int, floor: "GtidState") -> "GtidState":
-        """The state so many numbers of each domain or source before, but not before `floor`."""
+        """Return the set rewound by `transactions` in each domain or source, at most to `floor`."""
         last = {one.domain: one for one in floor.last}
         for gtid in self.last:
             lowest = last[gtid.domain].number if gtid.domain in last else 0
@@ -115,4 +115,4 @@ def _source_text(source: str, ids: IdRanges) -> str:
 
 
 NO_GTIDS = GtidState()
-"""Before the first transaction."""
+"""The state before the first transaction."""

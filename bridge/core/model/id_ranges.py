@@ -1,4 +1,4 @@
-"""Sets of row ids, held as ranges: ids that are missing mostly lie side by side."""
+"""Sets of row ids, stored as ranges because missing ids are mostly adjacent."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
@@ -12,31 +12,31 @@ IdRange = tuple[int, int]
 
 @dataclass(frozen=True, slots=True)
 class IdRanges:
-    """A set of integers; `ranges` rise, and between two of them at least one id is left out."""
+    """A set of integers. `ranges` are sorted, and neither overlap nor touch."""
 
     ranges: tuple[IdRange, ...] = ()
 
     def __post_init__(self) -> None:
-        """Guard what the algebra relies on."""
+        """Check the invariant that the set operations rely on."""
         before = None
         for first, last in self.ranges:
             if first > last or (before is not None and first <= before + 1):
-                raise ValueError(f"not a set of ids: {first} to {last} behind {before}")
+                raise ValueError(f"not a set of ids: {first} to {last} after {before}")
             before = last
 
     @classmethod
     def between(cls, first: int, last: int) -> "IdRanges":
-        """All ids from `first` to `last`; none when they are the wrong way round."""
+        """Return all ids from `first` to `last`; empty if `first` is greater."""
         return cls(((first, last),)) if first <= last else NO_IDS
 
     @classmethod
     def of(cls, ids: Sequence[int]) -> "IdRanges":
-        """These ids, given in rising order."""
+        """Return the set of `ids`, which must be sorted."""
         if not ids:
             return NO_IDS
         if ids[-1] - ids[0] == len(ids) - 1:  # nearly always, and this runs for every page
             return cls(((ids[0], ids[-1]),))
-        return cls(tuple(_joined((id_, id_) for id_ in ids)))
+        return cls(tuple(_merged((id_, id_) for id_ in ids)))
 
     def __bool__(self) -> bool:
         return bool(self.ranges)
@@ -47,29 +47,29 @@ class IdRanges:
 
     @property
     def size(self) -> int:
-        """How many ids there are."""
+        """The number of ids."""
         return sum([last - first + 1 for first, last in self.ranges])
 
     def __or__(self, other: "IdRanges") -> "IdRanges":
         if not self.ranges or not other.ranges:
             return self if self.ranges else other
-        return IdRanges(tuple(_joined(sorted([*self.ranges, *other.ranges]))))
+        return IdRanges(tuple(_merged(sorted([*self.ranges, *other.ranges]))))
 
     def __sub__(self, other: "IdRanges") -> "IdRanges":
         if not self.ranges or not other.ranges:
             return self
-        return IdRanges(tuple(_left(self.ranges, other.ranges)))
+        return IdRanges(tuple(_difference(self.ranges, other.ranges)))
 
     def __and__(self, other: "IdRanges") -> "IdRanges":
         return self - (self - other)
 
     def up_to(self, id_: int) -> "IdRanges":
-        """Those not greater than `id_`."""
+        """Return the ids not greater than `id_`."""
         kept = [(first, min(last, id_)) for first, last in self.ranges if first <= id_]
         return IdRanges(tuple(kept))
 
     def above(self, id_: int) -> "IdRanges":
-        """Those greater than `id_`."""
+        """Return the ids greater than `id_`."""
         kept = [(max(first, id_ + 1), last) for first, last in self.ranges if last > id_]
         return IdRanges(tuple(kept))
 
@@ -77,8 +77,8 @@ class IdRanges:
 NO_IDS = IdRanges()
 
 
-def _joined(ranges: Iterable[IdRange]) -> Iterator[IdRange]:
-    """Ranges that rise by their first id, those that touch made one."""
+def _merged(ranges: Iterable[IdRange]) -> Iterator[IdRange]:
+    """Merge overlapping and adjacent ranges, which must be sorted by their first id."""
     held: IdRange | None = None
     for first, last in ranges:
         if held is None:
@@ -92,19 +92,19 @@ def _joined(ranges: Iterable[IdRange]) -> Iterator[IdRange]:
         yield held
 
 
-def _left(ranges: Sequence[IdRange], taken: Sequence[IdRange]) -> Iterator[IdRange]:
-    """What remains of `ranges` without `taken`."""
+def _difference(ranges: Sequence[IdRange], removed: Sequence[IdRange]) -> Iterator[IdRange]:
+    """Yield `ranges` minus `removed`."""
     at = 0
     for begin, last in ranges:
         first = begin
-        while at < len(taken) and taken[at][1] < first:
+        while at < len(removed) and removed[at][1] < first:
             at += 1
-        behind = at
-        while behind < len(taken) and taken[behind][0] <= last:
-            if taken[behind][0] > first:
-                yield first, taken[behind][0] - 1
-            first = taken[behind][1] + 1
-            behind += 1
+        overlap = at
+        while overlap < len(removed) and removed[overlap][0] <= last:
+            if removed[overlap][0] > first:
+                yield first, removed[overlap][0] - 1
+            first = removed[overlap][1] + 1
+            overlap += 1
         if first <= last:
             yield first, last
-        at = max(at, behind - 1)
+        at = max(at, overlap - 1)

@@ -1,7 +1,7 @@
-"""Kafka's key hash, so that the partition of an entity is computed here and passed explicitly.
+"""Kafka's key hash, so that the relay computes each partition itself and passes it explicitly.
 
-Left to the client, a key moves without an error when the number of partitions changes. The function
-is the one of Kafka's Java client (``Utils.murmur2``), which other clients share.
+If the client chose, a key would move silently when the partition count changes. The function is
+that of Kafka's Java client (``Utils.murmur2``), which other clients share.
 """
 
 from struct import Struct
@@ -15,7 +15,7 @@ _WORDS = tuple(Struct(f"<{n}I") for n in range(129))  # unpackers for keys up to
 
 
 def murmur2(data: bytes) -> int:
-    """Unsigned 32-bit murmur2 of `data` with Kafka's seed."""
+    """Return the unsigned 32-bit murmur2 hash of `data` with Kafka's seed."""
     length = len(data)
     words = length >> 2
     unpacker = _WORDS[words] if words < len(_WORDS) else Struct(f"<{words}I")
@@ -31,5 +31,5 @@ def murmur2(data: bytes) -> int:
 
 
 def partition_of(key: bytes, partitions: int) -> int:
-    """Partition that Kafka's default partitioner gives a record with `key`."""
+    """Return the partition that Kafka's default partitioner chooses for `key`."""
     return (murmur2(key) & 0x7FFFFFFF) % partitions

@@ -1,4 +1,4 @@
-"""Pages: how much is read at a time."""
+"""Size limits for one read from a journal."""
 
 from dataclasses import dataclass, field
 
@@ -18,7 +18,7 @@ class PageLimits:
 
 
 def cut_page(rows: list[JournalRow], limits: PageLimits) -> tuple[list[JournalRow], bool]:
-    """As many of the rows as make a page, and whether there are more."""
+    """Return the rows that fit into one page, and whether any are left over."""
     room = limits.max_bytes
     for count, row in enumerate(rows):
         room -= len(row.payload or b"")

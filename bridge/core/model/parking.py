@@ -1,9 +1,9 @@
-"""Entities whose events wait in the dead-letter topic, and how they get out again.
+"""Parked entities, whose events wait in the dead-letter topic, and requests to release them.
 
-The first event of an entity that cannot be sent parks the entity: it and all later ones wait, in
-order, until an operator asks for their release. Every step that changes this carries the state
-behind it, as `ParkingChange`: a transaction may be cut after any step, and what it commits is the
-state at exactly that place.
+An event that cannot be sent parks its entity: it and all later events wait, in order, until an
+operator requests their release. Every batch step that changes the parked state carries the new
+state as a `ParkingChange`, because a transaction may be cut after any step and must commit the
+state at exactly that step.
 """
 
 from bisect import bisect_right
@@ -14,23 +14,23 @@ from typing import NamedTuple
 __all__ = ["MAX_RUNS", "ParkedEntity", "ParkingChange", "ReleaseRequest", "Runs", "in_runs"]
 
 Runs = tuple[tuple[int, int], ...]
-"""Numbers of one entity as runs (first, last) in rising order."""
+"""Sequence numbers of one entity as sorted (first, last) ranges."""
 
 MAX_RUNS = 1_000
-"""Gaps that the waiting numbers of one entity may have; each release needs them exactly."""
+"""Most ranges in one entity's waiting sequence numbers. A release needs them exactly."""
 
 
 @dataclass(frozen=True, slots=True)
 class ParkedEntity:
-    """An entity whose events wait.
+    """An entity whose events wait for a release.
 
     Attributes:
-        waiting: numbers of the waiting events, as runs (first, last) in rising order. Events that
-            belong to no topic are among them: runs stay few, and nothing overtakes.
-        order_from: smallest number that may be released without breaking the entity's order; below
-            it something higher was published before.
+        waiting: sequence numbers of the waiting events. Events that go to no topic are included,
+            which keeps the ranges few and the order intact.
+        order_from: the lowest sequence number that can be released in order. A lower one would
+            follow an already published higher one.
         reason: why the first waiting event cannot be sent, or could not be released.
-        parked_at_ms: when the entity was parked, milliseconds since 1970-01-01 UTC.
+        parked_at_ms: when the entity was parked, in Unix ms.
     """
 
     persistence_id: str
@@ -41,25 +41,25 @@ class ParkedEntity:
 
     @property
     def first(self) -> int:
-        """The number that has to be released first."""
+        """The lowest waiting sequence number, which is released first."""
         return self.waiting[0][0]
 
     @property
     def last(self) -> int:
-        """The highest waiting number."""
+        """The highest waiting sequence number."""
         return self.waiting[-1][1]
 
     @property
     def count(self) -> int:
-        """How many events wait."""
+        """The number of waiting events."""
         return sum(last - first + 1 for first, last in self.waiting)
 
     def holds(self, sequence_nr: int) -> bool:
-        """Whether this event waits."""
+        """Return whether this event is waiting."""
         return in_runs(self.waiting, sequence_nr)
 
     def with_number(self, sequence_nr: int) -> "ParkedEntity":
-        """The entity with one more waiting event."""
+        """Return the entity with one more waiting event."""
         if self.holds(sequence_nr):
             return self
         runs: list[tuple[int, int]] = []
@@ -71,26 +71,26 @@ class ParkedEntity:
         return replace(self, waiting=tuple(runs))
 
     def without_first(self) -> "ParkedEntity | None":
-        """The entity without its first waiting event; None when that was the last one."""
+        """Return the entity without its first waiting event; None if that was the only one."""
         (first, last), *others = self.waiting
         runs = others if first == last else [(first + 1, last), *others]
         return replace(self, waiting=tuple(runs)) if runs else None
 
     def because(self, reason: str) -> "ParkedEntity":
-        """The same with another reason."""
+        """Return the entity with another reason."""
         return replace(self, reason=reason)
 
 
 @dataclass(frozen=True, slots=True)
 class ReleaseRequest:
-    """What an operator wants to be done with a parked entity.
+    """An operator's request to release a parked entity.
 
     Attributes:
-        request_id: tells this request from earlier ones about the entity.
-        discard: number of the event that is given up before the rest is released; None: none.
-        by: who asks.
-        note: why, in the operator's words; empty when nothing was said.
-        requested_at_ms: when, milliseconds since 1970-01-01 UTC.
+        request_id: distinguishes the request from earlier ones for the same entity.
+        discard: the sequence number of an event to discard before the rest is released.
+        by: the requesting user.
+        note: the operator's reason; may be empty.
+        requested_at_ms: the time of the request, in Unix ms.
     """
 
     persistence_id: str
@@ -102,14 +102,13 @@ class ReleaseRequest:
 
 
 class ParkingChange(NamedTuple):
-    """What a step changes about parked entities.
+    """The change that one batch step makes to a parked entity.
 
     Attributes:
-        after: the entity behind the step; None: it is no longer parked.
-        released: True when the step is part of a release; its row was taken from the journal, and
-            counted, long before.
-        answered: the request that the step ends.
-        discarded: number of the event that the step gives up by that request.
+        after: the entity after the step; None if it is no longer parked.
+        released: the step is part of a release, so its row was read and counted earlier.
+        answered: the request that the step completes.
+        discarded: the sequence number that the step discards, and the request to do so.
     """
 
     persistence_id: str
@@ -120,7 +119,7 @@ class ParkingChange(NamedTuple):
 
 
 def in_runs(runs: Runs, sequence_nr: int) -> bool:
-    """Whether a number is among them."""
+    """Return whether one of the ranges contains the sequence number."""
     i = bisect_right(runs, sequence_nr, key=_first_of) - 1
     return i >= 0 and sequence_nr <= runs[i][1]
 

@@ -1,9 +1,8 @@
 """Arithmetic on PostgreSQL snapshots: which transactions became visible between two of them.
 
 A snapshot is ``xmin:xmax:xip,…`` as ``pg_current_snapshot()`` prints it: every transaction below
-`xmin` has ended, none from `xmax` on had begun when it was taken, and those in `xip` were open.
-The next window of the relay is what the new snapshot sees and the old one did not; see
-``docs/how-it-works.md``.
+`xmin` has ended, none from `xmax` on had begun, and those in `xip` were open. The relay's next
+*window* holds the transactions that are visible in the new snapshot and not in the old one.
 """
 
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ class PgSnapshot:
     xip: frozenset[int]
 
     def __post_init__(self) -> None:
-        """Guard what the window predicate relies on."""
+        """Check the invariants that `in_window` relies on."""
         if not 0 < self.xmin <= self.xmax:
             raise ValueError(f"not a snapshot: xmin {self.xmin}, xmax {self.xmax}")
         if any(not self.xmin <= xid < self.xmax for xid in self.xip):
@@ -28,7 +27,7 @@ class PgSnapshot:
 
     @classmethod
     def parse(cls, text: str) -> "PgSnapshot":
-        """Read the text form; ValueError says what is wrong with it."""
+        """Parse the text form; raise ValueError if it is invalid."""
         parts = text.split(":")
         if len(parts) != 3:
             raise ValueError(f"not a snapshot: {text!r}")
@@ -39,11 +38,11 @@ class PgSnapshot:
         return f"{self.xmin}:{self.xmax}:{','.join(map(str, sorted(self.xip)))}"
 
     def sees(self, txid: int) -> bool:
-        """True when the end of transaction `txid` is behind this snapshot."""
+        """Return whether transaction `txid` had ended when the snapshot was taken."""
         return txid < self.xmax and txid not in self.xip
 
     def follows(self, older: "PgSnapshot") -> bool:
-        """True when nothing that `older` sees is unseen here, as time only adds."""
+        """Return whether everything visible in `older` is visible in this snapshot."""
         return self.xmin >= older.xmin and self.xmax >= older.xmax and self._opens_nothing(older)
 
     def _opens_nothing(self, older: "PgSnapshot") -> bool:
@@ -51,12 +50,12 @@ class PgSnapshot:
 
 
 GENESIS = PgSnapshot(1, 1, frozenset())
-"""Sees nothing: where a relay starts that wants every row."""
+"""The snapshot in which nothing is visible; a relay that starts here reads every row."""
 
 
 def in_window(txid: int, old: PgSnapshot, new: PgSnapshot) -> bool:
-    """True when `txid` became visible after `old` and not after `new`.
+    """Return whether `txid` is visible in `new` and not in `old`.
 
-    The SQL predicate of the relay is this line; the property tests compare both.
+    The relay's SQL predicate is the same expression; property tests compare the two.
     """
     return (txid >= old.xmax or txid in old.xip) and new.sees(txid)

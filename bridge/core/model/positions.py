@@ -1,4 +1,7 @@
-"""Positions: places in a journal, one type per way of ordering it."""
+"""Positions in a journal, one type for each ordering.
+
+On every type, ``behind(place)`` returns the position just after the row with that sort key.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -25,46 +28,46 @@ __all__ = [
 ]
 
 SortKey = tuple[int | str, ...]
-"""Sort key of a row within its window or its history."""
+"""The sort key of a row within its window or the backfill; `JournalRow.place`."""
 
 _SHOWN_XIDS = 3
-"""Open transactions that a position names when it is printed; there can be thousands."""
+"""Open transactions to list when a position is printed; there can be thousands."""
 
 MAX_RETIRED = 1_000
-"""Ranges of ids given up lately that are looked at again now and then: the newest ones."""
+"""Most ranges of expired ids to keep. The newest are kept, and queried again periodically."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackfillPosition:
-    """Inside the rows from before the installation, which have no commit order.
+    """A position in the backfill: the rows from before the installation, without a commit order.
 
     Attributes:
         by_entity: False: ordered by (event time, persistence id, sequence number). True: entity by
-            entity, chosen when event times go backwards within an entity. Chosen once, kept until
-            the history is done: a page is resumed by the same order that it was cut in.
-        after: place of the last row that was taken; None at the beginning.
+            entity, chosen when event times go backwards within an entity. The choice is kept until
+            the backfill ends, because a page must be resumed in the same order.
+        after: the sort key of the last row read; None at the start.
     """
 
     by_entity: bool
     after: SortKey | None = None
 
     def behind(self, place: SortKey) -> "BackfillPosition":
-        """Position behind the row at `place`."""
+        """Return the position after the row with this sort key."""
         return replace(self, after=place)
 
     def __str__(self) -> str:
         order = "by entity" if self.by_entity else "by time"
-        return f"history {order}, {_behind(self.after) or 'at its beginning'}"
+        return f"history {order}, {_format_after(self.after) or 'at its beginning'}"
 
 
 @dataclass(frozen=True, slots=True)
 class WindowPosition:
-    """Between two snapshots of a journal.
+    """A position between two PostgreSQL snapshots.
 
     Attributes:
-        old: everything that this snapshot sees has been taken.
-        new: the window in progress ends here; None between windows.
-        after: place of the last row taken of the window in progress; None at its beginning.
+        old: everything visible in this snapshot has been read.
+        new: the end of the current window; None between windows.
+        after: the sort key of the last row read in the current window; None at its start.
     """
 
     old: PgSnapshot
@@ -72,47 +75,47 @@ class WindowPosition:
     after: SortKey | None = None
 
     def __post_init__(self) -> None:
-        """A window never runs backwards in time."""
+        """Check that the window does not run backwards."""
         if self.new is None and self.after is not None:
-            raise ValueError("a place inside a window needs the window's end")
+            raise ValueError("a position inside a window needs the window's end")
         if self.new is not None and not self.new.follows(self.old):
             raise ValueError(f"snapshot {self.new} does not follow {self.old}")
 
     def behind(self, place: SortKey) -> "WindowPosition":
-        """Position behind the row at `place` of the window in progress."""
+        """Return the position after the row with this sort key in the current window."""
         return replace(self, after=place)
 
     def __str__(self) -> str:
         if self.new is None:
             return f"snapshot {_short(self.old)}"
         window = f"window {_short(self.old)} to {_short(self.new)}"
-        return f"{window}, {_behind(self.after) or 'at its beginning'}"
+        return f"{window}, {_format_after(self.after) or 'at its beginning'}"
 
 
 @dataclass(frozen=True, slots=True)
 class SequencePosition:
-    """Behind the row with this number in a journal whose insertion order is its commit order."""
+    """The position after a row id, in a journal whose insertion order is its commit order."""
 
     after: int
 
     def behind(self, place: SortKey) -> "SequencePosition":
-        """Position behind the row at `place`, a tuple of its number."""
+        """Return the position after the row whose sort key is ``(id,)``."""
         return SequencePosition(int(place[0]))
 
     def __str__(self) -> str:
-        return f"behind number {self.after}"
+        return f"after id {self.after}"
 
 
 @dataclass(frozen=True, slots=True)
 class GapsPosition:
-    """In a journal whose ids rise with each insert, and become visible in any order.
+    """A position in a journal whose ids increase with each insert but are committed in any order.
 
     Attributes:
-        highest: the highest id that was taken; 0 at the beginning.
-        missing: ids below it that were not there when they were looked for, and may still come.
-        retired: ids below it, given up lately: no transaction is left that could commit them.
-        page_end: end of the page in progress; never stored, for a page need not be resumed as it
-            was cut: what became visible meanwhile may come before the rest of it.
+        highest: the highest id read; 0 at the start.
+        missing: lower ids that were absent when queried, and may still be committed.
+        retired: lower ids that expired recently: no open transaction can commit them.
+        page_end: the end of the current page. It is never stored, because a resumed page may
+            differ: rows committed meanwhile may sort before the rest of it.
     """
 
     highest: int
@@ -121,7 +124,7 @@ class GapsPosition:
     page_end: "GapsPosition | None" = None
 
     def behind(self, place: SortKey) -> "GapsPosition":
-        """Position behind the row at `place`, which begins with its id."""
+        """Return the position after the row whose sort key starts with its id."""
         id_, end = int(place[0]), self.page_end
         if end is None:
             return self.having_taken([id_])
@@ -132,7 +135,7 @@ class GapsPosition:
         )
 
     def having_taken(self, ids: Sequence[int]) -> "GapsPosition":
-        """Position behind rows that were all there was up to the last of them, in rising order."""
+        """Return the position after the sorted `ids`, which were all visible ids up to the last."""
         if not ids:
             return self
         taken, highest = IdRanges.of(ids), max(self.highest, ids[-1])
@@ -140,86 +143,84 @@ class GapsPosition:
         return GapsPosition(highest, below - taken, self.retired - taken)
 
     def without(self, gone: IdRanges) -> "GapsPosition":
-        """The same place, with ids given up that can no longer appear."""
+        """Return the position with the ids in `gone` moved from missing to expired."""
         if not gone:
             return self
         newest = (self.retired | gone).ranges[-MAX_RETIRED:]
         return GapsPosition(self.highest, self.missing - gone, IdRanges(newest))
 
     def took(self, id_: int) -> bool:
-        """Whether the row with this id was taken, if it was there."""
+        """Return whether the row with this id has been read, if it exists."""
         return id_ <= self.highest and id_ not in self.missing and id_ not in self.retired
 
     def joined(self, other: "GapsPosition") -> "GapsPosition":
-        """The place behind all that was taken by either of two readers."""
+        """Return the position after the rows that either of two readers has read (union)."""
         highest = max(self.highest, other.highest)
         left, right = self.left_out(highest), other.left_out(highest)
         retired = (self.retired | other.retired) & left & right
         return GapsPosition(highest, (left & right) - retired, retired)
 
     def shared(self, other: "GapsPosition") -> "GapsPosition":
-        """The place behind all that was taken by both of two readers."""
+        """Return the position after the rows that both of two readers have read (intersection)."""
         highest = min(self.highest, other.highest)
         retired = (self.retired & other.retired).up_to(highest)
         left_out = self.left_out(self.highest) | other.left_out(other.highest)
         return GapsPosition(highest, left_out.up_to(highest) - retired, retired)
 
     def left_out(self, up_to: int) -> IdRanges:
-        """All ids up to one that is not below the highest that were not taken."""
+        """Return all unread ids up to `up_to`, which must not be below `highest`."""
         return self.missing | self.retired | IdRanges.between(self.highest + 1, up_to)
 
     def __str__(self) -> str:
         if not self.missing:
-            return f"behind id {self.highest}"
+            return f"after id {self.highest}"
         first = self.missing.ranges[0][0]
-        return f"behind id {self.highest}, {self.missing.size} ids from {first} on missing"
+        return f"after id {self.highest}, {self.missing.size} ids from {first} on missing"
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class WalPosition:
-    """In a journal that is read from its server's write-ahead log, which has the order of commits.
-
-    What is further behind is less.
+    """A position in PostgreSQL's write-ahead log. Earlier positions compare less.
 
     Attributes:
-        lsn: all that was committed before this place of the log has been taken.
-        rows: so many rows of the transaction that was committed at this very place, too.
+        lsn: everything committed before this LSN has been read.
+        rows: the number of rows read of the transaction that committed at this LSN.
     """
 
     lsn: int
     rows: int = 0
 
     def behind(self, place: SortKey) -> "WalPosition":
-        """Position behind the row at `place`: where it was committed, and its number there."""
+        """Return the position after the row whose sort key is (commit LSN, row number)."""
         return WalPosition(int(place[0]), int(place[1]))
 
     def took(self, place: SortKey) -> bool:
-        """Whether the row at `place` was taken."""
+        """Return whether the row with this sort key has been read."""
         return self.behind(place) <= self
 
     def __str__(self) -> str:
-        into = f", behind {self.rows} rows of the transaction there" if self.rows else ""
+        into = f", after {self.rows} rows of the transaction there" if self.rows else ""
         return f"WAL {self.lsn >> 32:X}/{self.lsn & 0xFFFFFFFF:X}{into}"
 
 
 @dataclass(frozen=True, slots=True)
 class BinlogPosition:
-    """In a journal that is read from its server's binary log, which has the order of commits.
+    """A position in the binary log of MySQL or MariaDB.
 
     Attributes:
-        taken: all that these transactions committed has been taken.
-        rows: so many rows of the next transaction in the log, too.
+        taken: the transactions that have been read completely.
+        rows: the number of rows read of the next transaction.
     """
 
     taken: GtidState
     rows: int = 0
 
     def behind(self, place: SortKey) -> "BinlogPosition":
-        """Position behind the row at `place`: the transactions before its own, its number there."""
+        """Return the position after the row whose sort key is (preceding GTIDs, row number)."""
         return BinlogPosition(GtidState.parse(str(place[0])), int(place[1]))
 
     def took(self, place: SortKey) -> bool:
-        """Whether the row at `place` was taken."""
+        """Return whether the row with this sort key has been read."""
         return progress_key(self.behind(place)) <= progress_key(self)
 
     def __str__(self) -> str:
@@ -229,19 +230,18 @@ class BinlogPosition:
 
 @dataclass(frozen=True, slots=True)
 class WatermarkPosition:
-    """In a store without an order of its own: how far it was looked through.
+    """The scan progress in an unordered store.
 
-    What is published is not said here but by the heads of the entities: looking again costs time
-    and doubles nothing.
+    The published heads, not this position, record which events are published. Scanning again costs
+    time but duplicates nothing.
 
     Attributes:
-        after: the last place of the index by time that was looked at, (ms, persistence id,
-            number); None: nothing, or there is no such index.
-        swept: how far the sweep over all entities has come, in the store's own words; empty
-            between two sweeps.
-        feed: the place in the store's change feed (a resume token); empty while none is followed.
-        tally: how the events up to here were found.
-        finds: what is to be counted for each row of the page in progress; never stored.
+        after: the last key scanned in the time index, (ms, persistence id, sequence number); None
+            at the start, or without such an index.
+        swept: the store's paging token for the sweep over all entities; empty between sweeps.
+        feed: the resume token of the change feed; empty while no feed is followed.
+        tally: discovery statistics up to this position.
+        finds: a sample for each row of the current page; never stored.
     """
 
     after: SortKey | None = None
@@ -252,21 +252,21 @@ class WatermarkPosition:
 
     @property
     def ordering(self) -> str:
-        """The name of the ordering by which events are published from here on."""
+        """The name of the ordering that applies from this position on."""
         return "change_stream" if self.feed else "watermark"
 
     def behind(self, place: SortKey) -> "WatermarkPosition":
-        """The same place, with the rows of the page counted up to the one at `place`."""
+        """Return the position with the page's samples counted up to the row with this sort key."""
         return self.counting(DiscoveryStats.of(self.finds[: int(place[0])])) if self.finds else self
 
     def counting(self, more: DiscoveryStats) -> "WatermarkPosition":
-        """The same place, with further counts."""
+        """Return the position with `more` added to its statistics."""
         return replace(self, tally=self.tally + more, finds=())
 
     def __str__(self) -> str:
-        indexed = f"index {_behind(self.after) or 'at its beginning'}"
-        place = f"change stream behind {self.feed}" if self.feed else indexed
-        return f"{place}, sweeping behind {self.swept!r}" if self.swept else place
+        indexed = f"index {_format_after(self.after) or 'at its beginning'}"
+        place = f"change stream after {self.feed}" if self.feed else indexed
+        return f"{place}, sweeping after {self.swept!r}" if self.swept else place
 
 
 Position = (
@@ -281,14 +281,14 @@ Position = (
 
 
 def all_gaps(positions: list[Position]) -> TypeGuard[list[GapsPosition]]:
-    """Whether all are places in a journal that is read by its ids: no order holds between them."""
+    """Return whether all are `GapsPosition`s, which have no total order."""
     return all(isinstance(position, GapsPosition) for position in positions)
 
 
 def progress_key(position: Position) -> tuple[int, ...]:
-    """Sort key of positions in one journal: what is further behind comes first.
+    """Return a sort key for positions of one journal, earliest first.
 
-    Of two places inside the same history or window it tells nothing.
+    It does not distinguish two positions inside the backfill or inside the same window.
     """
     match position:
         case BackfillPosition():
@@ -307,12 +307,12 @@ def progress_key(position: Position) -> tuple[int, ...]:
             return (0,) if after is None else (1, int(after[0]))
 
 
-def _behind(place: SortKey | None) -> str:
+def _format_after(place: SortKey | None) -> str:
     return "" if place is None else f"behind ({', '.join(map(repr, place))})"
 
 
 def _short(snapshot: PgSnapshot) -> str:
-    """The snapshot's text, its open transactions abbreviated."""
+    """Format a snapshot with an abbreviated list of open transactions."""
     shown = sorted(snapshot.xip)[:_SHOWN_XIDS]
     more = len(snapshot.xip) - len(shown)
     open_ids = ",".join(map(str, shown)) + (f",… {more} more" if more else "")

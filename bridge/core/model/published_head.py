@@ -1,7 +1,7 @@
-"""What is published of one entity: the state that makes a store without an order exact.
+"""The published head of an entity, which gives exactly-once publishing from an unordered store.
 
-An event whose number is taken is a repetition, however late it shows up again; the next one is the
-one behind the head. Nothing else has to be known about time.
+An event whose sequence number is already published is a duplicate, however late it appears. The
+next event is the one after the head. Neither decision depends on time.
 """
 
 from typing import NamedTuple
@@ -12,57 +12,59 @@ from bridge.core.model.positions import SortKey
 __all__ = ["MAX_HOLES", "NOTHING_PUBLISHED", "PublishedHead"]
 
 MAX_HOLES = 200
-"""Ranges of numbers passed per entity; one with more waits, for what comes late would be lost."""
+"""Most ranges of expired sequence numbers per entity. At the limit the entity waits, because a late
+event in a forgotten hole would be lost.
+"""
 
 
 class PublishedHead(NamedTuple):
-    """Numbers of an entity that are taken: all up to `last` but the holes.
+    """The published sequence numbers of an entity: all up to `last`, except the holes.
 
     Attributes:
-        last: the highest number that was published (or parked); 0: none.
-        holes: numbers below it that were given up before they were seen. One that shows up after
-            all is published late.
+        last: the highest published (or parked) sequence number; 0 if there is none.
+        holes: lower sequence numbers that expired unseen. An event that appears in a hole is
+            published as late.
     """
 
     last: int = 0
     holes: IdRanges = NO_IDS
 
     def took(self, number: int) -> bool:
-        """Whether the event with this number is published."""
+        """Return whether the event with this sequence number is published."""
         return number <= self.last and number not in self.holes
 
     def taking(self, number: int) -> "PublishedHead":
-        """The head once the next event, or one from a hole, is published.
+        """Return the head after publishing the next event, or an event in a hole.
 
         Raises:
-            ValueError: the number is taken, or there are others before it.
+            ValueError: the event is already published, or is not the next.
         """
         if number == self.last + 1:
             return PublishedHead(number, self.holes)
         if number in self.holes:
             return PublishedHead(self.last, self.holes - IdRanges.between(number, number))
-        raise ValueError(f"event {number} is not the next one behind {self}")
+        raise ValueError(f"event {number} does not directly follow {self}")
 
     def passing(self, number: int) -> "PublishedHead":
-        """The head once all numbers up to this one are given up."""
+        """Return the head after all sequence numbers up to `number` have expired."""
         return PublishedHead(number, self.holes | IdRanges.between(self.last + 1, number))
 
     def deleted_to(self, number: int) -> "PublishedHead":
-        """The head without holes up to this number: their events are gone, and cannot show up."""
+        """Return the head without holes up to `number`, whose events were deleted."""
         return PublishedHead(self.last, self.holes.above(number))
 
     @property
     def bounds(self) -> list[int]:
-        """The first and the last number of each hole."""
+        """The first and last sequence number of each hole, flattened."""
         return [number for hole in self.holes.ranges for number in hole]
 
     def place(self, count: int) -> SortKey:
-        """The place of the row that leads to this head, and is the `count`th of its page."""
+        """Encode the head as the sort key of the `count`th row of a page, which produced it."""
         return (count, self.last, *self.bounds)
 
     @classmethod
     def at(cls, place: SortKey) -> "PublishedHead":
-        """The head that a place stands for."""
+        """Decode the head from a sort key built by `place`."""
         _, last, *bounds = map(int, place)
         return cls(last, IdRanges(tuple(zip(bounds[::2], bounds[1::2], strict=True))))
 

@@ -18,7 +18,7 @@ from bridge.errors import shortened
 __all__ = ["KEPT_EVENTS", "is_witnessed", "last_events_after", "sign_of_restore"]
 
 KEPT_EVENTS = 16
-"""Enough that an application seldom deletes all of them, few enough for every cursor."""
+"""Enough that an application rarely deletes all of them, few enough for every cursor."""
 
 
 def last_events_after(cursor: Cursor, steps: Sequence[BatchStep[Any]]) -> LastEvents | None:
@@ -35,7 +35,7 @@ def last_events_after(cursor: Cursor, steps: Sequence[BatchStep[Any]]) -> LastEv
 
 
 def is_witnessed(cursor: Cursor) -> bool:
-    """Whether the cursor's witness was written after all its events were read."""
+    """Return whether the cursor's witness was written after all its events were read."""
     return cursor.last_events is None or cursor.last_events.witness != cursor.identity.witness
 
 
@@ -44,10 +44,10 @@ def sign_of_restore(
     last_key: Callable[[], RowKey | None],
     read: Callable[[str, int], JournalRow | None],
 ) -> str | None:
-    """Say why the journal does not continue the cursor's history; None if nothing shows that.
+    """Return evidence that the journal was restored to before the cursor; None without any.
 
-    A restore takes back the newest events, so the newest one that the journal still has decides.
-    If the application may have deleted the newest ones, an event in their place decides.
+    A restore removes the newest events, so the newest event that the journal still has decides. If
+    the application may have deleted the newest events, a different event at their position decides.
 
     Args:
         last_key: finds the shard's last event before the cursor, as the journal has it now.
@@ -65,7 +65,9 @@ def sign_of_restore(
         elif _digest(row) == event.digest:
             break
         else:
-            return f"event {_shown(*event[:2])} was published with other content than it has now"
+            return (
+                f"event {_shown(*event[:2])} was published with different content than it has now"
+            )
     if missing is None or len(events) < KEPT_EVENTS:
         return None
     newest = last_key()

@@ -1,4 +1,4 @@
-"""What a journal delivers: events, and pages of them."""
+"""Rows and pages as journal readers return them."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -17,20 +17,20 @@ class RowKey(NamedTuple):
 
 
 class JournalRow(NamedTuple):
-    """One committed event as a journal adapter delivers it.
+    """One committed event as a journal reader returns it.
 
-    A named tuple because millions of these are made: it is the cheapest immutable record.
+    It is a named tuple, the cheapest immutable record, because millions are created.
 
     Attributes:
         persistence_id: the entity; becomes the record key as UTF-8 bytes.
-        sequence_nr: number of the event within the entity.
+        sequence_nr: the event's sequence number within the entity.
         payload: bytes as stored (text columns as UTF-8); None only if the journal stores NULL.
         tags: tags in stored order, without duplicates or empty strings.
-        timestamp_ms: the event's own time, milliseconds since 1970-01-01 UTC; any 64-bit integer.
-        event_type: type or manifest if the layout knows one.
-        content_type: media type of the payload if the layout knows one.
+        timestamp_ms: the event time in Unix ms; any 64-bit integer.
+        event_type: type or manifest, if the layout has one.
+        content_type: media type of the payload, if the layout has one.
         metadata: further string pairs stored with the event (``traceparent``, …), sorted by key.
-        place: sort key of the row within its window; what a position points behind.
+        place: the row's sort key within its window.
     """
 
     persistence_id: str
@@ -69,7 +69,7 @@ class UnreadableRow(JournalRow):
 
 
 def with_sort_key(row: JournalRow, place: SortKey) -> JournalRow:
-    """Return the row with another place; unlike `_replace`, it keeps an unreadable row's reason."""
+    """Return the row with another sort key; unlike `_replace`, keep an unreadable row's reason."""
     moved = JournalRow(*row[:-1], place)
     if not isinstance(row, UnreadableRow):
         return moved
@@ -80,21 +80,21 @@ def with_sort_key(row: JournalRow, place: SortKey) -> JournalRow:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """Rows in publishing order, and where they are in the journal.
+    """Rows in publishing order, and their position in the journal.
 
     Attributes:
         rows: the rows, possibly none.
-        window: position that the rows' places refine: behind row `i` the relay stands at
+        window: the base for the rows' sort keys: the position after row `i` is
             ``window.behind(rows[i].place)``.
-        end: position behind all rows; further than the last row's when its window is used up.
-        drained: True when the page ends a window taken since the journal was attached, so that
-            everything committed before the attachment lies at or before `end`.
-        late: those of the rows that appeared after their place had been given up.
-        stalled: why nothing is read beyond some row, None if nothing is in the way.
-        rests: nothing is to be read for the moment, though not everything was looked at.
-        checkpoint: there are no rows, and `end` is to be committed all the same.
-        pending: events were found that wait for missing ones, until these come or time out.
-        blocked: why events that were found will not come without an operator; None if all will.
+        end: the position after all rows; beyond the last row if its window is exhausted.
+        drained: the page ends a window opened since the journal was attached, so everything
+            committed before the attachment lies at or before `end`.
+        late: the rows that appeared after their id or sequence number had expired.
+        stalled: why reading cannot continue; None if it can.
+        rests: the reader is pausing, although it has not scanned everything.
+        checkpoint: commit `end` although there are no rows.
+        pending: some events wait for missing predecessors to appear or time out.
+        blocked: why some events cannot be published without an operator; None if all can.
     """
 
     rows: Sequence[JournalRow]

@@ -1,6 +1,6 @@
-"""What a projection remembers: how far it is in each partition, and the last number of each entity.
+"""A projection's state: its offset in each partition and each entity's last sequence number.
 
-Both live in the read model's database and change together with the read model.
+Both are stored in the read model's database, in the same transaction as the read model.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,10 +19,10 @@ __all__ = [
 ]
 
 DEDUPE_WINDOW_OFFSETS = 1_000_000
-"""Offsets of a partition behind which an entity that was not seen since is forgotten."""
+"""An entity is evicted after this many offsets of its partition without an event of its own."""
 
 _SWEEP_OFFSETS = 10_000
-"""Forgetting is done once for so many offsets."""
+"""Eviction runs once per this many offsets."""
 
 
 class PartitionKey(NamedTuple):
@@ -34,7 +34,7 @@ class PartitionKey(NamedTuple):
 
 
 class EntityKey(NamedTuple):
-    """An entity of one source; the id as its UTF-8 bytes, which any database can hold."""
+    """An entity of one source. The id is UTF-8 bytes, which any database can store."""
 
     source: str
     entity: bytes
@@ -44,8 +44,7 @@ class IncomingEvent(NamedTuple):
     """An event that is about to be applied.
 
     Attributes:
-        late: marked as breaking the order of its entity.
-        offset: of its record.
+        late: the record is marked as out of order for its entity.
     """
 
     key: EntityKey
@@ -56,13 +55,13 @@ class IncomingEvent(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StoredOffset:
-    """How far a projection is in a partition.
+    """A projection's committed offset in a partition.
 
     Attributes:
-        epoch: grows with each change of the owner; what an earlier owner commits is refused.
-        next_offset: everything below it is applied.
-        topic_id: the topic that the offset belongs to; another one of that name has another id.
-        leader_epoch: of the partition's leader that served what was applied; None: not known.
+        epoch: increases with each change of owner; commits with an older epoch are rejected.
+        next_offset: all lower offsets are applied.
+        topic_id: the id of the topic, which changes if the topic is recreated.
+        leader_epoch: the leader epoch under which the applied records were fetched, if known.
     """
 
     epoch: int
@@ -73,7 +72,7 @@ class StoredOffset:
 
 @dataclass(frozen=True, slots=True)
 class PartitionOwnership:
-    """A worker's right to move a partition's offset, as long as nobody claims it anew."""
+    """A worker's permission to advance a partition's offset, until another worker claims it."""
 
     key: PartitionKey
     epoch: int
@@ -83,11 +82,11 @@ class PartitionOwnership:
 
 
 class AppliedEvents:
-    """Numbers of entities that were applied; tells a repeated event from a new one.
+    """Duplicate detection by the sequence numbers that were applied.
 
     Args:
-        heads: last number of each entity, late events left aside.
-        late: late events that were applied.
+        heads: the last sequence number of each entity, not counting late events.
+        late: the late events that were applied.
     """
 
     def __init__(self, heads: Mapping[EntityKey, int], late: Iterable[tuple[EntityKey, int]]):
@@ -95,10 +94,10 @@ class AppliedEvents:
         self._late = set(late)
 
     def is_new(self, event: IncomingEvent) -> bool:
-        """Judge an event and remember it.
+        """Return whether the event is new, and remember it.
 
-        A number at or below the entity's last one is a repetition, unless its record is marked
-        late: then only the same late event, applied before, makes it one.
+        A sequence number at or below the entity's last one is a duplicate. A record marked late is
+        a duplicate only if the same late event was applied before.
         """
         head = self._heads.get(event.key, 0)
         if event.late:
@@ -112,7 +111,7 @@ class AppliedEvents:
 
 
 def eviction_offset(from_offset: int, to_offset: int) -> int | None:
-    """Below which offset entities last seen are forgotten by this step; None: by none of them."""
+    """Return the offset below which to evict entities on this advance; None if none is due."""
     due = from_offset // _SWEEP_OFFSETS != to_offset // _SWEEP_OFFSETS
     limit = to_offset - DEDUPE_WINDOW_OFFSETS
     return limit if due and limit > 0 else None

@@ -1,4 +1,4 @@
-"""How often an event is tried before a projection stops."""
+"""Retries of a failing event before a projection stops."""
 
 from dataclasses import dataclass
 
@@ -9,11 +9,11 @@ __all__ = ["RetryPolicy"]
 
 @dataclass(slots=True)
 class RetryPolicy:
-    """Counts the failures at one place; a failure at another place starts anew.
+    """Counts consecutive failures at one offset. A failure at another offset resets the count.
 
     Attributes:
-        limit: tries of one event at most.
-        pause: between them.
+        limit: the most attempts for one event.
+        pause: the backoff between attempts.
     """
 
     limit: int
@@ -22,7 +22,7 @@ class RetryPolicy:
     _failures: int = 0
 
     def failed(self, topic: str, partition: int, offset: int) -> float | None:
-        """Pause in ms before the next try; None when the limit is reached."""
+        """Count a failure and return the pause in ms; None when the limit is reached."""
         place = (topic, partition, offset)
         self._failures = self._failures + 1 if place == self._place else 1
         self._place = place

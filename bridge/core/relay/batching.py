@@ -1,7 +1,7 @@
-"""Cutting a stream of encoded rows into transactions: by records, bytes and touched partitions.
+"""Splits encoded rows into transactions, limited by records, bytes and partitions.
 
-Time is the fourth limit, kept by whoever produces: a transaction is committed early, never late.
-What the brokers do not take in time, throttled or slow, is tried again in smaller transactions.
+The publisher enforces a fourth limit, time, by committing early. If throttled or slow brokers do
+not accept a transaction in time, its rows are retried in smaller ones.
 """
 
 from collections import deque
@@ -18,19 +18,20 @@ __all__ = ["Batch", "BatchLimits", "BatchStep", "Batcher", "EncodedRow", "rows_t
 R = TypeVar("R")
 
 _GROWTH = 32
-"""Transactions that it takes to come back to the full size: quick for brokers that are well, rare
-enough for slow ones, to which every attempt that is too large costs a transaction time-out."""
+"""Transactions needed to grow back to the full size. This is quick on healthy brokers, and rare
+enough on slow ones, where every oversized attempt costs a transaction time-out.
+"""
 
 
 class EncodedRow(NamedTuple, Generic[R]):
-    """A row with the records that it becomes.
+    """A row and its Kafka records.
 
     Attributes:
         records: opaque to the core; empty for a row that goes to no topic.
         size: bytes of all records.
         partitions: (topic, partition) of each record.
-        problem: why the row cannot be sent, None for nearly all.
-        source: the row as the journal gave it, for the records that it becomes when it is parked.
+        problem: why the row cannot be sent; usually None.
+        source: the original row, needed to build a dead letter.
     """
 
     persistence_id: str
@@ -52,13 +53,13 @@ class BatchLimits:
     max_partitions: int
 
     def halved(self) -> "BatchLimits":
-        """Half as much data; one row always fits."""
+        """Return limits for half as much data; one row always fits."""
         return replace(
             self, max_records=max(1, self.max_records // 2), max_bytes=max(1, self.max_bytes // 2)
         )
 
     def grown(self, full: "BatchLimits") -> "BatchLimits":
-        """A step back to the full size."""
+        """Return limits one step closer to `full`."""
         records = self.max_records + full.max_records // _GROWTH + 1
         size = self.max_bytes + full.max_bytes // _GROWTH + 1
         return replace(
@@ -69,13 +70,13 @@ class BatchLimits:
 
 
 class BatchStep(NamedTuple, Generic[R]):
-    """One row and where the relay stands behind it.
+    """One row and the position after it.
 
     Attributes:
-        row: None only in a batch that moves the cursor without rows.
-        window: position that the row's place refines.
-        end: position behind the row when it closes its page, else None.
-        parking: what the step changes about parked entities, None for nearly all.
+        row: None if the step only advances the cursor.
+        window: the base position for the row's sort key.
+        end: the position after the row if it is the last of its page, else None.
+        parking: the step's change to a parked entity; usually None.
     """
 
     row: EncodedRow[R] | None
@@ -85,7 +86,7 @@ class BatchStep(NamedTuple, Generic[R]):
 
     @property
     def position(self) -> Position:
-        """Position behind the step; made on demand, for few steps ever become a cursor."""
+        """The position after the step; computed on demand, as few steps become a cursor."""
         if self.end is not None:
             return self.end
         return self.window if self.row is None else self.window.behind(self.row.place)
@@ -93,17 +94,16 @@ class BatchStep(NamedTuple, Generic[R]):
 
 @dataclass(frozen=True, slots=True)
 class Batch(Generic[R]):
-    """What goes into one transaction: steps in order."""
+    """The steps of one transaction, in order."""
 
     steps: tuple[BatchStep[R], ...]
 
 
 class Batcher(Generic[R]):
-    """Queue of steps waiting for a transaction.
+    """The queue of steps waiting for a transaction.
 
     Attributes:
-        limits: of the next transaction: below the full ones after a failure, until they have grown
-            back.
+        limits: for the next transaction. They are halved after a failure, and then grow back.
     """
 
     def __init__(self, limits: BatchLimits) -> None:
@@ -118,37 +118,37 @@ class Batcher(Generic[R]):
 
     @property
     def full(self) -> bool:
-        """True when two whole transactions wait: one to go out next, one to read behind it."""
+        """Whether two full transactions are queued: the next one, and one read ahead."""
         limits = self.limits
         return self._records >= 2 * limits.max_records or self._bytes >= 2 * limits.max_bytes
 
     def add(self, steps: Iterable[BatchStep[R]]) -> None:
-        """Queue steps behind those that wait."""
+        """Append steps to the queue."""
         steps = list(steps)
         self._steps.extend(steps)
         self._count(steps, 1)
 
     def put_back(self, steps: Iterable[BatchStep[R]]) -> None:
-        """Queue steps, in their order, before those that wait: a transaction was cut short."""
+        """Requeue steps at the front, in order, after a transaction was cut short."""
         steps = list(steps)
         self._steps.extendleft(reversed(steps))
         self._count(steps, 1)
 
     def committed(self) -> None:
-        """The transaction that was taken last is committed."""
+        """Record that the last batch taken is committed."""
         self._taken = False
         if self.limits != self._full:
             self.limits = self.limits.grown(self._full)
 
     def clear(self) -> None:
-        """Drop all steps; a transaction that was taken and is not committed has failed."""
+        """Drop all steps. A batch that was taken but not committed counts as failed."""
         if self._taken:
             self.limits = self.limits.halved()
         self._taken = False
         self._empty()
 
     def take(self) -> Batch[R] | None:
-        """The next transaction, None when nothing waits."""
+        """Return the next batch; None if the queue is empty."""
         taken = list(self._steps) if self._fits_whole() else self._cut()
         if not taken:
             return None
@@ -166,7 +166,7 @@ class Batcher(Generic[R]):
         self._records = self._bytes = 0
 
     def _fits_whole(self) -> bool:
-        """The common case, decided without a look at each limit for each row."""
+        """Return whether the whole queue fits: the common case, without per-row limit checks."""
         limits = self.limits
         if self._records > limits.max_records or self._bytes > limits.max_bytes:
             return False
@@ -175,7 +175,7 @@ class Batcher(Generic[R]):
         return len(touched) <= limits.max_partitions
 
     def _cut(self) -> list[BatchStep[R]]:
-        """The longest beginning of the queue that keeps all limits."""
+        """Return the longest prefix of the queue within all limits."""
         limits = self.limits
         taken: list[BatchStep[R]] = []
         records = size = 0
@@ -186,7 +186,7 @@ class Batcher(Generic[R]):
                 records += _weight(row)
                 size += row.size
                 new = [pair for pair in row.partitions if pair not in touched]
-                # The first row always fits: alone it is as small as it gets.
+                # The first row always fits, because it cannot be split.
                 if taken and (
                     records > limits.max_records
                     or size > limits.max_bytes
@@ -204,11 +204,11 @@ class Batcher(Generic[R]):
 
 
 def rows_taken(steps: Iterable[BatchStep[R]]) -> int:
-    """Rows of these steps that were taken from the journal; a released one was counted before."""
+    """Count the rows newly read from the journal; released rows were counted when parked."""
     rows = [step.parking for step in steps if step.row is not None]
     return len(rows) - sum([change.released for change in rows if change is not None])
 
 
 def _weight(row: EncodedRow[R]) -> int:
-    """Records that a row counts for; one without any still costs a place in the cursor's walk."""
+    """Return the row's record count, at least 1: a row without records still takes a step."""
     return len(row.records) or 1

@@ -1,8 +1,8 @@
-"""What was published lately of each entity: tells duplicates and inversions from new events.
+"""The dedupe window: recent sequence numbers, to detect duplicate and out-of-order events.
 
-A row that fires its insert trigger twice must not be published twice; a writer that commits number
-n+1 of an entity before n must not have n dropped by a duplicate filter downstream. Both show as a
-number at or below the entity's last one; which of the two it is, only the numbers seen can tell.
+A row that fires its insert trigger twice must not be published twice. If a writer commits an
+entity's event n+1 before n, a downstream duplicate filter must not drop n. Both cases show as a
+sequence number at or below the entity's last one; only the numbers seen so far distinguish them.
 """
 
 from enum import Enum
@@ -10,29 +10,29 @@ from enum import Enum
 __all__ = ["DedupeResult", "DedupeWindow"]
 
 MAX_HOLES = 64
-"""Missing numbers remembered per entity; beyond it, older knowledge of the entity is given up.
+"""Missing sequence numbers remembered per entity; beyond this, its older numbers are forgotten.
 
-As many are remembered of those that came when later ones were known already.
+The same limit applies to `_Run.below`.
 """
 
 
 class DedupeResult(Enum):
-    """What a row's number says, given what is remembered of its entity.
+    """The classification of a row's sequence number.
 
-    An entity that was forgotten starts anew: an old number of it is then taken for a new one.
+    For an entity that was evicted from the window, an old sequence number counts as new.
     """
 
-    NEXT = "above everything known of the entity"
+    NEXT = "above the entity's last sequence number"
     DUPLICATE = "already published"
-    INVERTED = "below the entity's last number, and not published: it was committed out of order"
-    UNKNOWN = "below the entity's first known number: published long ago, or out of order"
+    INVERTED = "below the entity's last sequence number and unpublished: committed out of order"
+    UNKNOWN = "below the entity's first known sequence number: published long ago, or out of order"
 
 
 class DedupeWindow:
-    """Bounded memory of published numbers, least recently used entities forgotten first.
+    """A bounded set of published sequence numbers; evicts the least recently used entities.
 
     Args:
-        max_entities: how many entities are remembered at least; twice as many at most.
+        max_entities: at least this many entities are remembered, and at most twice as many.
     """
 
     def __init__(self, max_entities: int) -> None:
@@ -45,26 +45,26 @@ class DedupeWindow:
         self._young, self._old = {}, {}
 
     def head(self, persistence_id: str) -> int | None:
-        """Highest known number of the entity."""
+        """Return the entity's highest known sequence number."""
         run = self._young.get(persistence_id) or self._old.get(persistence_id)
         return None if run is None else run.head
 
     def observe(self, persistence_id: str, sequence_nr: int) -> DedupeResult:
-        """Judge a row and remember it, whatever the verdict."""
+        """Classify a row, and remember it whatever the result."""
         run = self._young.get(persistence_id)
         if run is not None and run.head + 1 == sequence_nr:  # nearly always
             run.head = sequence_nr
             return DedupeResult.NEXT
-        run = run or self._recall(persistence_id)
+        run = run or self._promote(persistence_id)
         if run is None:
             self._remember(persistence_id, _Run(sequence_nr))
             return DedupeResult.NEXT
         if sequence_nr > run.head:
             run.advance(sequence_nr)
             return DedupeResult.NEXT
-        return run.judge_past(sequence_nr)
+        return run.classify_old(sequence_nr)
 
-    def _recall(self, persistence_id: str) -> "_Run | None":
+    def _promote(self, persistence_id: str) -> "_Run | None":
         run = self._old.pop(persistence_id, None)
         if run is not None:
             self._remember(persistence_id, run)
@@ -77,10 +77,10 @@ class DedupeWindow:
 
 
 class _Run:
-    """Numbers known of one entity: all from `first` to `head` except the holes, and some `below`.
+    """An entity's known sequence numbers: `first` to `head` without `holes`, plus `below`.
 
-    Those below came when later ones were known already; without them a repetition of such a row
-    would be published once more.
+    `below` holds lower numbers that arrived after `first`. Without it, a duplicate of such a row
+    would be published again.
     """
 
     __slots__ = ("below", "first", "head", "holes")
@@ -89,7 +89,7 @@ class _Run:
         self.first = sequence_nr
         self.head = sequence_nr
         self.holes: set[int] = set()
-        self.below: set[int] | None = None  # nearly always: there can be many entities
+        self.below: set[int] | None = None  # usually None, to save memory
 
     def advance(self, sequence_nr: int) -> None:
         skipped = sequence_nr - self.head - 1
@@ -103,15 +103,15 @@ class _Run:
         else:
             self.holes.update(range(sequence_nr - skipped, sequence_nr))
 
-    def judge_past(self, sequence_nr: int) -> DedupeResult:
+    def classify_old(self, sequence_nr: int) -> DedupeResult:
         if sequence_nr < self.first:
-            return self._judge_below(sequence_nr)
+            return self._classify_below(sequence_nr)
         if sequence_nr in self.holes:
             self.holes.discard(sequence_nr)
             return DedupeResult.INVERTED
         return DedupeResult.DUPLICATE
 
-    def _judge_below(self, sequence_nr: int) -> DedupeResult:
+    def _classify_below(self, sequence_nr: int) -> DedupeResult:
         below = self.below = self.below or set()
         if sequence_nr in below:
             return DedupeResult.DUPLICATE

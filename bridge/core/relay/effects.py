@@ -1,4 +1,7 @@
-"""What the relay's machine asks for, and what it is told: effects out, outcomes in."""
+"""Effects that the relay's state machine requests, and the outcomes that the driver reports.
+
+The names of the effects and of the verdicts appear in the log event ``failed``.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -45,33 +48,33 @@ R = TypeVar("R")
 
 
 class IllegalOutcomeError(Exception):
-    """The driver reported an outcome that the machine did not ask for: a defect of the driver."""
+    """The driver reported an outcome that the machine did not expect: a bug in the driver."""
 
 
 class Verdict(Enum):
-    """What must be done about a failure."""
+    """How to handle a failure."""
 
-    RETRY = "the same again, after a pause"
+    RETRY = "retry after a pause"
     NEW_PRODUCER = "drop the producer and all that was read for it, start from the cursor"
     FENCED = "find out whether another relay has taken over"
-    STOP = "a human has to act"
+    STOP = "an operator has to act"
 
 
 @dataclass(frozen=True, slots=True)
 class OpenPublisher:
-    """Make a producer and fence all earlier ones. `batch_bytes`: most bytes of a record batch."""
+    """Create a producer and fence all earlier ones. `batch_bytes` limits a record batch."""
 
     batch_bytes: int
 
 
 @dataclass(frozen=True, slots=True)
 class ReadCursor:
-    """Read the last committed cursor and the entities that are parked."""
+    """Read the last committed cursor and the parked entities."""
 
 
 @dataclass(frozen=True, slots=True)
 class AttachJournal:
-    """Check that the journal is the one the cursor was written for, and find the position."""
+    """Check that the cursor belongs to this journal, and find the position to read from."""
 
     generation: int
     cursor: Cursor | None
@@ -79,9 +82,9 @@ class AttachJournal:
 
 @dataclass(frozen=True, slots=True)
 class CheckTopics:
-    """Compare topics with what they were at first use; without a cursor none may hold records.
+    """Check that topics are unchanged since first use, and fetch release requests.
 
-    And see what operators ask for.
+    With `fresh` there is no cursor, so no tag topic may hold records.
     """
 
     generation: int
@@ -91,9 +94,9 @@ class CheckTopics:
 
 @dataclass(frozen=True, slots=True)
 class ReadPage:
-    """Read and encode the rows behind `position`.
+    """Read and encode the rows after `position`.
 
-    `settle` asks that the resulting position may be persisted even if there are no rows.
+    With `settle`, the resulting position must be safe to commit even if there are no rows.
     """
 
     generation: int
@@ -103,7 +106,7 @@ class ReadPage:
 
 @dataclass(frozen=True, slots=True)
 class ReadParked:
-    """Read and encode anew the first waiting events of an entity, as many as make a page."""
+    """Read and re-encode up to one page of an entity's first waiting events."""
 
     generation: int
     entity: ParkedEntity
@@ -120,7 +123,7 @@ class RenewWitness:
 
 @dataclass(frozen=True, slots=True)
 class Publish(Generic[R]):
-    """Commit the batch's records and the cursor behind them in one transaction."""
+    """Commit the batch's records and the cursor after them in one transaction."""
 
     batch: Batch[R]
     cursor: Cursor
@@ -128,60 +131,60 @@ class Publish(Generic[R]):
 
 @dataclass(frozen=True, slots=True)
 class ConfirmFencing:
-    """See whether a cursor of an owner outside `known` was committed.
+    """Check whether an owner that is not in `known` has committed a cursor.
 
-    `known` holds this process and the owner of the cursor it found when it started: a producer
-    fenced before its first commit must not take its predecessor for a rival.
+    `known` holds this process and the owner of the cursor found at the start: a producer fenced
+    before its first commit must not mistake its predecessor for a rival.
 
-    `refused` is what that cursor named, if the journal has refused it. A cursor that names
-    something else shows that the predecessor has gone on meanwhile, and has renewed its witness.
+    `refused` is that cursor's journal identity, if the journal rejected it. A cursor with another
+    identity shows that the predecessor is still running and has renewed its witness.
     """
 
     known: tuple[str, ...]
     refused: JournalIdentity | None = None
 
     def is_superseded_by(self, cursor: Cursor) -> bool:
-        """Whether the last cursor shows that somebody else goes on."""
+        """Return whether the latest cursor shows that another relay is running the shard."""
         return cursor.owner not in self.known or self.refused not in (None, cursor.identity)
 
 
 @dataclass(frozen=True, slots=True)
 class WaitUntil:
-    """Nothing to do before this time (ms, the machine's clock) or the next outcome."""
+    """Wait until this time (ms on the machine's clock) or the next outcome."""
 
     at_ms: float
 
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    """The end. `error` is None after a clean finish."""
+    """Stop the shard. `error` is None after a clean finish."""
 
     error: BridgeError | None
 
 
 ReaderEffect = AttachJournal | CheckTopics | ReadPage | ReadParked | RenewWitness
-"""What the journal lane carries out."""
+"""The effects that run on the reader thread."""
 
 Effect = ReaderEffect | OpenPublisher | ReadCursor | Publish[R] | ConfirmFencing | WaitUntil | Stop
 
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """The producer is ready and alone."""
+    """The producer is ready, and all earlier ones are fenced."""
 
 
 @dataclass(frozen=True, slots=True)
 class CursorRead:
-    """What was committed last.
+    """The shard's committed state.
 
     Attributes:
-        cursor: None when there never was one.
-        parked: the parked entities as of the same moment: only the producer that was opened before
-            can change them.
-        sibling: the cursor of another shard, where this shard has none: it has to begin where the
-            others did. None when they have none either.
-        lost: of entities whose topics hold events that a restored journal has lost, the highest
-            number of such an event.
+        cursor: None if none was ever committed.
+        parked: the parked entities, consistent with the cursor: only the producer just opened can
+            change either.
+        sibling: another shard's cursor if this shard has none, because all shards must share one
+            origin. None if no shard has a cursor.
+        lost: by entity, the highest sequence number of an event that is in the topics but that a
+            restored journal has lost.
     """
 
     cursor: Cursor | None
@@ -192,12 +195,12 @@ class CursorRead:
 
 @dataclass(frozen=True, slots=True)
 class Attached:
-    """The journal is the right one.
+    """The journal matches the cursor.
 
     Attributes:
-        identity: what it is now, with the witness that cursors name from here on.
-        position: where to read on.
-        recent: events published last before `position`, oldest first; seeds the inversion guard.
+        identity: its current identity, with the witness for the next cursors.
+        position: the position to read from.
+        recent: the last events published before `position`, oldest first; seeds the dedupe window.
     """
 
     identity: JournalIdentity
@@ -207,10 +210,10 @@ class Attached:
 
 @dataclass(frozen=True, slots=True)
 class TopicsMatch:
-    """All topics are what they were.
+    """All topics are unchanged.
 
     Attributes:
-        requests: releases that are asked for and not answered yet.
+        requests: the open release requests.
     """
 
     requests: Sequence[ReleaseRequest] = ()
@@ -218,14 +221,14 @@ class TopicsMatch:
 
 @dataclass(frozen=True, slots=True)
 class PageRead(Generic[R]):
-    """Encoded rows of a page; see :class:`bridge.core.model.rows.Page`.
+    """The encoded rows of a page; see :class:`bridge.core.model.rows.Page`.
 
     Attributes:
-        topics: identities of all topics of the rows.
-        batch_bytes: most bytes of a record batch that all these topics take.
-        read_at_ms: the reader's clock, milliseconds since 1970-01-01 UTC.
-        passed: further rows of the page, which are not this relay's to publish.
-        late, stalled, rests, checkpoint, pending, blocked: as of a page.
+        topics: the identities of the rows' topics.
+        batch_bytes: the largest record batch that all these topics accept.
+        read_at_ms: the time of the read, in Unix ms.
+        passed: the number of skipped rows, which this relay does not publish.
+        late, stalled, rests, checkpoint, pending, blocked: as in `Page`.
     """
 
     rows: Sequence[EncodedRow[R]]
@@ -246,12 +249,12 @@ class PageRead(Generic[R]):
 
 @dataclass(frozen=True, slots=True)
 class ParkedRead(Generic[R]):
-    """Rows of a parked entity in the order of their numbers, encoded anew.
+    """The re-encoded rows of a parked entity, by sequence number.
 
     Attributes:
-        more: True when there may be further ones behind them.
-        problem: why the journal could not be read further, None if it could.
-        topics, batch_bytes: as of a page.
+        more: further rows may follow.
+        problem: why the journal could not be read further, if so.
+        topics, batch_bytes: as in `PageRead`.
     """
 
     rows: Sequence[EncodedRow[R]]
@@ -270,7 +273,7 @@ class WitnessRenewed:
 
 @dataclass(frozen=True, slots=True)
 class Published:
-    """Committed: the first `steps` steps of the batch, and `cursor`."""
+    """The first `steps` steps of the batch are committed, together with `cursor`."""
 
     steps: int
     cursor: Cursor
@@ -278,7 +281,7 @@ class Published:
 
 @dataclass(frozen=True, slots=True)
 class Superseded:
-    """Whether another owner's cursor was found, and whose."""
+    """The result of `ConfirmFencing`: the owner that has taken over, or None."""
 
     by: str | None
 

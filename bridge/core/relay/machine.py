@@ -1,15 +1,20 @@
-"""The relay as a state machine: outcomes in, the next effect out, nothing done here.
+"""The relay's state machine for one shard: outcomes in, the next effect out, no I/O.
 
-Two lanes run side by side: the *journal lane* reads and encodes ahead, one effect at a time, also
-in the middle of a transaction (`beside`); the *publisher lane* commits one transaction after the
-other. A failure of the publisher lane drops everything read for it: the cursor in memory is valid
+`TRANSITIONS` lists every change of phase.
+
+Two threads perform the effects. The *reader* reads and encodes ahead, one effect at a time, even
+during a transaction (`RelayMachine.prefetch`). The *publisher* commits one transaction after
+another. A publisher failure drops everything that was read, because the cursor in memory is valid
 only for the producer under which it was read or committed.
 """
 
+from collections.abc import Collection, Mapping
 from dataclasses import replace
+from enum import Enum, auto
 from typing import Generic, TypeVar
 
-from bridge.core.model.cursor import Cursor, TopicIdentity
+from bridge.core.model.backoff import Backoff
+from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.model.positions import Position
 from bridge.core.model.restore_digests import is_witnessed
 from bridge.core.relay.accumulator import Accumulator
@@ -42,43 +47,140 @@ from bridge.core.relay.effects import (
     WaitUntil,
     WitnessRenewed,
 )
-from bridge.core.relay.parked_entities import ParkingEncoder
-from bridge.core.relay.release_queue import ReleaseQueue
-from bridge.core.relay.settings import Phase, RelaySettings, RelayStats
-from bridge.core.relay.startup import cursor_to_claim, start_position, startup_error, takeover_error
-from bridge.core.relay.timers import RelayTimers
-from bridge.errors import BridgeError, OperatorError
+from bridge.core.relay.parked_entities import ParkingEncoder, ReleaseQueue
+from bridge.core.relay.resharding import unfinished
+from bridge.core.relay.settings import RelaySettings, RelayStats
+from bridge.errors import BridgeError, FencedError, OperatorError
 
-__all__ = ["Phase", "RelayMachine", "RelaySettings", "RelayStats"]
+__all__ = [
+    "TRANSITIONS",
+    "IllegalTransitionError",
+    "Phase",
+    "PhaseEvent",
+    "RelayMachine",
+    "RelaySettings",
+    "RelayStats",
+    "next_phase",
+]
 
 R = TypeVar("R")
 
-_LANE_WAIT_MS = 1_000.0  # upper bound of one wait for the journal lane: its outcome ends it
+_READER_WAIT_MS = 1_000.0  # the longest single wait for the reader; its outcome ends the wait
+_IDLE_POLL_FIRST_MS = 1.0
+"""The pause after the first empty poll; short, so that a trickle of rows has low latency."""
+
+
+class Phase(Enum):
+    """The states of the machine, with the effect that each one requests."""
+
+    OPENING = auto()  # OpenPublisher: fence earlier producers
+    LOADING_CURSOR = auto()  # ReadCursor: recover transactions, read the committed state
+    ATTACHING = auto()  # AttachJournal: check that the database matches the cursor
+    CHECKING_TOPICS = auto()  # CheckTopics: check that the topics match the cursor
+    CLAIMING = auto()  # Publish: commit a cursor that names this relay as the owner
+    RUNNING = auto()  # ReadPage and Publish; also ReadParked, CheckTopics, RenewWitness
+    CHECKING_FENCE = auto()  # ConfirmFencing: has another relay taken over?
+    STOPPED = auto()  # Stop
+
+
+class PhaseEvent(Enum):
+    """The causes of a transition."""
+
+    DONE = auto()  # the phase's effect succeeded
+    REATTACHED = auto()  # attached again under a producer that has already claimed the shard
+    JOURNAL_FAILED = auto()  # the producer and its cursor stay valid
+    PRODUCER_FAILED = auto()  # the outcome of its last transaction may be unknown
+    BATCH_LIMIT_LOWERED = auto()  # a topic needs a producer with smaller batches
+    MAYBE_FENCED = auto()  # fenced, or a fatal error that a takeover would explain
+    STOP = auto()  # a stop request, caught up, taken over, or a fatal error
+
+
+# A failed read of the cursor, topic check or fence check with `Verdict.RETRY` is repeated without
+# a transition.
+TRANSITIONS: Mapping[Phase, Mapping[PhaseEvent, Phase]] = {
+    Phase.OPENING: {
+        PhaseEvent.DONE: Phase.LOADING_CURSOR,
+        PhaseEvent.PRODUCER_FAILED: Phase.OPENING,
+        PhaseEvent.MAYBE_FENCED: Phase.CHECKING_FENCE,
+        PhaseEvent.STOP: Phase.STOPPED,
+    },
+    Phase.LOADING_CURSOR: {
+        PhaseEvent.DONE: Phase.ATTACHING,
+        PhaseEvent.PRODUCER_FAILED: Phase.OPENING,
+        PhaseEvent.MAYBE_FENCED: Phase.CHECKING_FENCE,
+        PhaseEvent.STOP: Phase.STOPPED,
+    },
+    Phase.ATTACHING: {
+        PhaseEvent.DONE: Phase.CHECKING_TOPICS,
+        PhaseEvent.REATTACHED: Phase.RUNNING,
+        PhaseEvent.JOURNAL_FAILED: Phase.ATTACHING,
+        PhaseEvent.MAYBE_FENCED: Phase.CHECKING_FENCE,
+        PhaseEvent.STOP: Phase.STOPPED,
+    },
+    Phase.CHECKING_TOPICS: {
+        PhaseEvent.DONE: Phase.CLAIMING,
+        PhaseEvent.PRODUCER_FAILED: Phase.OPENING,
+        PhaseEvent.MAYBE_FENCED: Phase.CHECKING_FENCE,
+        PhaseEvent.STOP: Phase.STOPPED,
+    },
+    Phase.CLAIMING: {
+        PhaseEvent.DONE: Phase.RUNNING,
+        PhaseEvent.PRODUCER_FAILED: Phase.OPENING,
+        PhaseEvent.MAYBE_FENCED: Phase.CHECKING_FENCE,
+        PhaseEvent.STOP: Phase.STOPPED,
+    },
+    Phase.RUNNING: {
+        PhaseEvent.DONE: Phase.RUNNING,
+        PhaseEvent.JOURNAL_FAILED: Phase.ATTACHING,
+        PhaseEvent.PRODUCER_FAILED: Phase.OPENING,
+        PhaseEvent.BATCH_LIMIT_LOWERED: Phase.OPENING,
+        PhaseEvent.MAYBE_FENCED: Phase.CHECKING_FENCE,
+        PhaseEvent.STOP: Phase.STOPPED,
+    },
+    Phase.CHECKING_FENCE: {
+        PhaseEvent.DONE: Phase.OPENING,  # no rival: a transaction time-out also fences
+        PhaseEvent.PRODUCER_FAILED: Phase.OPENING,
+        PhaseEvent.MAYBE_FENCED: Phase.CHECKING_FENCE,
+        PhaseEvent.STOP: Phase.STOPPED,
+    },
+    Phase.STOPPED: {
+        PhaseEvent.STOP: Phase.STOPPED,
+    },
+}
+
+
+class IllegalTransitionError(Exception):
+    """`TRANSITIONS` has no entry for an event in the current phase, which is a bug."""
+
+
+def next_phase(phase: Phase, event: PhaseEvent) -> Phase:
+    """Return the phase after `event`; raise `IllegalTransitionError` if there is none."""
+    if event not in TRANSITIONS[phase]:
+        raise IllegalTransitionError(f"{event.name} is not allowed in phase {phase.name}")
+    return TRANSITIONS[phase][event]
 
 
 class RelayMachine(Generic[R]):
-    """One shard of one journal.
+    """The state machine of one shard of one journal.
 
     Args:
-        settings: see :class:`RelaySettings`.
-        marker: gives the records of late, parked and released rows.
-        batch_bytes: most bytes of a record batch to open the first producer with.
-        now_ms: the clock at the beginning.
+        encoder: builds the records of late, parked and released rows.
+        batch_bytes: the first producer's limit for a record batch.
     """
 
     def __init__(
         self,
         settings: RelaySettings,
-        marker: ParkingEncoder[R],
+        encoder: ParkingEncoder[R],
         batch_bytes: int,
         now_ms: float,
     ) -> None:
         self._settings = settings
-        self._marker = marker
-        self.intake: Accumulator[R] = Accumulator(settings, marker)
-        self._upkeep = RelayTimers(settings, now_ms)
+        self._encoder = encoder
+        self.accumulator: Accumulator[R] = Accumulator(settings, encoder)
+        self._timers = _Timers(settings, now_ms)
         self._releases = ReleaseQueue()
-        self.phase = Phase.OPENING
+        self._phase = Phase.OPENING
         self.stats = RelayStats()
         self.cursor: Cursor | None = None
         self._sibling: Cursor | None = None
@@ -86,47 +188,68 @@ class RelayMachine(Generic[R]):
         self._topics: dict[str, TopicIdentity] = {}
         self._known_owners: tuple[str, ...] = (settings.owner,)
         self._generation = 0
-        self._lane: ReaderEffect | None = None
-        self._asked: Effect[R] | None = None
-        self._failed_beside: Failed | None = None
+        self._reading: ReaderEffect | None = None
+        self._performing: Effect[R] | None = None
+        self._deferred_failure: Failed | None = None
         self._read_position: Position | None = None
         self._drained = False
         self._opened_bytes = batch_bytes
         self._claimed = self._owned = False
-        self._witness_unnamed = False
+        self._witness_uncommitted = False
         self._blocked: str | None = None
-        self._suspect: BridgeError | None = None
-        self._end: BridgeError | None = None
+        self._error_unless_fenced: BridgeError | None = None
+        self._exit_error: BridgeError | None = None
         self._failures = 0
         self._deadline_ms: float | None = now_ms + settings.start_limit_ms
         self._retry_at_ms = self._committed_at_ms = now_ms
 
-    # --- what to do next -------------------------------------------------------------------
+    @property
+    def phase(self) -> Phase:
+        """The current phase; only `_move` changes it."""
+        return self._phase
+
+    def _move(self, event: PhaseEvent) -> None:
+        self._phase = next_phase(self._phase, event)
+
+    def _stop_with(self, error: BridgeError | None) -> None:
+        self._move(PhaseEvent.STOP)
+        self._exit_error = error
+
+    def _restart(self, event: PhaseEvent) -> None:
+        """Move, and drop everything uncommitted, including the reader's outcome in flight."""
+        self._move(event)
+        self._generation += 1
+        self._reading = None
+        self.accumulator.reset()
+        self._releases.forget_answers()
+        self._read_position = None
+
+    # --- effects ---------------------------------------------------------------------------
 
     def stop(self) -> None:
-        """Finish now: no transaction is open between effects, what was only read is read again."""
-        self.phase = Phase.STOPPED
+        """Stop now. No transaction is open between effects; uncommitted rows are read again."""
+        self._move(PhaseEvent.STOP)
 
     def next_effect(self, now_ms: float) -> Effect[R]:
-        """The next thing to do; journal-lane effects are to be begun, all others to be done.
+        """Return the next effect. The driver only starts a reader effect, and completes any other.
 
         Raises:
-            IllegalOutcomeError: the outcome of the effect to be done was not reported.
+            IllegalOutcomeError: the outcome of the previous publisher effect was not reported.
         """
         if self.phase is Phase.STOPPED:
-            return Stop(self._end)
-        if self._asked is not None:
-            raise IllegalOutcomeError(f"no outcome was reported of {self._asked}")
+            return Stop(self._exit_error)
+        if self._performing is not None:
+            raise IllegalOutcomeError(f"no outcome was reported for {self._performing}")
         effect = self._choose(now_ms)
-        if effect is not self._lane and not isinstance(effect, WaitUntil | Stop):
-            self._asked = effect
+        if effect is not self._reading and not isinstance(effect, WaitUntil | Stop):
+            self._performing = effect
         return effect
 
-    def beside(self, now_ms: float) -> ReaderEffect | None:
-        """The next thing to begin on the journal lane; also while a transaction is published."""
-        if self.phase is not Phase.RUNNING or self._lane is not None:
+    def prefetch(self, now_ms: float) -> ReaderEffect | None:
+        """Return the next effect for an idle reader, if any; may be called during a transaction."""
+        if self.phase is not Phase.RUNNING or self._reading is not None:
             return None
-        effect = self._journal_work(now_ms)
+        effect = self._reader_work(now_ms)
         return None if effect is None else self._begin(effect)
 
     def _choose(self, now_ms: float) -> Effect[R]:
@@ -134,9 +257,9 @@ class RelayMachine(Generic[R]):
             return WaitUntil(self._retry_at_ms)
         if self.phase is Phase.RUNNING:
             return self._running(now_ms)
-        return WaitUntil(now_ms + _LANE_WAIT_MS) if self._lane else self._approach()
+        return WaitUntil(now_ms + _READER_WAIT_MS) if self._reading else self._startup_effect()
 
-    def _approach(self) -> Effect[R]:
+    def _startup_effect(self) -> Effect[R]:
         match self.phase:
             case Phase.OPENING:
                 return OpenPublisher(self._batch_bytes)
@@ -152,33 +275,35 @@ class RelayMachine(Generic[R]):
                 cursor = self._held_cursor()
                 return Publish(Batch((BatchStep(None, cursor.position, None),)), cursor)
             case _:
-                refused = self.cursor if self._suspect and not self._owned else None
+                refused = self.cursor if self._error_unless_fenced and not self._owned else None
                 return ConfirmFencing(self._known_owners, refused.identity if refused else None)
 
     def _running(self, now_ms: float) -> Effect[R]:
-        if (effect := self.beside(now_ms)) is not None:
+        if (effect := self.prefetch(now_ms)) is not None:
             return effect
-        if (batch := self.intake.take()) is not None:
+        if (batch := self.accumulator.take()) is not None:
             topics = tuple(self._topics.values())
             return Publish(batch, replace(self._held_cursor(), topics=topics))
         if self._reopen:
-            self._start_over(Phase.OPENING)
-            return self._approach()
+            self._restart(PhaseEvent.BATCH_LIMIT_LOWERED)
+            return self._startup_effect()
         if self._has_read_enough():
-            self._end, self.phase = self.intake.halt or self._not_caught_up(), Phase.STOPPED
-            return Stop(self._end)
-        return WaitUntil(self._upkeep.poll_at_ms if self._lane is None else now_ms + _LANE_WAIT_MS)
+            self._stop_with(self.accumulator.halt or self._not_caught_up())
+            return Stop(self._exit_error)
+        return WaitUntil(
+            self._timers.poll_at_ms if self._reading is None else now_ms + _READER_WAIT_MS
+        )
 
-    def _journal_work(self, now_ms: float) -> ReaderEffect | None:
+    def _reader_work(self, now_ms: float) -> ReaderEffect | None:
         cursor = self._held_cursor()
         topics = tuple(self._topics.values())
-        if (effect := self._upkeep.due(now_ms, self._generation, cursor, topics)) is not None:
+        if (effect := self._timers.due(now_ms, self._generation, cursor, topics)) is not None:
             return effect
-        if self._must_end() or self.intake.full:
+        if self._must_end() or self.accumulator.full:
             return None
-        reads = not self._is_caught_up() and now_ms >= self._upkeep.poll_at_ms
-        if request := self._releases.next(self.intake.parked, page_due=reads):
-            entity = self.intake.parked[request.persistence_id]
+        reads = not self._is_caught_up() and now_ms >= self._timers.poll_at_ms
+        if request := self._releases.next(self.accumulator.parked, page_due=reads):
+            entity = self.accumulator.parked[request.persistence_id]
             return ReadParked(self._generation, entity, request)
         if not reads:
             return None
@@ -186,7 +311,7 @@ class RelayMachine(Generic[R]):
         return ReadPage(self._generation, position, self._is_idle(now_ms))
 
     def _has_read_enough(self) -> bool:
-        releasing = self._releases.first(self.intake.parked) is not None
+        releasing = self._releases.first(self.accumulator.parked) is not None
         return self._must_end() or (self._is_caught_up() and not releasing)
 
     def _not_caught_up(self) -> OperatorError | None:
@@ -202,23 +327,24 @@ class RelayMachine(Generic[R]):
         return self._drained and self._settings.until_caught_up
 
     def _must_end(self) -> bool:
-        return self._reopen or self.intake.halt is not None
+        return self._reopen or self.accumulator.halt is not None
 
     @property
     def _reopen(self) -> bool:
-        """Whether the producer batches more than some topic takes."""
+        """Whether the producer's batches are too large for some topic."""
         return self._batch_bytes < self._opened_bytes
 
     def _is_idle(self, now_ms: float) -> bool:
-        """Whether a cursor is to be committed even if no rows come."""
+        """Return whether to commit a cursor even without rows."""
         return (
-            self._witness_unnamed or now_ms - self._committed_at_ms >= self._settings.idle_commit_ms
+            self._witness_uncommitted
+            or now_ms - self._committed_at_ms >= self._settings.idle_commit_ms
         )
 
     def _begin(self, effect: ReaderEffect) -> ReaderEffect:
         if isinstance(effect, CheckTopics):
-            self._upkeep.comparing(self.cursor)
-        self._lane = effect
+            self._timers.checking_topics(self.cursor)
+        self._reading = effect
         return effect
 
     def _held_cursor(self) -> Cursor:
@@ -226,31 +352,31 @@ class RelayMachine(Generic[R]):
             raise IllegalOutcomeError(f"no cursor in {self.phase}")
         return self.cursor
 
-    # --- what has happened -----------------------------------------------------------------
+    # --- outcomes ---------------------------------------------------------------------------
 
     def receive(self, effect: Effect[R], outcome: Outcome[R], now_ms: float) -> None:
-        """Take the outcome of an effect.
+        """Process the outcome of an effect.
 
         Raises:
-            IllegalOutcomeError: no such outcome was to be expected; nothing has changed.
+            IllegalOutcomeError: the outcome was not expected; the state is unchanged.
         """
         if isinstance(effect, WaitUntil | Stop) or self.phase is Phase.STOPPED:
             return
         if getattr(effect, "generation", self._generation) != self._generation:
-            return  # read for a producer that is gone
-        if effect is not self._asked and effect is not self._lane:
-            raise IllegalOutcomeError(f"{outcome} of {effect}, which nobody waits for")
-        if effect is self._lane and self._asked is not None and isinstance(outcome, Failed):
-            # It may start everything over: first it has to be known what was committed.
-            self._failed_beside = outcome
+            return  # requested before the last restart
+        if effect is not self._performing and effect is not self._reading:
+            raise IllegalOutcomeError(f"{outcome} of {effect}, which is not in progress")
+        if effect is self._reading and self._performing is not None and isinstance(outcome, Failed):
+            # The failure may cause a restart, so wait for the outcome of the transaction first.
+            self._deferred_failure = outcome
             return
         self._dispatch(effect, outcome, now_ms)
-        if effect is not self._asked:
-            self._lane = None
+        if effect is not self._performing:
+            self._reading = None
             return
-        failure, self._failed_beside, self._asked = self._failed_beside, None, None
-        if failure and self._lane:
-            self.receive(self._lane, failure, now_ms)
+        failure, self._deferred_failure, self._performing = self._deferred_failure, None, None
+        if failure and self._reading:
+            self.receive(self._reading, failure, now_ms)
 
     def _dispatch(self, effect: Effect[R], outcome: Outcome[R], now_ms: float) -> None:
         match effect, outcome:
@@ -258,9 +384,9 @@ class RelayMachine(Generic[R]):
                 self._failed(effect, outcome, now_ms)
             case OpenPublisher(), Opened():
                 self._opened_bytes = effect.batch_bytes
-                self.phase = Phase.LOADING_CURSOR
+                self._move(PhaseEvent.DONE)
             case ReadCursor(), CursorRead():
-                self._recalled(outcome)
+                self._cursor_read(outcome)
             case AttachJournal(), Attached():
                 self._attached(outcome, now_ms)
             case CheckTopics(), TopicsMatch():
@@ -276,110 +402,113 @@ class RelayMachine(Generic[R]):
             case ConfirmFencing(), Superseded():
                 self._superseded(outcome, now_ms)
             case _:
-                raise IllegalOutcomeError(f"{outcome} is no outcome of {effect}")
+                raise IllegalOutcomeError(f"{outcome} is not an outcome of {effect}")
 
-    def _recalled(self, outcome: CursorRead) -> None:
+    def _cursor_read(self, outcome: CursorRead) -> None:
         found = outcome.cursor
         known_owners = self._known_owners if self._owned else None
-        if (error := startup_error(self._settings, outcome, known_owners)) is not None:
-            self._end, self.phase = error, Phase.STOPPED
+        if (error := _startup_error(self._settings, outcome, known_owners)) is not None:
+            self._stop_with(error)
             return
         self.cursor, self._sibling = found, outcome.sibling
-        self.intake.recall(outcome.parked, outcome.lost)
+        self.accumulator.load(outcome.parked, outcome.lost)
         if found and not self._owned:
             self._known_owners = (self._settings.owner, found.owner)
         self._topics = {topic.name: topic for topic in found.topics} if found else {}
         self._claimed = False
-        self.phase = Phase.ATTACHING
+        self._move(PhaseEvent.DONE)
 
     def _attached(self, outcome: Attached, now_ms: float) -> None:
-        begun = start_position(self._settings, outcome, self._sibling)
+        begun = _start_position(self._settings, outcome, self._sibling)
         if isinstance(begun, BridgeError):
-            self._end, self.phase = begun, Phase.STOPPED
+            self._stop_with(begun)
             return
-        self._upkeep.attached(now_ms, resumed=self.cursor is not None and not self._owned)
-        self.cursor = cursor_to_claim(self._settings, self.cursor, begun)
+        self._timers.attached(now_ms, resumed=self.cursor is not None and not self._owned)
+        self.cursor = _cursor_to_claim(self._settings, self.cursor, begun)
         self._read_position = begun.position
         self._drained = False
-        self.intake.reset(begun.position, begun.recent)
-        self.phase = Phase.RUNNING if self._claimed else Phase.CHECKING_TOPICS
+        self.accumulator.reset(begun.position, begun.recent)
+        self._move(PhaseEvent.REATTACHED if self._claimed else PhaseEvent.DONE)
 
     def _topics_match(self, outcome: TopicsMatch, now_ms: float) -> None:
-        self._upkeep.topics_match(now_ms)
-        for request in self._releases.listed(outcome.requests, self.intake.parked):
-            self.intake.answer(request)
+        self._timers.topics_match(now_ms)
+        for request in self._releases.listed(outcome.requests, self.accumulator.parked):
+            self.accumulator.answer(request)
             self._releases.answered(request)
         if self.phase is Phase.CHECKING_TOPICS:
-            self.phase = Phase.CLAIMING
+            self._move(PhaseEvent.DONE)
 
     def _witness_renewed(self, outcome: WitnessRenewed, now_ms: float) -> None:
-        # Until a committed cursor names it, only digests vouch for the last events.
-        self._witness_unnamed |= not is_witnessed(self._held_cursor())
+        # Until a committed cursor names it, only digests protect the last events.
+        self._witness_uncommitted |= not is_witnessed(self._held_cursor())
         self.cursor = replace(self._held_cursor(), identity=outcome.identity)
-        self._upkeep.witness_renewed(now_ms)
+        self._timers.witness_renewed(now_ms)
 
     def _page_read(self, effect: ReadPage, page: PageRead[R], now_ms: float) -> None:
-        if self._takes_less(page):
+        if self._needs_smaller_batches(page):
             return
         self._read_position, self._drained = page.end, page.drained and not page.pending
         self._blocked = page.blocked
         self.stats.stalled = page.stalled
         if page.rows or page.passed:
-            self._upkeep.rows_read()
-            self.intake.accept(page)
+            self._timers.rows_read()
+            self.accumulator.accept(page)
             self._use_topics(page)
         elif page.drained or page.stalled or page.rests:
-            self._upkeep.nothing_read(now_ms)
+            self._timers.nothing_read(now_ms)
         late = page.passed and now_ms - self._committed_at_ms >= self._settings.pass_commit_ms
-        if self.intake.needs_mark(page, settle=effect.settle) or (late and not page.rows):
-            self.intake.mark(page.end)
+        if self.accumulator.needs_cursor_move(page, settle=effect.settle) or (
+            late and not page.rows
+        ):
+            self.accumulator.move_cursor(page.end)
 
     def _parked_read(self, effect: ReadParked, read: ParkedRead[R]) -> None:
-        if self._takes_less(read):
+        if self._needs_smaller_batches(read):
             return
-        if self.intake.release(effect.request, read):
+        if self.accumulator.release(effect.request, read):
             self._releases.answered(effect.request)
         self._use_topics(read)
 
-    def _takes_less(self, read: PageRead[R] | ParkedRead[R]) -> bool:
-        """Whether a topic takes less than the producer may batch: small records would fail too."""
+    def _needs_smaller_batches(self, read: PageRead[R] | ParkedRead[R]) -> bool:
+        """Lower the batch limit to the topics' limit, which even small records would exceed."""
         if read.batch_bytes >= self._opened_bytes:
             return False
         self._batch_bytes = min(self._batch_bytes, read.batch_bytes)
         return True
 
     def _use_topics(self, read: PageRead[R] | ParkedRead[R]) -> None:
-        internal = self._marker.topics() if self.intake.parked else ()
+        internal = self._encoder.topics() if self.accumulator.parked else ()
         for topic in (*read.topics, *internal):
             self._topics.setdefault(topic.name, topic)
 
     def _published(self, effect: Publish[R], outcome: Published, now_ms: float) -> None:
         if not 0 < outcome.steps <= len(effect.batch.steps):
             raise IllegalOutcomeError(f"{outcome.steps} steps of {len(effect.batch.steps)}")
-        self.intake.committed(effect.batch.steps[: outcome.steps])
-        self.intake.put_back(effect.batch.steps[outcome.steps :])
+        self.accumulator.committed(effect.batch.steps[: outcome.steps])
+        self.accumulator.put_back(effect.batch.steps[outcome.steps :])
         identity = self._held_cursor().identity  # the witness may have been renewed meanwhile
         self.cursor = replace(outcome.cursor, identity=identity)
         rows = outcome.cursor.rows - effect.cursor.rows
         self.stats.committed(rows)
-        self._upkeep.committed(rows, effect.cursor.identity, identity)
+        self._timers.committed(rows, effect.cursor.identity, identity)
         self._committed_at_ms = now_ms
-        self._witness_unnamed = outcome.cursor.identity != identity
-        if self._claimed:  # a claim always succeeds where only a tag topic refuses
+        self._witness_uncommitted = outcome.cursor.identity != identity
+        if self._claimed:  # the claim itself succeeds even if a tag topic rejects writes
             self._failures = 0
         self._deadline_ms = None
         self._claimed = self._owned = True
-        self._sibling = None  # from now on this shard's own cursor says where to go on
+        self._sibling = None  # the shard has its own cursor now
         self._known_owners = (self._settings.owner,)
-        self.phase = Phase.RUNNING
+        self._move(PhaseEvent.DONE)
 
     def _superseded(self, outcome: Superseded, now_ms: float) -> None:
-        self._end = takeover_error(self._settings, outcome.by) if outcome.by else self._suspect
-        if self._end is not None:
-            self.phase = Phase.STOPPED
-            return
-        self._pause(now_ms)  # a broker-side time-out fences too; alone, the relay goes on
-        self._start_over(Phase.OPENING)
+        if outcome.by:
+            self._stop_with(_takeover_error(self._settings, outcome.by))
+        elif self._error_unless_fenced is not None:
+            self._stop_with(self._error_unless_fenced)
+        else:
+            self._pause(now_ms)
+            self._restart(PhaseEvent.DONE)
 
     # --- failures --------------------------------------------------------------------------
 
@@ -389,36 +518,203 @@ class RelayMachine(Generic[R]):
         late = self._deadline_ms is not None and now_ms >= self._deadline_ms
         stop, error = outcome.verdict is Verdict.STOP, outcome.error
         if isinstance(effect, CheckTopics) and isinstance(error, OperatorError):
-            error = self._upkeep.with_doubtful_range(error, self.cursor)
-        beside = isinstance(effect, ReaderEffect)
-        if stop and beside and (self._owned or isinstance(error, OperatorError)):
+            error = self._timers.with_unchecked_range(error, self.cursor)
+        of_reader = isinstance(effect, ReaderEffect)
+        if stop and of_reader and (self._owned or isinstance(error, OperatorError)):
             # A successor's witness looks like a restored database, its records like a lost cursor.
-            self._suspect = error
-            self._start_over(Phase.CHECKING_FENCE)
+            self._error_unless_fenced = error
+            self._restart(PhaseEvent.MAYBE_FENCED)
             return
         if stop or (late and outcome.verdict is not Verdict.FENCED):
-            self._end, self.phase = error, Phase.STOPPED
+            self._stop_with(error)
             return
         self._pause(now_ms)
         if outcome.verdict is not Verdict.RETRY:
-            self._suspect = None  # it may have come from a stale cursor; if not, it comes again
+            # A stale cursor may have caused that error; if not, it will recur.
+            self._error_unless_fenced = None
         if outcome.verdict is Verdict.FENCED:
             self.stats.fenced += 1
-            self._start_over(Phase.CHECKING_FENCE)
+            self._restart(PhaseEvent.MAYBE_FENCED)
         elif isinstance(effect, ReadPage | ReadParked | RenewWitness | AttachJournal):
-            self._start_over(Phase.ATTACHING)  # the producer and its cursor stay valid
+            self._restart(PhaseEvent.JOURNAL_FAILED)
         elif isinstance(effect, OpenPublisher | Publish) or outcome.verdict is Verdict.NEW_PRODUCER:
-            self._start_over(Phase.OPENING)
-        # Reading the cursor, comparing topics and judging a fence are simply tried again.
+            self._restart(PhaseEvent.PRODUCER_FAILED)
 
     def _pause(self, now_ms: float) -> None:
         self._failures += 1
         self._retry_at_ms = now_ms + self._settings.retry.delay_ms(self._failures)
 
-    def _start_over(self, phase: Phase) -> None:
-        self._generation += 1
-        self._lane = None
-        self.intake.reset()
-        self._releases.forget_answers()
-        self._read_position = None
-        self.phase = phase
+
+class _Timers:
+    """Schedules the reader thread's work: polls, topic checks and witness renewals.
+
+    Attributes:
+        poll_at_ms: the time of the next poll.
+    """
+
+    def __init__(self, settings: RelaySettings, now_ms: float) -> None:
+        self._settings = settings
+        self._topics_at_ms = self._witness_at_ms = self.poll_at_ms = now_ms
+        self._witness_used = False
+        self._empty_polls = 0
+        self._checking: Cursor | None = None
+        self._matched: Cursor | None = None
+
+    def due(
+        self, now_ms: float, generation: int, cursor: Cursor, topics: tuple[TopicIdentity, ...]
+    ) -> CheckTopics | RenewWitness | None:
+        """Return the effect that is due before the next page, if any."""
+        if now_ms >= self._topics_at_ms:
+            return CheckTopics(generation, topics, fresh=False)
+        if self._witness_used and now_ms >= self._witness_at_ms:
+            return RenewWitness(generation, cursor.identity)
+        return None
+
+    def attached(self, now_ms: float, *, resumed: bool) -> None:
+        """Schedule an immediate poll after attaching the journal.
+
+        Args:
+            resumed: the witness is from an earlier relay and of unknown age, so renew it before the
+                first page. Otherwise relays that live for less than a period would never renew it,
+                and any later copy of the database would pass the check.
+        """
+        self._witness_used = resumed
+        self.poll_at_ms = now_ms
+        self._witness_at_ms = now_ms + (0 if resumed else self._settings.witness_period_ms)
+
+    def checking_topics(self, cursor: Cursor | None) -> None:
+        """Record the cursor at the start of a topic check; a topic may vanish during the check."""
+        self._checking = cursor
+
+    def topics_match(self, now_ms: float) -> None:
+        """Record that all topics were unchanged at the start of the check."""
+        self._topics_at_ms = now_ms + self._settings.topics_period_ms
+        self._matched = self._checking
+
+    def witness_renewed(self, now_ms: float) -> None:
+        """Record a new witness, which no cursor names yet."""
+        self._witness_at_ms = now_ms + self._settings.witness_period_ms
+        self._witness_used = False
+
+    def committed(self, rows: int, named: JournalIdentity, current: JournalIdentity) -> None:
+        """Record a commit of `rows` rows whose cursor has the identity `named`."""
+        self._witness_used = self._witness_used or (rows > 0 and named == current)
+
+    def rows_read(self) -> None:
+        """Record a poll with rows; the next may follow at once."""
+        self._empty_polls = 0
+
+    def nothing_read(self, now_ms: float) -> None:
+        """Record an empty poll, and back off up to the poll interval."""
+        self._empty_polls += 1
+        pause = Backoff(_IDLE_POLL_FIRST_MS, self._settings.poll_interval_ms)
+        self.poll_at_ms = now_ms + pause.delay_ms(self._empty_polls)
+
+    def with_unchecked_range(self, error: OperatorError, cursor: Cursor | None) -> OperatorError:
+        """Add the range published since the last topic check: a deleted topic drops it silently."""
+        matched = self._matched
+        if cursor is None or matched is None:
+            return error
+        rows = cursor.rows - matched.rows
+        return OperatorError(
+            f"{error.what}; {rows} rows were published since all topics last matched, from "
+            f"position {matched.position} to {cursor.position}",
+            error.hint,
+            code=error.code,
+        )
+
+
+def _start_position(
+    settings: RelaySettings, attached: Attached, sibling: Cursor | None
+) -> Attached | OperatorError:
+    """Return where to start: as attached, or at the origin of the journal's other shards.
+
+    With different origins, the rows between them would never be published.
+
+    Args:
+        sibling: another shard's cursor, if this shard has none.
+    """
+    if sibling is None:
+        return attached
+    here, there = attached.identity, sibling.identity
+    if (here.system, here.timeline) != (there.system, there.timeline):
+        return OperatorError(
+            f"journal {settings.journal}: shard {sibling.shard} began on system {there.system} "
+            f"timeline {there.timeline}, shard {settings.shard} finds system {here.system} "
+            f"timeline {here.timeline}",
+            "point both at the same database; if it was replaced, run `bridge cursors reanchor`",
+            code="database-changed",
+        )
+    return replace(attached, position=sibling.origin, recent=())
+
+
+def _startup_error(
+    settings: RelaySettings, found: CursorRead, known_owners: Collection[str] | None
+) -> BridgeError | None:
+    """Return why the relay must not start from the committed state; None if it may.
+
+    Args:
+        known_owners: the acceptable cursor owners if this relay has committed before, else None.
+    """
+    if known_owners is not None and found.cursor and found.cursor.owner not in known_owners:
+        return _takeover_error(settings, found.cursor.owner)  # while this relay was cut off
+    cursor = found.cursor or found.sibling
+    if cursor is None:
+        return _cursor_lost(settings, len(found.parked)) if found.parked else None
+    change = cursor.resharding
+    if change is not None and change != settings.resharding:
+        return unfinished(settings.journal, change)
+    if cursor.shards == settings.shards:
+        return None
+    return OperatorError(
+        f"journal {settings.journal} has {cursor.shards} shards, the configuration says "
+        f"relay.shards={settings.shards}",
+        f"stop all its relays and run `bridge cursors reshard --shards {settings.shards}`, or set "
+        f"relay.shards={cursor.shards}",
+        code="shards-mismatch",
+    )
+
+
+def _cursor_to_claim(settings: RelaySettings, found: Cursor | None, attached: Attached) -> Cursor:
+    """Return the first cursor to commit, which makes this relay the shard's owner.
+
+    Args:
+        found: the last committed cursor, if any.
+    """
+    if found is not None:
+        return replace(
+            found, owner=settings.owner, identity=attached.identity, routing=settings.routing
+        )
+    return Cursor(
+        app=settings.app,
+        journal=settings.journal,
+        shard=settings.shard,
+        shards=settings.shards,
+        owner=settings.owner,
+        identity=attached.identity,
+        origin=attached.position,
+        position=attached.position,
+        topics=(),
+        rows=0,
+        committed_at_ms=0,
+        resharding=settings.resharding,
+        routing=settings.routing,
+    )
+
+
+def _takeover_error(settings: RelaySettings, rival: str) -> FencedError:
+    """Return the error for a shard that another relay has taken over."""
+    return FencedError(
+        f"journal {settings.journal}: relay {rival} has taken over",
+        "one relay per journal and shard: leave this one stopped",
+    )
+
+
+def _cursor_lost(settings: RelaySettings, parked: int) -> OperatorError:
+    """Return the error for parked entities without a cursor."""
+    return OperatorError(
+        f"journal {settings.journal}: {parked} entities are parked, but there is no cursor",
+        "restore the cursor topic, or run `bridge cursors reanchor`, which publishes what the tag "
+        "topics lack",
+        code="cursor-lost",
+    )

@@ -1,11 +1,12 @@
-"""What Kafka did not mark: which transactions were committed, told by what they have left behind.
+"""Transaction recovery: determine which transactions were committed when markers are missing.
 
-Kafka can end a transaction without writing its outcome into each of its partitions. There its
-records stay undecided, and whatever the same producer ends next decides them, too. So a relay first
-ends all of them as aborted; then it looks for those that it had committed, and writes them again.
+Kafka can end a transaction without writing its marker to every partition. The records there stay
+open, and the same producer's next marker decides them too. So a relay first aborts all of them,
+then finds those that it had committed, and publishes them again.
 
-Each transaction leaves its id in each partition that it writes to, the cursor's among them. Of one
-producer all transactions but the last are committed: after a failure there is no further one.
+Each transaction writes its id to every partition that it touches, including the cursor's. All
+transactions of a producer except the last are committed, because a producer is dropped after its
+first failure.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -17,12 +18,12 @@ R = TypeVar("R")
 
 
 class TransactionId(NamedTuple):
-    """One transaction of a shard; later ones compare greater.
+    """Identifies one transaction of a shard. Later transactions compare greater.
 
     Attributes:
-        producer: number of the producer among those of the shard. One that has committed nothing
-            leaves its number to the next.
-        number: of the transaction among the producer's.
+        producer: counts the shard's producers. If a producer commits nothing, the next one reuses
+            its number.
+        number: counts the producer's transactions.
     """
 
     producer: int
@@ -30,20 +31,20 @@ class TransactionId(NamedTuple):
 
     @property
     def next(self) -> "TransactionId":
-        """The producer's next one."""
+        """The same producer's next transaction."""
         return self._replace(number=self.number + 1)
 
     @property
     def successor(self) -> "TransactionId":
-        """The first one of the next producer."""
+        """The next producer's first transaction."""
         return TransactionId(self.producer + 1, 0)
 
 
 class InvisibleRecord(NamedTuple, Generic[R]):
-    """A record that no ``read_committed`` reader gets.
+    """A record that ``read_committed`` consumers do not receive.
 
     Attributes:
-        transaction: None: that of the record before it.
+        transaction: None means the transaction of the preceding record.
     """
 
     transaction: TransactionId | None
@@ -51,19 +52,19 @@ class InvisibleRecord(NamedTuple, Generic[R]):
 
 
 def committed_but_invisible(tail: Iterable[InvisibleRecord[R]], last: TransactionId) -> list[R]:
-    """Records that were committed all the same, in order.
+    """Return the invisible records whose transactions were committed, in order.
 
-    What earlier producers than that of `last` had left was seen to before it wrote anything.
+    Only the producer of `last` counts: it recovered its predecessors' records before it wrote any.
 
     Args:
-        tail: of a partition, behind the last record that readers get.
-        last: the transaction that was committed last.
+        tail: a partition's records after its last visible one.
+        last: the last committed transaction.
     """
     runs: dict[TransactionId, list[R]] = {}
     run: list[R] = []
     for transaction, record in tail:
         if transaction is not None:
-            # The same id again: the attempt before was aborted.
+            # A repeated id means that the earlier attempt was aborted.
             runs.pop(transaction, None)
             run = runs[transaction] = []
         run.append(record)
@@ -74,12 +75,13 @@ def committed_but_invisible(tail: Iterable[InvisibleRecord[R]], last: Transactio
 def last_committed_cursor(
     cursors: Sequence[InvisibleRecord[R]], seen: Collection[TransactionId]
 ) -> tuple[TransactionId, R] | None:
-    """Of cursors that no reader gets, the last one whose transaction was committed; None: none was.
+    """Return the last invisible cursor whose transaction was committed; None if there is none.
 
-    One of which no reader has seen anything may as well count as aborted: its rows are read again.
+    If ``read_committed`` consumers see none of a transaction's records, it is treated as aborted
+    and its rows are published again.
 
     Args:
-        seen: transactions whose records readers get.
+        seen: the transactions that have visible records.
     """
     for transaction, record in reversed(cursors):
         if transaction is not None and transaction in seen:

@@ -1,6 +1,6 @@
-"""The lot: where entities are parked. What goes in and comes out is queued as steps."""
+"""A shard's parked entities, the steps that park and release them, and open release requests."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from typing import Generic, Protocol, TypeVar
 
 from bridge.core.model.cursor import TopicIdentity
@@ -10,59 +10,59 @@ from bridge.core.relay.batching import BatchStep, EncodedRow
 from bridge.core.relay.effects import PageRead, ParkedRead
 from bridge.core.relay.settings import RelaySettings
 
-__all__ = ["ParkedEntities", "ParkingEncoder"]
+__all__ = ["ParkedEntities", "ParkingEncoder", "ReleaseQueue"]
 
 R = TypeVar("R")
 
 
 class ParkingEncoder(Protocol[R]):
-    """Gives the records of rows that are not published as they are."""
+    """Builds the records for late, parked and released rows."""
 
     def mark_late(self, row: EncodedRow[R]) -> EncodedRow[R]:
-        """The row whose records say that they break their entity's order."""
+        """Return the row with its records marked as out of order."""
 
     def park(self, row: EncodedRow[R], change: ParkingChange) -> EncodedRow[R]:
-        """The row as a dead letter, with the state behind it; `problem` if even that is impossible.
+        """Return the row as a dead letter plus the new state; set `problem` if that is impossible.
 
-        A row that goes to no topic becomes no dead letter: only the state is recorded.
+        A row that goes to no topic gets no dead letter, only the state.
         """
 
     def release(self, row: EncodedRow[R] | None, change: ParkingChange) -> EncodedRow[R]:
-        """The row's own records with the state behind it; without a row only the state."""
+        """Return the row's own records plus the new state; without a row, only the state."""
 
     def topics(self) -> Sequence[TopicIdentity]:
-        """The topics that dead letters and state go to."""
+        """Return the topics for dead letters and parked state."""
 
 
 class ParkedEntities(Generic[R]):
-    """Parked entities, twice: as committed, and as they will be once what is queued is committed.
+    """Tracks parked entities twice: as committed, and as they will be once the queue is committed.
 
     Attributes:
-        entities: by persistence id, as they will be.
-        parked, released: steps of each kind committed since the lot was made.
+        entities: the future state, by persistence id.
+        parked, released: running totals of committed steps.
     """
 
-    def __init__(self, settings: RelaySettings, marker: ParkingEncoder[R]) -> None:
+    def __init__(self, settings: RelaySettings, encoder: ParkingEncoder[R]) -> None:
         self._journal = settings.journal
         self._limit = settings.max_parked
-        self._marker = marker
+        self._encoder = encoder
         self._committed: dict[str, ParkedEntity] = {}
         self._changed = False
         self.entities: dict[str, ParkedEntity] = {}
         self.parked = self.released = 0
 
-    def recall(self, parked: Iterable[ParkedEntity]) -> None:
-        """Take what is committed."""
+    def load(self, parked: Iterable[ParkedEntity]) -> None:
+        """Load the committed state."""
         self._committed = {entity.persistence_id: entity for entity in parked}
         self.reset()
 
     def reset(self) -> None:
-        """What was queued will never be committed."""
+        """Drop the uncommitted changes."""
         self.entities = dict(self._committed)
         self._changed = False
 
     def committed(self, steps: Iterable[BatchStep[R]]) -> None:
-        """These steps are committed."""
+        """Record that these steps are committed."""
         if self._changed:
             for step in steps:
                 if step.parking is not None:
@@ -71,7 +71,7 @@ class ParkedEntities(Generic[R]):
                     self.released += step.parking.released
 
     def park(self, row: EncodedRow[R], order_from: int, page: PageRead[R]) -> BatchStep[R]:
-        """The step that parks a row; `problem` of its row says why it must stop instead."""
+        """Return the step that parks a row. If its row has a `problem`, the relay must stop."""
         known = self.entities.get(row.persistence_id)
         number = row.sequence_nr
         entity = known or ParkedEntity(
@@ -82,7 +82,7 @@ class ParkedEntities(Generic[R]):
             entity = entity.because(row.problem or "")
         change = ParkingChange(row.persistence_id, entity)
         problem = self._over_limit(known, entity)
-        parked = row._replace(problem=problem) if problem else self._marker.park(row, change)
+        parked = row._replace(problem=problem) if problem else self._encoder.park(row, change)
         if parked.problem is None:
             self._apply(change)
         return BatchStep(parked, page.window, None, change)
@@ -90,7 +90,7 @@ class ParkedEntities(Generic[R]):
     def release(
         self, request: ReleaseRequest, read: ParkedRead[R], position: Position
     ) -> list[BatchStep[R]]:
-        """Steps that release what was read of an entity, as far as it can be sent by now."""
+        """Return the steps that release the rows read, up to the first that cannot be sent."""
         entity: ParkedEntity | None = self.entities[request.persistence_id]
         steps: list[BatchStep[R]] = []
         if request.discard is not None and entity is not None:
@@ -100,7 +100,7 @@ class ParkedEntities(Generic[R]):
                 entity = self._discard(request, entity, position, steps)
         for row in read.rows:
             if entity is None or row.sequence_nr < entity.first:
-                continue  # it does not wait: it was given up, or is still to be read on its way
+                continue  # not waiting: it was discarded, or will come with a later page
             if row.sequence_nr > entity.first or row.problem is not None:
                 break
             entity = self._release_first(request, entity, row, position, steps)
@@ -114,7 +114,7 @@ class ParkedEntities(Generic[R]):
     def answer(
         self, request: ReleaseRequest, entity: ParkedEntity | None, position: Position
     ) -> BatchStep[R]:
-        """The step that ends a request and leaves the entity as given."""
+        """Return the step that completes a request and sets the entity's state to `entity`."""
         return self._step(
             None, ParkingChange(request.persistence_id, entity, True, request), position
         )
@@ -128,8 +128,8 @@ class ParkedEntities(Generic[R]):
     ) -> ParkedEntity | None:
         left = entity.without_first()
         answered = request if left is None else None
-        given_up = (entity.first, request)
-        change = ParkingChange(request.persistence_id, left, True, answered, given_up)
+        discarded = (entity.first, request)
+        change = ParkingChange(request.persistence_id, left, True, answered, discarded)
         steps.append(self._step(None, change, position))
         return left
 
@@ -145,7 +145,7 @@ class ParkedEntities(Generic[R]):
         answered = request if left is None else None
         change = ParkingChange(request.persistence_id, left, True, answered)
         if row.sequence_nr < entity.order_from:
-            row = self._marker.mark_late(row)
+            row = self._encoder.mark_late(row)
         steps.append(self._step(row, change, position))
         return left
 
@@ -153,10 +153,10 @@ class ParkedEntities(Generic[R]):
         self, row: EncodedRow[R] | None, change: ParkingChange, position: Position
     ) -> BatchStep[R]:
         self._apply(change)
-        return BatchStep(self._marker.release(row, change), position, position, change)
+        return BatchStep(self._encoder.release(row, change), position, position, change)
 
     def _stuck(self, entity: ParkedEntity, read: ParkedRead[R]) -> ParkedEntity:
-        """The entity with the reason why its first waiting event was not released."""
+        """Return the entity with the reason why its first waiting event was not released."""
         problems = {row.sequence_nr: row.problem for row in read.rows}
         shown = f"event {entity.persistence_id!r}/{entity.first}"
         missing = read.problem or f"{shown} is no longer in the journal"
@@ -164,10 +164,10 @@ class ParkedEntities(Generic[R]):
 
     def _over_limit(self, known: ParkedEntity | None, entity: ParkedEntity) -> str | None:
         if known is None and len(self.entities) >= self._limit:
-            return f"{entity.reason}; {self._limit} entities are parked already, as many as may be"
+            return f"{entity.reason}; {self._limit} entities are parked already, which is the limit"
         if len(entity.waiting) > MAX_RUNS:
             pid = entity.persistence_id
-            return f"the waiting events of {pid!r} have more than {MAX_RUNS} gaps in their numbers"
+            return f"the waiting events of {pid!r} have more than {MAX_RUNS} sequence number gaps"
         return None
 
     def _apply(self, change: ParkingChange) -> None:
@@ -180,3 +180,51 @@ def _apply(entities: dict[str, ParkedEntity], change: ParkingChange) -> None:
         entities.pop(change.persistence_id, None)
     else:
         entities[change.persistence_id] = change.after
+
+
+class ReleaseQueue:
+    """The open release requests, without those whose completion is queued but not committed."""
+
+    def __init__(self) -> None:
+        self._listed: tuple[ReleaseRequest, ...] = ()
+        self._answered: set[str] = set()
+        self._had_turn = False
+
+    def listed(
+        self, requests: Sequence[ReleaseRequest], parked: Container[str]
+    ) -> list[ReleaseRequest]:
+        """Store the open requests, and return those for entities that are not parked.
+
+        A request stays in `requests` until its completion is committed and visible.
+        """
+        self._listed = tuple(requests)
+        self._answered &= {request.request_id for request in requests}
+        return [r for r in self._open() if r.persistence_id not in parked]
+
+    def forget_answers(self) -> None:
+        """Forget the queued completions, because the queue was dropped.
+
+        A request whose completion was committed after all is handled again. It then finds the
+        entity released, or changes nothing.
+        """
+        self._answered.clear()
+
+    def answered(self, request: ReleaseRequest) -> None:
+        """Record that the request's completion is queued."""
+        self._answered.add(request.request_id)
+
+    def next(self, parked: Container[str], *, page_due: bool) -> ReleaseRequest | None:
+        """Return the request to work on now; None if there is none, or a page is to be read first.
+
+        Releases alternate with pages, so that a large release does not delay other entities.
+        """
+        found = self.first(parked)
+        self._had_turn = found is not None and not (page_due and self._had_turn)
+        return found if self._had_turn else None
+
+    def first(self, parked: Container[str]) -> ReleaseRequest | None:
+        """Return the first open request for a parked entity."""
+        return next((r for r in self._open() if r.persistence_id in parked), None)
+
+    def _open(self) -> Sequence[ReleaseRequest]:
+        return [r for r in self._listed if r.request_id not in self._answered]

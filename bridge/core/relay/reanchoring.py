@@ -1,8 +1,8 @@
-"""Cursors of a journal whose database was exchanged or restored: what they become, step by step.
+"""The cursors for re-anchoring a journal whose database was replaced or restored.
 
-Every shard is *marked*: it stands at its beginning in the database as it is now, and no relay runs
-on it. Then it publishes what its topics lack, which brings it to the journal's end. Then the mark
-goes. Broken off anywhere, all of it can be done again: what the topics lack by then is less.
+First every shard's cursor is reset to its origin in the current database, and flagged so that no
+relay runs on it. Then the shard publishes the events that its topics lack, up to the journal's end.
+Then the flag is removed. An interrupted re-anchoring can simply be run again.
 """
 
 from collections.abc import Mapping
@@ -35,26 +35,26 @@ __all__ = [
 def reanchor_origin(
     journal: str, known: Cursor | None, found: JournalIdentity, start: Position
 ) -> Position:
-    """Where the events begin that are meant for the topics.
+    """Return the position from which events belong in the topics.
 
     Args:
-        known: a cursor from before; None when they are lost.
-        found: the identity of the database as it is now.
-        start: where a relay without a cursor would begin in it.
+        known: an existing cursor; None if the cursors are lost.
+        found: the current identity of the database.
+        start: the position at which a relay without a cursor would start.
 
     Raises:
-        OperatorError: it cannot be known.
+        OperatorError: the position cannot be determined.
     """
     if known is None:
         if _is_beginning(start):
             return start
         raise OperatorError(
-            f"journal {journal}: its cursors are lost, and with them where `start: now` was",
+            f"journal {journal}: its cursors are lost, so the position of `start: now` is unknown",
             "set `start: beginning` to publish what the topics lack, old events included",
             code="reanchor-refused",
         )
     if isinstance(known.origin, BackfillPosition) and isinstance(start, BackfillPosition):
-        return start  # it says anew whether event times go back within an entity
+        return start  # its `by_entity` reflects the current rows
     if isinstance(known.origin, WalPosition):
         if isinstance(start, BackfillPosition):
             return start
@@ -62,60 +62,59 @@ def reanchor_origin(
             f"journal {journal} began at {known.origin} (`start: now`), and the server does not "
             "keep its write-ahead log from there on",
             "set `start: beginning` to publish what the topics lack, old events included; or "
-            "delete the journal's topics and begin anew",
+            "delete the journal's topics and start over",
             code="reanchor-refused",
         )
     if isinstance(known.origin, BinlogPosition):
         if isinstance(start, BackfillPosition) or start == known.origin:
             return start
         raise OperatorError(
-            f"journal {journal} began at {known.origin} (`start: now`), and `bridge init` has made "
-            "a new beginning since",
+            f"journal {journal} began at {known.origin} (`start: now`), and `bridge init` has set "
+            "a new start position since",
             "set `start: beginning` to publish what the topics lack, old events included; or "
-            "delete the journal's topics and begin anew",
+            "delete the journal's topics and start over",
             code="reanchor-refused",
         )
     if _is_beginning(known.origin) or known.identity.system == found.system:
         return known.origin
     raise OperatorError(
-        f"journal {journal} began at {known.origin} (`start: now`), a place that the database "
+        f"journal {journal} began at {known.origin} (`start: now`), a position that database "
         f"{found.system} does not know",
-        "after `pg_upgrade` add --same-history; else delete the journal's topics and begin anew",
+        "after `pg_upgrade` add --same-history; else delete the journal's topics and start over",
         code="reanchor-refused",
     )
 
 
-def skips_events(place: Position, *, history: bool) -> bool:
-    """Whether some events of the journal are not read by whoever begins at a place.
+def skips_events(position: Position, *, history: bool) -> bool:
+    """Return whether a reader that starts at `position` skips some events of the journal.
 
     Args:
-        history: those from before the installation are read first, and purged ones with them.
+        history: the journal has a backfill, which also covers purged events.
     """
-    return not (isinstance(place, BackfillPosition) if history else _is_beginning(place))
+    return not (isinstance(position, BackfillPosition) if history else _is_beginning(position))
 
 
 def begin_reanchoring(
     cursor: Cursor,
-    place: Position,
+    position: Position,
     identity: JournalIdentity,
     owner: str,
     topic_ids: Mapping[str, str],
 ) -> Cursor:
-    """The cursor of a shard that is being re-anchored.
+    """Return a shard's cursor, reset to `position` and flagged as being re-anchored.
 
     Args:
-        place: where the events begin that are meant for the topics.
-        identity: of the database as it is now, with a witness that no older copy of it has.
-        topic_ids: of the topics as they are now, by name; others are gone and made anew when they
-            are needed.
+        identity: the database's current identity, with a witness that no older copy has.
+        topic_ids: the current ids by topic name. Other topics are gone, and are recreated on
+            demand.
     """
     topics = [replace(t, topic_id=topic_ids[t.name]) for t in cursor.topics if t.name in topic_ids]
     return replace(
         cursor,
         owner=owner,
         identity=identity,
-        origin=place,
-        position=place,
+        origin=position,
+        position=position,
         topics=tuple(topics),
         resharding=Resharding(cursor.shards, cursor.shards),
         last_events=None,
@@ -123,30 +122,28 @@ def begin_reanchoring(
 
 
 def require_reanchoring(cursor: Cursor | None, owner: str) -> Cursor:
-    """The cursor of a shard, which nobody else has committed since it was marked.
+    """Return the cursor if it is still the flagged one that `owner` committed.
 
     Raises:
-        OperatorError: somebody has.
+        OperatorError: another process has committed a cursor.
     """
     if cursor is None or cursor.resharding is None or cursor.owner != owner:
         raise OperatorError(
             "the cursors have changed while they were re-anchored",
-            "see whether somebody else runs this command or a relay; then run it again",
+            "check that no relay and no second copy of this command runs, then run it again",
             code="command-refused",
         )
     return cursor
 
 
 def finish_reanchoring(cursor: Cursor | None, owner: str) -> Cursor:
-    """The cursor of a shard that has published what its topics lacked; raises as
-    `require_reanchoring`.
-    """
+    """Return the cursor without its flag; raise as `require_reanchoring` does."""
     return replace(require_reanchoring(cursor, owner), resharding=None)
 
 
-def _is_beginning(place: Position) -> bool:
-    """Whether every event of the journal lies behind it, whatever database it is in."""
-    match place:
+def _is_beginning(position: Position) -> bool:
+    """Return whether `position` precedes every event of the journal, in any database."""
+    match position:
         case BackfillPosition(after=None):
             return True
         case WindowPosition(old):

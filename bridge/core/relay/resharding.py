@@ -1,14 +1,15 @@
-"""Changing the number of shards: how far a change has come, and the cursors that it commits.
+"""The plan and the cursors for changing the number of shards.
 
-Every shard stands at a place of its own, and an entity may move from any shard to any other. So:
+Each shard has its own position, and an entity may move from any shard to any other. The steps:
 
-1. *mark*: the cursor of each old shard says that the number is being changed; no relay runs on it;
-2. *align*: each old shard publishes what is its own, up to one and the same place;
-3. *move*: what is parked is copied to the partition of the entity's new shard;
-4. *finish*: the cursor of each new shard stands at that place; copies that moved away are removed.
+1. *mark*: flag each old shard's cursor, so that no relay runs on it.
+2. *align*: each old shard publishes its own entities up to one common position.
+3. *move*: copy each parked entity to the partition of its new shard.
+4. *finish*: set each new shard's cursor to that position, and delete the entities that moved away.
 
-Each step of each shard is one transaction under that shard's fence, and cursors say how far it
-came: it can be broken off anywhere. No new shard publishes before all old ones are aligned.
+Each step of each shard is one transaction under that shard's transactional id. The cursors record
+the progress, so resharding can be interrupted anywhere. No new shard publishes before all old ones
+are aligned.
 """
 
 from collections.abc import Iterable, Mapping
@@ -45,13 +46,12 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class ReshardPlan:
-    """How far a change has come.
+    """The progress of a resharding.
 
     Attributes:
-        old: cursors of the old shards that are not finished, by number; one that has never begun
-            has none.
-        marked: numbers of all shards, old and new, whose cursor is marked.
-        finished: numbers of the shards that are finished.
+        old: the cursors of the unfinished old shards, by number. A shard that never ran has none.
+        marked: the shards, old and new, whose cursor is flagged.
+        finished: the finished shards.
     """
 
     change: Resharding
@@ -61,24 +61,24 @@ class ReshardPlan:
 
     @property
     def is_done(self) -> bool:
-        """Whether nothing is to be done."""
+        """Whether nothing is left to do."""
         return self.change.before == self.change.after
 
     @property
     def unfinished(self) -> list[int]:
-        """Numbers of all shards, old and new, that are not finished."""
+        """The unfinished shards, old and new."""
         shards = range(max(self.change.before, self.change.after))
         return [shard for shard in shards if shard not in self.finished]
 
 
 def plan_reshard(journal: str, cursors: Iterable[Cursor], shards: int) -> ReshardPlan:
-    """What is to be done to give a journal so many shards.
+    """Return the remaining work to give a journal `shards` shards.
 
     Args:
-        cursors: the last one of each partition of the cursor topic; at least one.
+        cursors: the latest cursor of each partition of the cursor topic; at least one.
 
     Raises:
-        OperatorError: another change was begun and not finished, or the history is not published.
+        OperatorError: another change is unfinished, or the backfill is not complete.
     """
     found = {cursor.shard: cursor for cursor in cursors}
     begun = {cursor.resharding for cursor in found.values() if cursor.resharding}
@@ -91,11 +91,11 @@ def plan_reshard(journal: str, cursors: Iterable[Cursor], shards: int) -> Reshar
     marked = frozenset(n for n, cursor in found.items() if cursor.resharding)
     done = {n for n, cursor in found.items() if not cursor.resharding and cursor.shards == shards}
     old = {n: c for n, c in found.items() if n < change.before and n not in done}
-    behind = [n for n, c in old.items() if isinstance(c.position, BackfillPosition)]
-    if behind:
+    backfilling = [n for n, c in old.items() if isinstance(c.position, BackfillPosition)]
+    if backfilling:
         raise OperatorError(
-            f"journal {journal}: shard {behind[0]} is still publishing the history, the rows from "
-            "before the installation",
+            f"journal {journal}: shard {backfilling[0]} is still publishing the backfill, the "
+            "rows from before the installation",
             "let the relays finish it: see `bridge status`",
             code="command-refused",
         )
@@ -103,7 +103,7 @@ def plan_reshard(journal: str, cursors: Iterable[Cursor], shards: int) -> Reshar
 
 
 def unfinished(journal: str, change: Resharding) -> OperatorError:
-    """The cursors of a journal are being changed, and nothing else may go on with them."""
+    """Return the error for a journal whose cursors are in the middle of a change."""
     if change.reanchors:
         what, command = "the re-anchoring of its cursors", "reanchor"
     else:
@@ -117,31 +117,31 @@ def unfinished(journal: str, change: Resharding) -> OperatorError:
 
 
 def alignment_position(cursors: Iterable[Cursor]) -> Position:
-    """The place furthest ahead: no shard has published anything behind it."""
+    """Return the position to align on: no shard has published anything after it."""
     ends = [_end(cursor.position) for cursor in cursors]
     if all_gaps(ends):
         return reduce(GapsPosition.joined, ends)
     if unordered := [end for end in ends if isinstance(end, WatermarkPosition)]:
-        # The heads say what is published: whoever looks from further behind doubles nothing.
-        # Counts begin anew: those of one shard must not become those of all.
+        # Scanning from an earlier position duplicates nothing, because the heads decide. The
+        # statistics are reset, so that one shard's counts are not copied to all.
         feed = min(end.feed for end in unordered)
         return WatermarkPosition(min(unordered, key=progress_key).after, feed=feed)
     return max(ends, key=progress_key)
 
 
 def merged_topics(plan: ReshardPlan) -> tuple[TopicIdentity, ...]:
-    """The topics that any old shard has used."""
+    """Return the topics that any old shard has used."""
     slowest = furthest_behind(plan.old.values())
     return slowest.topics if slowest else ()
 
 
 def final_cursor(
-    plan: ReshardPlan, shard: int, place: Position, identity: JournalIdentity, owner: str
+    plan: ReshardPlan, shard: int, position: Position, identity: JournalIdentity, owner: str
 ) -> Cursor:
-    """The cursor that finishes a shard, or says that it is no more.
+    """Return the cursor that finishes a shard, or that records its removal.
 
     Args:
-        identity: with a witness of the shard's own.
+        identity: must have the shard's own witness.
     """
     slowest = furthest_behind(plan.old.values())
     if slowest is None:
@@ -154,7 +154,7 @@ def final_cursor(
         owner=owner,
         identity=identity,
         origin=latest_origin,
-        position=place,
+        position=position,
         rows=plan.old[shard].rows if shard in plan.old else 0,
         resharding=None,
         last_events=None,
@@ -162,7 +162,7 @@ def final_cursor(
 
 
 def _end(position: Position) -> Position:
-    """Where the window in progress ends."""
+    """Return the end of the current window, or `position` itself between windows."""
     match position:
         case WindowPosition(_, new) if new is not None:
             return WindowPosition(new)

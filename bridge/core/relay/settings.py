@@ -1,7 +1,6 @@
-"""What the relay's machine decides by, and what it counts."""
+"""Settings and counters of the relay's state machine."""
 
 from dataclasses import dataclass, field
-from enum import Enum, auto
 from typing import Literal
 
 from bridge.core.model.backoff import Backoff
@@ -9,39 +8,26 @@ from bridge.core.model.cursor import Resharding, Routing
 from bridge.core.relay.batching import BatchLimits
 from bridge.errors import BridgeError
 
-__all__ = ["Phase", "RelaySettings", "RelayStats"]
-
-
-class Phase(Enum):
-    """Where the relay is in its life."""
-
-    OPENING = auto()
-    LOADING_CURSOR = auto()
-    ATTACHING = auto()
-    CHECKING_TOPICS = auto()
-    CLAIMING = auto()
-    RUNNING = auto()
-    CHECKING_FENCE = auto()
-    STOPPED = auto()
+__all__ = ["RelaySettings", "RelayStats"]
 
 
 @dataclass(frozen=True, slots=True)
 class RelaySettings:
-    """Everything the machine decides by; times in ms of the machine's clock.
+    """The settings of one shard's state machine; times are in ms.
 
     Attributes:
-        owner: id of this process among all that may run this shard.
-        start_limit_ms: how long a server may be out of reach before the first success.
-        witness_period_ms: age at which the witness is renewed while rows flow.
+        owner: this process's unique name.
+        start_limit_ms: how long a server may be unreachable before the first success.
+        witness_period_ms: the age at which the witness is renewed while rows flow.
         topics_period_ms: how often topic ids are compared.
-        idle_commit_ms: a relay idle for this long commits a cursor, so that Kafka does not forget
-            the transactional id (7 days by default) and with it the fence.
-        resharding: the change of all cursors that this relay is a part of.
-        pass_commit_ms: how long rows of other shards may be passed without committing a cursor; it
-            bounds what a restart reads again.
-        max_heads: entities in the inversion guard.
-        max_parked: entities that may be parked at a time; one more stops the relay.
-        routing: as configured; the relay's cursors carry it.
+        idle_commit_ms: a relay commits a cursor after this idle time, so that Kafka does not expire
+            its transactional id (7 days by default), which would end fencing.
+        resharding: the resharding or re-anchoring that this relay carries out.
+        pass_commit_ms: how long other shards' rows may be skipped without committing a cursor. It
+            bounds the rows that a restart reads again.
+        max_heads: entities in the dedupe window.
+        max_parked: the most parked entities; one more stops the relay.
+        routing: the configured routing, which is stored in the cursors.
     """
 
     app: str
@@ -68,10 +54,10 @@ class RelaySettings:
 
 @dataclass(slots=True)
 class RelayStats:
-    """Counts since the machine was made.
+    """Running totals of one state machine.
 
     Attributes:
-        stalled: why the journal is not read further, None while it is.
+        stalled: why reading the journal cannot continue; None if it can.
     """
 
     rows: int = 0
@@ -82,6 +68,6 @@ class RelayStats:
     stalled: str | None = None
 
     def committed(self, rows: int) -> None:
-        """One more transaction, with so many rows."""
+        """Count a committed transaction and its rows."""
         self.rows += rows
         self.transactions += 1

@@ -1,4 +1,4 @@
-"""From events that a look wants to those that can be published, and to doubts about the rest."""
+"""Fetches the events that a scan found, and records the sequence numbers that are missing."""
 
 from collections import defaultdict
 from collections.abc import Callable, Generator, Mapping, Sequence
@@ -18,22 +18,22 @@ __all__ = ["EventCollector"]
 
 
 class EventCollector:
-    """What the looks of one shard know together.
+    """Fetches events for all scans of one shard, and holds the state that they share.
 
     Attributes:
-        limits: of a page.
-        owns: whether the shard publishes an entity.
-        full: entities that wait for good, as they have too many holes.
+        limits: the page limits.
+        owns: returns whether the shard publishes an entity.
+        full: entities that are blocked because they have too many holes.
     """
 
     def __init__(
-        self, limits: PageLimits, owns: Callable[[str], bool], doubts: PendingHoles
+        self, limits: PageLimits, owns: Callable[[str], bool], pending_holes: PendingHoles
     ) -> None:
         self.limits = limits
         self.owns = owns
-        self.doubts = doubts
+        self.pending_holes = pending_holes
         self.ahead = ReadAhead()
-        self.sightings = FirstSeenTimes()
+        self.first_seen = FirstSeenTimes()
         self.full: set[str] = set()
 
     def take(
@@ -41,82 +41,85 @@ class EventCollector:
         ranges: Sequence[EventRange],
         heads: Mapping[str, PublishedHead],
         by: FoundBy,
-        moment: ScanTime,
+        scan_time: ScanTime,
     ) -> Generator[StoreRequest, Any, tuple[Sequence[ReadyEvent], set[str]]]:
-        """Read events; returns a page of them by their times, and the entities left unfinished."""
+        """Return up to one page of publishable events, by time, and the entities with more."""
         while ranges:
-            answers = yield from self._read(ranges, thorough=by is FoundBy.DOUBT)
+            responses = yield from self._read(ranges, thorough=by is FoundBy.DOUBT)
             read_ms: float = yield GetTime()
             parts: dict[str, list[tuple[EventRange, EventsRead]]] = defaultdict(list)
-            for wanted, answer in zip(ranges, answers, strict=False):
-                parts[wanted.persistence_id].append((wanted, answer))
+            for wanted, response in zip(ranges, responses, strict=False):
+                parts[wanted.persistence_id].append((wanted, response))
             taken = [
                 one
                 for pid, read in parts.items()
-                for one in self._continue(heads[pid], read, by, moment, read_ms)
+                for one in self._continue(heads[pid], read, by, scan_time, read_ms)
             ]
             if taken:
                 taken.sort(key=lambda one: (one.time_ms, *one.row[:2]))
                 count = len(cut_page([one.row for one in taken], self.limits)[0])
                 left = {one.row.persistence_id for one in taken[count:]}
-                left.update(one[0] for one, read in zip(ranges, answers, strict=False) if read.more)
-                left.update(one.persistence_id for one in ranges[len(answers) :])
+                left.update(
+                    one[0] for one, read in zip(ranges, responses, strict=False) if read.more
+                )
+                left.update(one.persistence_id for one in ranges[len(responses) :])
                 return taken[:count], left
-            ranges = ranges[len(answers) :]
+            ranges = ranges[len(responses) :]
         return (), set()
 
     def _read(
         self, ranges: Sequence[EventRange], *, thorough: bool
     ) -> Generator[StoreRequest, Any, list[EventsRead]]:
-        """Answers for the first ranges, until they fill a page: only a page is sorted by time."""
-        answers: list[EventsRead] = []
+        """Fetch the first ranges until they fill a page; events are sorted only within a page."""
+        responses: list[EventsRead] = []
         rows, size = self.limits.max_rows, self.limits.max_bytes
-        while len(answers) < len(ranges) and rows > 0 and size > 0:
-            some: Sequence[EventsRead] = yield ReadEvents(ranges[len(answers) :], thorough)
-            answers += some
-            sizes = [len(row.payload or b"") for answer in some for row in answer.rows]
+        while len(responses) < len(ranges) and rows > 0 and size > 0:
+            some: Sequence[EventsRead] = yield ReadEvents(ranges[len(responses) :], thorough)
+            responses += some
+            sizes = [len(row.payload or b"") for response in some for row in response.rows]
             rows, size = rows - len(sizes), size - sum(sizes)
-        return answers
+        return responses
 
     def _continue(
         self,
         head: PublishedHead,
         read: Sequence[tuple[EventRange, EventsRead]],
         by: FoundBy,
-        moment: ScanTime,
+        scan_time: ScanTime,
         read_ms: float,
     ) -> Sequence[ReadyEvent]:
-        """What follows one entity's head.
+        """Return the events that follow one entity's head, and update its pending hole.
 
-        A number is missing from the end of the read that first missed it (`read_ms`) to the
-        beginning of the last one: a slow store does not shorten the wait.
+        A sequence number counts as missing from the end of the first read that missed it
+        (`read_ms`) to the start of the latest, so a slow store does not shorten the wait.
         """
         (pid, _, last), final = read[-1]
-        rows = [row for _, answer in read for row in answer.rows]
-        missed = [(r.timestamp_ms, *r[:2]) for r in rows if r.timestamp_ms < moment.missed_ms]
+        rows = [row for _, response in read for row in response.rows]
+        missed = [(r.timestamp_ms, *r[:2]) for r in rows if r.timestamp_ms < scan_time.missed_ms]
         if missed:
-            self.sightings.note(missed, moment.store_ms_at(read_ms))
+            self.first_seen.note(missed, scan_time.store_ms_at(read_ms))
         found = contiguous_prefix(
             head,
             rows,
-            moment.ripeness,
-            self.doubts,
-            moment.now_ms,
+            scan_time.cutoff,
+            self.pending_holes,
+            scan_time.now_ms,
             thorough=by is FoundBy.DOUBT,
             deleted_to=final.deleted_to,
         )
         if found.full:
             self.full.add(pid)
-            self.doubts.blocked.add(pid)
+            self.pending_holes.blocked.add(pid)
         elif found.taken:
-            self.doubts.blocked.discard(pid)
+            self.pending_holes.blocked.discard(pid)
         reached = max(head.last, rows[-1].sequence_nr if rows else 0)
         if found.missing is not None:
-            self.doubts.missing(pid, found.missing, reached - 1, last, read_ms)
+            self.pending_holes.missing(pid, found.missing, reached - 1, last, read_ms)
         elif by is not FoundBy.SWEEP and not final.more and reached < last:
-            # The index has it. The store's own number may be that of an event never written.
-            self.doubts.awaited(pid, (reached + 1, last), read_ms)
+            # The index lists the event. A sweep's number may belong to an event that was never
+            # written.
+            self.pending_holes.missing_at_end(pid, (reached + 1, last), read_ms)
         if by is FoundBy.DOUBT:
-            in_vain = found.missing is not None or not rows
-            self.doubts.looked_at(pid, moment.now_ms, in_vain=in_vain)
+            fruitless = found.missing is not None or not rows
+            self.pending_holes.rechecked(pid, scan_time.now_ms, fruitless=fruitless)
         return found.taken

@@ -1,4 +1,4 @@
-"""Which events of an entity can be published now, given what is published of it."""
+"""Selects the events that continue an entity's published head without a gap."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -9,17 +9,23 @@ from bridge.core.model.published_head import MAX_HOLES, PublishedHead
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.pending_holes import PendingHoles
 
-__all__ = ["NO_CUTOFF", "ContiguousPrefix", "Cutoff", "ReadyEvent", "contiguous_prefix"]
+__all__ = [
+    "NO_CUTOFF",
+    "ContiguousPrefix",
+    "Cutoff",
+    "ReadyEvent",
+    "contiguous_prefix",
+]
 
 
 class ReadyEvent(NamedTuple):
-    """An event to be published.
+    """An event that can be published.
 
     Attributes:
-        time_ms: its time, or that of an earlier one of its entity where that is later.
-        head: of its entity, behind it.
-        late: its number had been given up.
-        passed: numbers given up before it.
+        time_ms: the latest timestamp of this event and its selected predecessors.
+        head: the entity's head after this event.
+        late: its sequence number had expired.
+        passed: the sequence numbers that expire directly before it.
     """
 
     time_ms: int
@@ -31,21 +37,20 @@ class ReadyEvent(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Cutoff:
-    """Which events are old enough to be published, by their own times.
+    """The watermark cut-off: decides by timestamp which events are old enough to publish.
 
-    Those of the last moments wait for others of the same time that cannot be seen yet. An event
-    with a time far ahead does not: its writer's clock is wrong, and nothing is to be waited for.
+    Recent events wait for others of the same age that are not visible yet. An event far in the
+    future does not wait: its writer's clock is wrong.
 
     Attributes:
-        up_to_ms: the latest time of those that do not wait.
-        ahead_ms: the latest time of those that do.
+        up_to_ms, ahead_ms: events with a timestamp in (`up_to_ms`, `ahead_ms`] wait.
     """
 
     up_to_ms: int
     ahead_ms: int
 
     def has(self, time_ms: int) -> bool:
-        """Whether an event of this time can be published."""
+        """Return whether an event with this timestamp can be published."""
         return not self.up_to_ms < time_ms <= self.ahead_ms
 
 
@@ -54,11 +59,11 @@ NO_CUTOFF = Cutoff(0, 0)
 
 @dataclass(frozen=True, slots=True)
 class ContiguousPrefix:
-    """What follows an entity's head.
+    """The events that follow an entity's head.
 
     Attributes:
-        missing: numbers that are not there, in front of one that is.
-        full: the entity has as many holes as may be; it waits for good.
+        missing: absent sequence numbers that precede an existing event.
+        full: the entity has reached `MAX_HOLES`, so no time-out unblocks it.
     """
 
     taken: Sequence[ReadyEvent]
@@ -69,24 +74,24 @@ class ContiguousPrefix:
 def contiguous_prefix(
     head: PublishedHead,
     rows: Iterable[JournalRow],
-    ripeness: Cutoff,
-    doubts: PendingHoles,
+    cutoff: Cutoff,
+    pending_holes: PendingHoles,
     now_ms: float,
     *,
     thorough: bool,
     deleted_to: int = 0,
 ) -> ContiguousPrefix:
-    """The events that can be published, in the order of their numbers.
+    """Return the events that can be published, by sequence number.
 
     Args:
-        rows: events of one entity by rising numbers.
-        doubts: says which missing numbers can be given up.
-        thorough: the rows are all there are: only then is anything given up.
-        deleted_to: missing numbers up to this one are gone for good: they are not waited for, and
-            not looked for later.
+        rows: one entity's events, by sequence number.
+        pending_holes: decides which missing sequence numbers have timed out.
+        thorough: `rows` is certain to be complete. Only then can a sequence number expire.
+        deleted_to: missing sequence numbers up to this one were deleted, so they are neither
+            awaited nor kept as holes.
     """
     taken: list[ReadyEvent] = []
-    time_ms = ripe = 0
+    time_ms = ready = 0
     missing: IdRange | None = None
     full = False
     for row in rows:
@@ -96,17 +101,19 @@ def contiguous_prefix(
         passed, late = None, number < head.last
         if number > head.last + 1:
             passed = (head.last + 1, number - 1)
-            behind = head.passing(number - 1).deleted_to(deleted_to)
-            full = len(behind.holes.ranges) > MAX_HOLES
-            outlasts = thorough and doubts.outlasts(row.persistence_id, passed, now_ms)
-            gone = outlasts or number - 1 <= deleted_to
+            skipped = head.passing(number - 1).deleted_to(deleted_to)
+            full = len(skipped.holes.ranges) > MAX_HOLES
+            has_timed_out = thorough and pending_holes.has_timed_out(
+                row.persistence_id, passed, now_ms
+            )
+            gone = has_timed_out or number - 1 <= deleted_to
             if full or not gone:
                 missing = passed
                 break
-            head = behind
+            head = skipped
         head = head.taking(number)
         time_ms = max(time_ms, row.timestamp_ms) if taken else row.timestamp_ms
         taken.append(ReadyEvent(time_ms, row, head, late, passed))
-        if ripeness.has(row.timestamp_ms):
-            ripe = len(taken)  # what precedes it is as old as it is, whatever its clock said
-    return ContiguousPrefix(taken[:ripe], missing, full)
+        if cutoff.has(row.timestamp_ms):
+            ready = len(taken)  # its predecessors are at least as old, whatever their timestamps
+    return ContiguousPrefix(taken[:ready], missing, full)

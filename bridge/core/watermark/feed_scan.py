@@ -1,4 +1,4 @@
-"""Following a store's change feed, which tells events in the order of their commits."""
+"""Reads a store's change feed, which delivers events in commit order."""
 
 from collections.abc import Generator, Sequence
 from dataclasses import replace
@@ -16,26 +16,26 @@ __all__ = ["FeedScan"]
 
 
 class FeedScan:
-    """Those of one shard. The heads still decide: the feed may repeat events, or leave some out.
+    """One shard's feed reader. The feed may repeat or omit events, so the heads still decide.
 
     Attributes:
-        asked: how often the feed was read.
-        drained_at: the number of the last read that came to its end and is taken.
-        lost: the feed cannot be read on.
+        reads: the number of reads from the feed.
+        drained_at: the number of the last read that reached the feed's end and was fully consumed.
+        lost: the feed cannot be resumed.
     """
 
-    def __init__(self, delay_ms: int, taker: EventCollector) -> None:
+    def __init__(self, delay_ms: int, collector: EventCollector) -> None:
         self._delay_ms = delay_ms
-        self._taker = taker
+        self._collector = collector
         self._left: FeedRead | None = None
-        self.asked = self.drained_at = 0
+        self.reads = self.drained_at = 0
         self.lost = False
 
-    def look(self, position: WatermarkPosition, moment: ScanTime) -> Scan:
-        """The next events of the feed; its place moves once all of an answer are taken."""
+    def scan(self, position: WatermarkPosition, scan_time: ScanTime) -> Scan:
+        """Return the next events. The resume token advances once a response is fully consumed."""
         read: FeedRead | FeedLost | None = self._left
         if read is None:
-            self.asked += 1
+            self.reads += 1
             read = yield ReadFeed(position.feed)
         if not isinstance(read, FeedRead):
             self.lost = True
@@ -45,27 +45,27 @@ class FeedScan:
         if left:
             return ScanResult(position, taken, busy=True)
         if read.drained:
-            self.drained_at = self.asked
-            # Should the feed be lost, the index need not be looked through from further back.
-            watermark = (moment.store_ms - self._delay_ms, "", 0)
+            self.drained_at = self.reads
+            # If the feed is lost, the index scan can start here.
+            watermark = (scan_time.store_ms - self._delay_ms, "", 0)
             position = replace(position, after=max(position.after or watermark, watermark))
         return ScanResult(replace(position, feed=read.end), taken, busy=not read.drained)
 
     def _take(
-        self, told: Sequence[JournalRow]
+        self, delivered: Sequence[JournalRow]
     ) -> Generator[StoreRequest, Any, tuple[list[ReadyEvent], list[JournalRow]]]:
-        """Of a page of rows those that continue their entities, and the rows beyond the page."""
-        owned = [row for row in told if self._taker.owns(row.persistence_id)]
-        heads = yield from self._taker.ahead.heads(dict.fromkeys(row[0] for row in owned))
+        """Return the publishable events among the first page of rows, and the remaining rows."""
+        owned = [row for row in delivered if self._collector.owns(row.persistence_id)]
+        heads = yield from self._collector.ahead.heads(dict.fromkeys(row[0] for row in owned))
         new = [row for row in owned if not heads[row.persistence_id].took(row.sequence_nr)]
-        rows, _ = cut_page(new, self._taker.limits)
+        rows, _ = cut_page(new, self._collector.limits)
         now_ms: float = yield GetTime()
         taken = []
         for row in rows:
             pid, number = row[:2]
             head = heads[pid]
             if number > head.last + 1:
-                self._taker.doubts.heard_of(pid, (head.last + 1, number - 1), now_ms)
+                self._collector.pending_holes.note_unread(pid, (head.last + 1, number - 1), now_ms)
             elif not head.took(number):
                 heads[pid] = head.taking(number)
                 taken.append(

@@ -1,4 +1,4 @@
-"""When events were first seen, kept until they are published: the samples of their lateness."""
+"""Measures lateness: the time from an event's timestamp until a scan first sees it."""
 
 from collections.abc import Iterable
 from itertools import islice
@@ -8,26 +8,28 @@ from bridge.core.watermark.requests import IndexKey
 __all__ = ["FirstSeenTimes"]
 
 _MAX_KEPT = 100_000
-"""Events remembered; beyond it the older half is forgotten."""
+"""At this many unpublished events the older half is forgotten."""
 
 
 class FirstSeenTimes:
-    """Each sample is an upper bound: the event has appeared since the look before."""
+    """Keeps each sample until its event is published. A sample is an upper bound: the event
+    appeared at some time since the previous scan.
+    """
 
     def __init__(self) -> None:
         self._since_ms: int | None = None
         self._lateness_ms: dict[tuple[str, int], int] = {}
 
     def watch(self, store_ms: int) -> None:
-        """The relay has caught up. The age of earlier events says only how long it was away."""
+        """Start measuring once the relay has caught up; older events only reflect its downtime."""
         if self._since_ms is None:
             self._since_ms = store_ms
 
     def note(self, keys: Iterable[IndexKey], store_ms: int, most_ms: int | None = None) -> None:
-        """Events that are not published can be seen at this time of the store's clock.
+        """Record that these unpublished events are visible at `store_ms`.
 
         Args:
-            most_ms: they count as no later than this.
+            most_ms: an upper limit for their lateness.
         """
         if self._since_ms is None:
             return
@@ -40,5 +42,5 @@ class FirstSeenTimes:
             self._lateness_ms = dict(islice(known.items(), len(known) // 2, None))
 
     def pop(self, persistence_id: str, number: int) -> int | None:
-        """The lateness in ms of an event that is published now; None if it was not measured."""
+        """Remove and return an event's lateness in ms; None if it was not measured."""
         return self._lateness_ms.pop((persistence_id, number), None)

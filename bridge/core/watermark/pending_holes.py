@@ -1,4 +1,4 @@
-"""Entities that wait: an event of theirs is there, or known of, and one before it is not."""
+"""Pending holes: missing sequence numbers that hold back an entity's later events."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -9,48 +9,46 @@ from bridge.core.model.id_ranges import IdRange
 __all__ = ["MAX_PENDING_HOLES", "PendingHole", "PendingHoles"]
 
 MAX_PENDING_HOLES = 10_000
-"""Entities waited for at a time. The sweep comes upon those beyond it again."""
+"""Most entities tracked at a time. The sweep finds the others again."""
 
-_LOOK = Backoff(20.0, 5_000.0)
-"""Most are late by milliseconds; the others must not be asked for all the time."""
+_RECHECK = Backoff(20.0, 5_000.0)
+"""Most missing events appear within milliseconds; the others must not be queried constantly."""
 
 
 @dataclass(frozen=True, slots=True)
 class PendingHole:
-    """What is missing of an entity.
+    """The missing sequence numbers of one entity.
 
     Attributes:
-        missing: from the first missing number to the one before the last event that was there. All
-            that were missing in between at that time can be given up at the same time.
-        last: the highest number that is known to exist.
-        since_ms: since when all of them have been missing, by a clock that does not jump.
-        looks: how often they were looked for.
-        look_at_ms: when they are looked for next.
+        missing: from the first missing sequence number to just before the last event that existed
+            then. All missing numbers in this range time out together.
+        last: the highest sequence number known to exist.
+        since_ms: since when they have been missing, on the monotonic clock.
+        checks: the number of checks so far.
+        check_at_ms: the time of the next check.
     """
 
     missing: IdRange
     last: int
     since_ms: float
-    looks: int
-    look_at_ms: float
+    checks: int
+    check_at_ms: float
 
     def covers(self, numbers: IdRange) -> bool:
-        """Whether these numbers are among those that are waited for."""
+        """Return whether the hole includes these sequence numbers."""
         return self.missing[0] <= numbers[0] and numbers[1] <= self.missing[1]
 
 
 class PendingHoles:
-    """What is missing, by entity.
+    """The pending holes of a shard, by entity.
 
     Args:
-        timeout_ms: how long numbers have to be missing before they are given up. They are asked
-            for again and again meanwhile. It runs from the first look, never by an event's own
-            time: a writer's clock may be wrong.
+        timeout_ms: how long a hole is rechecked before it expires. The time counts from the first
+            check, not from an event's timestamp, because a writer's clock may be wrong.
 
     Attributes:
-        overflowed: an entity was turned away, as `MAX_PENDING_HOLES` were waiting; only a sweep
-        finds it.
-        blocked: entities that no time-out releases, as they have too many holes.
+        overflowed: an entity was dropped because of `MAX_PENDING_HOLES`; only a sweep finds it.
+        blocked: entities that have too many holes, so that no time-out unblocks them.
     """
 
     def __init__(self, timeout_ms: float) -> None:
@@ -60,73 +58,73 @@ class PendingHoles:
         self.blocked: set[str] = set()
 
     @property
-    def hold_events(self) -> bool:
-        """Whether an event that exists waits for a missing one, and a time-out will release it."""
-        waiting = (pid for pid, doubt in self._known.items() if doubt.last > doubt.missing[1])
+    def delay_events(self) -> bool:
+        """Whether an existing event waits for a hole that will time out."""
+        waiting = (pid for pid, hole in self._known.items() if hole.last > hole.missing[1])
         return any(pid not in self.blocked for pid in waiting)
 
     def missing(
         self, persistence_id: str, gap: IdRange, up_to: int, last: int, now_ms: float
     ) -> None:
-        """A read has missed the numbers of `gap`, and perhaps others behind it, up to `up_to`.
+        """Record that a read missed `gap`, and perhaps later sequence numbers up to `up_to`.
 
-        Whoever comes upon the same gap again neither begins the wait anew nor puts off the next
-        look: an entity that goes on writing would wait for ever.
+        Finding the same gap again neither restarts the time-out nor delays the next check.
+        Otherwise an entity that keeps writing would wait forever.
         """
         before = self._known.get(persistence_id)
         if before is None and len(self._known) >= MAX_PENDING_HOLES:
             self.overflowed = True
             return
-        doubt = PendingHole((gap[0], up_to), last, now_ms, 1, now_ms + _LOOK.delay_ms(1))
+        hole = PendingHole((gap[0], up_to), last, now_ms, 1, now_ms + _RECHECK.delay_ms(1))
         if before is not None:
-            doubt = replace(before if before.covers(gap) else doubt, last=max(last, before.last))
-        self._known[persistence_id] = doubt
+            hole = replace(before if before.covers(gap) else hole, last=max(last, before.last))
+        self._known[persistence_id] = hole
 
-    def heard_of(self, persistence_id: str, unpublished: IdRange, now_ms: float) -> None:
-        """The event behind these numbers exists; nobody has looked which of them do."""
+    def note_unread(self, persistence_id: str, unpublished: IdRange, now_ms: float) -> None:
+        """Record that the event after `unpublished` exists; that range has not been read yet."""
         before = self._known.get(persistence_id)
         gap = unpublished if before is None else before.missing
         self.missing(persistence_id, gap, gap[1], unpublished[1] + 1, now_ms)
 
-    def awaited(self, persistence_id: str, gap: IdRange, now_ms: float) -> None:
-        """A read has missed its last numbers. With nothing behind them, sweeps take over later."""
+    def missing_at_end(self, persistence_id: str, gap: IdRange, now_ms: float) -> None:
+        """Record that a read missed its last events. After the time-out, leave them to the sweep
+        unless later events wait.
+        """
         if (
-            self.outlasts(persistence_id, gap, now_ms)
+            self.has_timed_out(persistence_id, gap, now_ms)
             and self._known[persistence_id].last <= gap[1]
         ):
             self.settled(persistence_id)
         else:
             self.missing(persistence_id, gap, gap[1], gap[1], now_ms)
 
-    def looked_at(self, persistence_id: str, now_ms: float, *, in_vain: bool) -> None:
-        """A look that was due has been taken; the more were in vain, the later the next one is."""
-        doubt = self._known.get(persistence_id)
-        if doubt is None:
+    def rechecked(self, persistence_id: str, now_ms: float, *, fruitless: bool) -> None:
+        """Record a recheck, and back off if it found nothing."""
+        hole = self._known.get(persistence_id)
+        if hole is None:
             return
-        looks = doubt.looks + 1 if in_vain else 1
-        look_at_ms = now_ms + _LOOK.delay_ms(looks)
-        given_up_ms = doubt.since_ms + self._timeout_ms
-        if now_ms < given_up_ms < look_at_ms:
-            look_at_ms = given_up_ms
-        self._known[persistence_id] = replace(doubt, looks=looks, look_at_ms=look_at_ms)
+        checks = hole.checks + 1 if fruitless else 1
+        check_at_ms = now_ms + _RECHECK.delay_ms(checks)
+        expires_ms = hole.since_ms + self._timeout_ms
+        if now_ms < expires_ms < check_at_ms:
+            check_at_ms = expires_ms
+        self._known[persistence_id] = replace(hole, checks=checks, check_at_ms=check_at_ms)
 
     def settled(self, persistence_id: str) -> None:
-        """Nothing of the entity is missing any more."""
+        """Remove the entity: none of its events is missing any more."""
         self._known.pop(persistence_id, None)
         self.blocked.discard(persistence_id)
 
-    def outlasts(self, persistence_id: str, numbers: IdRange, now_ms: float) -> bool:
-        """Whether these numbers have been missing for so long that they can be given up."""
-        doubt = self._known.get(persistence_id)
+    def has_timed_out(self, persistence_id: str, numbers: IdRange, now_ms: float) -> bool:
+        """Return whether these sequence numbers have been missing long enough to expire."""
+        hole = self._known.get(persistence_id)
         return (
-            doubt is not None
-            and doubt.covers(numbers)
-            and now_ms >= doubt.since_ms + self._timeout_ms
+            hole is not None and hole.covers(numbers) and now_ms >= hole.since_ms + self._timeout_ms
         )
 
     def due(self, now_ms: float, limit: int) -> Sequence[tuple[str, PendingHole]]:
-        """Entities to look at again, so many at most, those first that have waited longest."""
+        """Return up to `limit` entities whose recheck is due, the most overdue first."""
         if not self._known:
             return ()
-        due = [(pid, doubt) for pid, doubt in self._known.items() if doubt.look_at_ms <= now_ms]
-        return sorted(due, key=lambda one: one[1].look_at_ms)[:limit]
+        due = [(pid, hole) for pid, hole in self._known.items() if hole.check_at_ms <= now_ms]
+        return sorted(due, key=lambda one: one[1].check_at_ms)[:limit]

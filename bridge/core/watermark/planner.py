@@ -1,14 +1,15 @@
-"""The orderings `watermark` and `change_stream`: for stores where events appear in any order.
+"""The orderings `watermark` and `change_stream`, for stores where events appear in any order.
 
-Within an entity the numbers are the order, and the published head of each entity says what comes
-next: that is exact, however late an event appears. All else is *discovery* of entities that may
-have events behind their heads: an index by time up to a watermark, a look back over its last part,
-entities something is missing of, and a sweep over all of them, which alone makes it certain.
+Within an entity, sequence numbers define the order and the published head determines the next
+event. That is exact, however late an event appears. Everything else is *discovery* of entities with
+events after their heads: a scan of the time index up to a watermark, backtracking over its last
+part, rechecks of pending holes, and a sweep over all entities. Only the sweep guarantees that every
+event is found.
 
-A change feed takes the place of the index. At the beginning, and when its place is lost, its end is
-noted, index and sweep find all that lies before, and then it is followed from there.
+A change feed replaces the index. At the start, and whenever the feed cannot be resumed, its end is
+noted, index and sweep find all earlier events, and the feed is then followed from that point.
 
-Nothing is done here: `WatermarkPlanner.page` yields questions and is sent their answers.
+There is no I/O here: `WatermarkPlanner.page` yields requests and is sent their responses.
 """
 
 from collections.abc import Callable, Generator, Mapping
@@ -38,27 +39,27 @@ from bridge.errors import shortened
 
 __all__ = ["WatermarkPlanner", "WatermarkSettings"]
 
-_DOUBTED_AT_ONCE = 100
+_MAX_RECHECKS = 100
 
 _SKEW_MS = 2_000
-"""An event's time may be so far ahead whatever the delay: some stores tell whole seconds only."""
+"""The minimum tolerance for timestamps in the future: some stores report only whole seconds."""
 
 _CHECKPOINT_MS = 10_000
-"""How often the places of feed and sweep are committed while there are no events."""
+"""How often the progress of feed and sweep is committed while there are no events."""
 
 
 class WatermarkPlanner:
-    """Finds the events of one shard, for as long as all that it has read gets committed.
+    """Finds the events of one shard. Discard it when rows that it returned are not committed.
 
     Args:
-        limits: of a page.
-        owns: whether the shard publishes an entity.
-        doubts: they outlive it: what is missing is missing still after a failure.
-        indexed: the store has an index by time.
-        fed: it has a change feed.
+        limits: the page limits.
+        owns: returns whether the shard publishes an entity.
+        pending_holes: outlives the planner, so that a failure does not restart the time-outs.
+        indexed: the store has a time index.
+        fed: the store has a change feed.
 
     Attributes:
-        full: entities that wait for good, as they have too many holes; the reader empties it.
+        full: entities that are blocked because they have too many holes; the caller clears it.
     """
 
     def __init__(
@@ -66,7 +67,7 @@ class WatermarkPlanner:
         settings: WatermarkSettings,
         limits: PageLimits,
         owns: Callable[[str], bool],
-        doubts: PendingHoles,
+        pending_holes: PendingHoles,
         *,
         indexed: bool,
         fed: bool,
@@ -74,24 +75,24 @@ class WatermarkPlanner:
         self._settings = settings
         self._indexed = indexed
         self._fed = fed
-        self._taker = EventCollector(limits, owns, doubts)
-        self.full = self._taker.full
-        self._doubting = DutyCycle(settings.sweep_share)
+        self._collector = EventCollector(limits, owns, pending_holes)
+        self.full = self._collector.full
+        self._recheck_duty = DutyCycle(settings.sweep_share)
         self._turns = list(FoundBy)
         self._checkpoint_at_ms = float("-inf")
         self._checkpoint = ("", "")
         self._catch_up()
 
     def page(self, position: WatermarkPosition) -> Generator[StoreRequest, Any, Page]:
-        """The next rows behind a position, or none."""
+        """Return the next page after `position`, which may be empty."""
         if position.feed and (self._feed.lost or not self._fed):
             return self._without_feed(position)
         yield from self._prepare(position)
-        busy, looks = False, self._looks(position)
-        for by in [by for by in self._turns if by in looks]:
-            found = yield from looks[by](position, (yield from self._moment(position)))
+        busy, scans = False, self._scans(position)
+        for by in [by for by in self._turns if by in scans]:
+            found = yield from scans[by](position, (yield from self._scan_time(position)))
             if found.taken:
-                # It comes last next time: no kind of look starves another one.
+                # Round robin, so that no scan starves another.
                 self._turns.remove(by)
                 self._turns.append(by)
                 return self._page(found, by, position, (yield GetStoreTime()))
@@ -105,16 +106,16 @@ class WatermarkPlanner:
         )  # fmt: skip
 
     def _events_wait(self) -> bool:
-        doubts = self._taker.doubts
-        if doubts.hold_events:
+        pending_holes = self._collector.pending_holes
+        if pending_holes.delay_events:
             return True
-        if doubts.overflowed and not doubts.blocked:
-            doubts.overflowed = False
+        if pending_holes.overflowed and not pending_holes.blocked:
+            pending_holes.overflowed = False
             self._sweep.repeat()
-        return self._sweep.owed
+        return self._sweep.repeat_pending
 
     def _blocked(self) -> str | None:
-        blocked = self._taker.doubts.blocked
+        blocked = self._collector.pending_holes.blocked
         if not blocked:
             return None
         first = shortened(repr(min(blocked)))
@@ -123,26 +124,26 @@ class WatermarkPlanner:
         )
 
     def _catch_up(self) -> None:
-        """Begin to find all that is there by now."""
-        self._taker.sightings = FirstSeenTimes()
-        self._index = IndexScan(self._settings, self._taker)
-        self._feed = FeedScan(self._settings.delay_ms, self._taker)
-        self._sweep = Sweep(self._settings, self._taker, self._feed, indexed=self._indexed)
+        """Restart discovery, to find all events that exist by now."""
+        self._collector.first_seen = FirstSeenTimes()
+        self._index = IndexScan(self._settings, self._collector)
+        self._feed = FeedScan(self._settings.delay_ms, self._collector)
+        self._sweep = Sweep(self._settings, self._collector, self._feed, indexed=self._indexed)
         self._feed_from = ""
 
     def _prepare(self, position: WatermarkPosition) -> Generator[StoreRequest, Any, None]:
-        yield from self._taker.ahead.tidy()
+        yield from self._collector.ahead.tidy()
         if self._fed and not position.feed and not self._feed_from:
             self._feed_from = yield GetFeedEnd()
-        moment = yield from self._moment(position)
+        scan_time = yield from self._scan_time(position)
         if position.feed:
-            self._sweep.expect(0)  # no event waits for its time
+            self._sweep.expect(0)  # the feed has no cut-off
         else:
-            # Events from before now may have times up to the delay ahead.
-            self._sweep.expect(moment.store_ms + 2 * self._settings.delay_ms)
-            yield from self._index.preview(moment)
+            # Existing events may have timestamps up to one delay in the future.
+            self._sweep.expect(scan_time.store_ms + 2 * self._settings.delay_ms)
+            yield from self._index.preview(scan_time)
 
-    def _moment(self, position: WatermarkPosition) -> Generator[StoreRequest, Any, ScanTime]:
+    def _scan_time(self, position: WatermarkPosition) -> Generator[StoreRequest, Any, ScanTime]:
         store_ms: int = yield GetStoreTime()
         now_ms: float = yield GetTime()
         delay_ms, after = self._settings.delay_ms, index_key(position)
@@ -150,45 +151,46 @@ class WatermarkPlanner:
         if position.feed:
             return ScanTime(now_ms, store_ms, NO_CUTOFF, missed_ms)
         if self._indexed and after is not None:
-            # The index is to find those behind its place. Its times may be a little after theirs.
+            # Later events are left to the index scan. Index times may be slightly later than event
+            # timestamps.
             up_to_ms, missed_ms = after[0] - 1, after[0] - self._settings.index_period_ms
         return ScanTime(now_ms, store_ms, Cutoff(up_to_ms, store_ms + delay_ms), missed_ms)
 
-    # --- kinds of looks ----------------------------------------------------------------------
-
-    def _looks(
+    def _scans(
         self, position: WatermarkPosition
     ) -> Mapping[FoundBy, Callable[[WatermarkPosition, ScanTime], Scan]]:
-        always = {FoundBy.DOUBT: self._look_at_doubts, FoundBy.SWEEP: self._reconcile}
+        always = {FoundBy.DOUBT: self._recheck_holes, FoundBy.SWEEP: self._reconcile}
         if position.feed:
-            return {**always, FoundBy.FEED: self._feed.look}
+            return {**always, FoundBy.FEED: self._feed.scan}
         by_index = {FoundBy.INDEX: self._index.ahead, FoundBy.BACKTRACKING: self._index.back}
         return always | by_index if self._indexed else always
 
-    def _reconcile(self, position: WatermarkPosition, moment: ScanTime) -> Scan:
-        """The sweep, once the index has caught up: that knows a better order."""
+    def _reconcile(self, position: WatermarkPosition, scan_time: ScanTime) -> Scan:
+        """Sweep, but only after the index scan, which gives a better order, has caught up."""
         if self._indexed and not self._index.current and not position.feed:
             return ScanResult(position)
-        return (yield from self._sweep.look(position, moment))
+        return (yield from self._sweep.scan(position, scan_time))
 
-    def _look_at_doubts(self, position: WatermarkPosition, moment: ScanTime) -> Scan:
-        """Entities something is missing of."""
-        doubts = self._taker.doubts
-        due = () if self._doubting.rests(moment) else doubts.due(moment.now_ms, _DOUBTED_AT_ONCE)
+    def _recheck_holes(self, position: WatermarkPosition, scan_time: ScanTime) -> Scan:
+        """Fetch again the entities whose pending holes are due."""
+        pending_holes = self._collector.pending_holes
+        due = (
+            ()
+            if self._recheck_duty.rests(scan_time)
+            else pending_holes.due(scan_time.now_ms, _MAX_RECHECKS)
+        )
         if not due:
             return ScanResult(position)
-        heads = yield from self._taker.ahead.heads([pid for pid, _ in due])
+        heads = yield from self._collector.ahead.heads([pid for pid, _ in due])
         ranges = []
-        for pid, doubt in due:
-            if heads[pid].last >= doubt.last:
-                doubts.settled(pid)
+        for pid, hole in due:
+            if heads[pid].last >= hole.last:
+                pending_holes.settled(pid)
             else:
-                ranges.append(EventRange(pid, heads[pid].last + 1, doubt.last))
-        taken, _ = yield from self._taker.take(ranges, heads, FoundBy.DOUBT, moment)
-        yield from self._doubting.rest(moment)
+                ranges.append(EventRange(pid, heads[pid].last + 1, hole.last))
+        taken, _ = yield from self._collector.take(ranges, heads, FoundBy.DOUBT, scan_time)
+        yield from self._recheck_duty.rest(scan_time)
         return ScanResult(position, taken)
-
-    # --- pages -------------------------------------------------------------------------------
 
     def _page(
         self, found: ScanResult, by: FoundBy, before: WatermarkPosition, store_ms: int
@@ -196,23 +198,25 @@ class WatermarkPlanner:
         skewed_ms = store_ms + max(self._settings.delay_ms, _SKEW_MS)
         rows, finds = [], []
         for count, (_, row, head, late, passed) in enumerate(found.taken, start=1):
-            self._taker.ahead.note(row.persistence_id, head)
+            self._collector.ahead.note(row.persistence_id, head)
             rows.append(with_sort_key(row, head.place(count)))
             ahead_ms = row.timestamp_ms - store_ms if row.timestamp_ms > skewed_ms else 0
             given_up = 0 if passed is None else passed[1] - passed[0] + 1
             finds.append(
-                DiscoverySample(by, self._taker.sightings.pop(*row[:2]), ahead_ms, given_up, late)
+                DiscoverySample(
+                    by, self._collector.first_seen.pop(*row[:2]), ahead_ms, given_up, late
+                )
             )
         end = self._with_feed(found.position.counting(DiscoveryStats.of(finds)))
         marked = {RowKey(*one.row[:2]) for one in found.taken if one.late}
         return Page(rows, replace(before, finds=finds), end, drained=False, late=marked)
 
     def _with_feed(self, position: WatermarkPosition) -> WatermarkPosition:
-        """The position, in the feed if all was found by now that the feed will not tell."""
+        """Switch the position to the feed once all events before the feed's start are found."""
         if position.feed or not self._feed_from or not self._sweep.complete:
             return position
         self._checkpoint_at_ms = float("-inf")
-        self._sweep.hasten()  # for events of fast clocks, which it had left to the index
+        self._sweep.start_early()  # it had left events with future timestamps to the index
         return replace(position, feed=self._feed_from)
 
     def _without_feed(self, position: WatermarkPosition) -> Page:
@@ -221,9 +225,9 @@ class WatermarkPlanner:
         return Page((), position, position, drained=False, checkpoint=True)
 
     def _is_checkpoint(self, position: WatermarkPosition, now_ms: float) -> bool:
-        """Whether to commit without events: a place in a feed expires, a sweep is dear."""
-        places = (position.feed, position.swept)
-        if places == self._checkpoint or now_ms < self._checkpoint_at_ms:
+        """Return whether to commit without events: resume tokens expire, and sweeps are costly."""
+        tokens = (position.feed, position.swept)
+        if tokens == self._checkpoint or now_ms < self._checkpoint_at_ms:
             return False
-        self._checkpoint, self._checkpoint_at_ms = places, now_ms + _CHECKPOINT_MS
+        self._checkpoint, self._checkpoint_at_ms = tokens, now_ms + _CHECKPOINT_MS
         return True

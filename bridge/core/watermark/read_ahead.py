@@ -1,4 +1,4 @@
-"""Heads of entities behind everything that was read, committed or not."""
+"""Entity heads that include events which are read but not yet committed."""
 
 from collections.abc import Generator, Iterable, Mapping
 from typing import Any
@@ -9,24 +9,24 @@ from bridge.core.watermark.requests import ReadHeads, StoreRequest
 __all__ = ["ReadAhead"]
 
 _MAX_AHEAD = 100_000
-"""Heads remembered before those that are committed by now are forgotten."""
+"""After this many new heads, the committed ones are evicted."""
 
 
 class ReadAhead:
-    """Remembers what is read, for as long as it may not be committed."""
+    """Overlays the committed heads with those that may be uncommitted."""
 
     def __init__(self) -> None:
         self._heads: dict[str, PublishedHead] = {}
-        self._forget_at = _MAX_AHEAD
+        self._evict_at = _MAX_AHEAD
 
     def note(self, persistence_id: str, head: PublishedHead) -> None:
-        """Events up to this head were read."""
+        """Record that the entity's events up to `head` were read."""
         self._heads[persistence_id] = head
 
     def heads(
         self, persistence_ids: Iterable[str]
     ) -> Generator[StoreRequest, Any, dict[str, PublishedHead]]:
-        """Heads of these entities; asks for those that were not read lately."""
+        """Return the entities' heads, requesting the committed head of those not in the overlay."""
         wanted = list(persistence_ids)
         committed: Mapping[str, PublishedHead] = {}
         if unknown := [pid for pid in wanted if pid not in self._heads]:
@@ -36,9 +36,9 @@ class ReadAhead:
         }
 
     def tidy(self) -> Generator[StoreRequest, Any, None]:
-        """Forget what is committed, once there is much."""
-        if len(self._heads) < self._forget_at:
+        """Evict committed heads once the overlay is large."""
+        if len(self._heads) < self._evict_at:
             return
         committed: Mapping[str, PublishedHead] = yield ReadHeads(list(self._heads), fresh=True)
         self._heads = {p: head for p, head in self._heads.items() if committed.get(p) != head}
-        self._forget_at = len(self._heads) + _MAX_AHEAD
+        self._evict_at = len(self._heads) + _MAX_AHEAD

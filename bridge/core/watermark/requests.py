@@ -1,7 +1,4 @@
-"""What the `watermark` ordering asks of a store, one question at a time, and of its surroundings.
-
-`bridge.core.watermark.planner` yields these and is sent the answers.
-"""
+"""The requests that `bridge.core.watermark.planner` yields, and their responses."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -29,11 +26,11 @@ __all__ = [
 ]
 
 IndexKey = tuple[int, str, int]
-"""An event as the index by time has it: its time in ms, persistence id, number."""
+"""A key of the time index: time in ms, persistence id, sequence number."""
 
 
 class EventRange(NamedTuple):
-    """Events of one entity, by their numbers."""
+    """An inclusive range of one entity's sequence numbers."""
 
     persistence_id: str
     first: int
@@ -42,21 +39,20 @@ class EventRange(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class GetTime:
-    """A clock that does not jump, in ms. Answer: float."""
+    """Read the monotonic clock, in ms. Response: float."""
 
 
 @dataclass(frozen=True, slots=True)
 class GetStoreTime:
-    """The store's own clock, ms since 1970. Answer: int."""
+    """Read the store's clock, in Unix ms. Response: int."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReadIndex:
-    """Keys greater than `after` with a time up to `until_ms`. Answer: IndexRead.
+    """Read up to `limit` keys greater than `after`, up to time `until_ms`. Response: IndexRead.
 
     Attributes:
-        after: None: from the beginning.
-        limit: most keys of the answer.
+        after: None starts at the beginning.
     """
 
     after: IndexKey | None
@@ -66,10 +62,10 @@ class ReadIndex:
 
 @dataclass(frozen=True, slots=True)
 class IndexRead:
-    """Rising keys.
+    """Index keys in ascending order.
 
     Attributes:
-        end: the place up to which these are all; None: all that were asked for.
+        end: the key up to which the response is complete; None if it covers the whole request.
     """
 
     keys: Sequence[IndexKey]
@@ -78,10 +74,10 @@ class IndexRead:
 
 @dataclass(frozen=True, slots=True)
 class ListEntities:
-    """The next entities of a sweep. Answer: EntitiesListed.
+    """List the next entities of a sweep. Response: EntitiesListed.
 
     Attributes:
-        after: where the one before ended; empty at the beginning.
+        after: the paging token of the previous response; empty at the start.
     """
 
     after: str
@@ -89,10 +85,10 @@ class ListEntities:
 
 @dataclass(frozen=True, slots=True)
 class EntitiesListed:
-    """Entities with the highest number that was ever claimed for an event of theirs.
+    """Entities, each with the highest sequence number ever allocated for it.
 
     Attributes:
-        next: where the following ones begin; empty when there are none.
+        next: the paging token for the following entities; empty if there are none.
     """
 
     entities: Sequence[tuple[str, int]]
@@ -101,10 +97,10 @@ class EntitiesListed:
 
 @dataclass(frozen=True, slots=True)
 class ReadHeads:
-    """What is committed as published of entities. Answer: a mapping; absent ones have nothing.
+    """Read committed heads. Response: a mapping that omits entities with nothing published.
 
     Attributes:
-        fresh: what was committed just now is wanted, too.
+        fresh: include the most recent commits.
     """
 
     persistence_ids: Sequence[str]
@@ -113,12 +109,12 @@ class ReadHeads:
 
 @dataclass(frozen=True, slots=True)
 class ReadEvents:
-    """Events by their primary keys. Answer: a sequence of EventsRead, one for each range, in order.
+    """Read events by primary key. Response: one EventsRead for each range, in order.
 
-    The answer may end early, when it is large enough; it covers one range at least.
+    A large response may end early, but covers at least one range.
 
     Attributes:
-        thorough: no replica that has an event may be left out, whatever it costs.
+        thorough: consult every replica that may have an event, whatever the cost.
     """
 
     ranges: Sequence[EventRange]
@@ -127,11 +123,11 @@ class ReadEvents:
 
 @dataclass(frozen=True, slots=True)
 class EventsRead:
-    """Rows that are there, by rising numbers, and whether there may be more in the range.
+    """The existing rows of a range, by sequence number, and whether the range may have more.
 
     Attributes:
-        deleted_to: the highest number up to which the store says that it was told to delete the
-            entity's events; asked for by a thorough look only.
+        deleted_to: the sequence number up to which the store has recorded a deletion of the
+            entity's events. Only a thorough read fetches it.
     """
 
     rows: Sequence[JournalRow]
@@ -141,26 +137,26 @@ class EventsRead:
 
 @dataclass(frozen=True, slots=True)
 class GetFeedEnd:
-    """A place of the change feed behind which it tells all that cannot be read yet. Answer: str.
+    """Get a resume token after which the feed delivers all events not yet readable.
 
-    Places are not empty, and sort as the feed runs.
+    Response: a non-empty string. Tokens sort in feed order.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class ReadFeed:
-    """About a page of the change feed, behind a place. Answer: FeedRead or FeedLost."""
+    """Read about one page of the change feed after a token. Response: FeedRead or FeedLost."""
 
     after: str
 
 
 @dataclass(frozen=True, slots=True)
 class FeedRead:
-    """Durable events in the order of their commits.
+    """Durable events in commit order.
 
     Attributes:
-        end: the place behind them; it may move without any.
-        drained: all that could be read when the question was asked lies before `end`.
+        end: the resume token after them; it may advance without events.
+        drained: everything that was readable at the time of the request lies before `end`.
     """
 
     rows: Sequence[JournalRow]
@@ -170,7 +166,7 @@ class FeedRead:
 
 @dataclass(frozen=True, slots=True)
 class FeedLost:
-    """The feed will never go on from that place; `why` is in the store's words."""
+    """The feed can never be resumed from that token; `why` is the store's message."""
 
     why: str
 

@@ -1,4 +1,4 @@
-"""What all kinds of looks at a store without an order share: settings, time, result, pace."""
+"""Types shared by all scans of an unordered store."""
 
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass
@@ -13,18 +13,18 @@ __all__ = ["DutyCycle", "Scan", "ScanResult", "ScanTime", "WatermarkSettings"]
 
 @dataclass(frozen=True, slots=True)
 class WatermarkSettings:
-    """How events are looked for; times in ms. None of them decides whether one is published.
+    """Discovery settings, in ms. They affect when an event is published, never whether.
 
     Attributes:
-        delay_ms: age at which events are taken to be visible. It orders those of different
-            entities as well as the writers' clocks and the store's replicas agree.
-        backtrack_window_ms: how far back the index is looked through again.
-        backtrack_period_ms: how often.
-        reconcile_period_ms: how often a sweep over all entities begins: the bound on how late an
-            event can be published that every look at the index has missed.
-        hole_timeout_ms: how long a number is missing before the events behind it are published.
-        sweep_share: how much of the time a sweep may read, and looks for missing numbers as well.
-        index_period_ms: pause between two looks at the index that have come to its end.
+        delay_ms: the age at which events are assumed visible. It orders events of different
+            entities as far as the writers' clocks and the store's replicas agree.
+        backtrack_window_ms: how far back the index is rescanned.
+        backtrack_period_ms: how often it is rescanned.
+        reconcile_period_ms: how often a sweep over all entities starts. It bounds the delay of an
+            event that every index scan missed.
+        hole_timeout_ms: how long a sequence number is missing before later events are published.
+        sweep_share: the share of time that the sweep may spend reading; likewise rechecks of holes.
+        index_period_ms: the pause after an index scan that reached its end.
     """
 
     delay_ms: int = 1_000
@@ -38,33 +38,33 @@ class WatermarkSettings:
 
 @dataclass(frozen=True, slots=True)
 class ScanTime:
-    """When a look begins.
+    """The clocks and limits at the start of a scan.
 
     Attributes:
-        now_ms: by a clock that does not jump.
-        store_ms: by the store's clock.
-        ripeness: which events the look may publish.
-        missed_ms: the index was looked through beyond this time: what is older was missed there.
+        now_ms: the monotonic clock.
+        store_ms: the store's clock.
+        cutoff: decides which events the scan may publish.
+        missed_ms: the index scan is past this time, so it has missed any older event.
     """
 
     now_ms: float
     store_ms: int
-    ripeness: Cutoff
+    cutoff: Cutoff
     missed_ms: float
 
     def store_ms_at(self, now_ms: float) -> int:
-        """The store's clock at a later time of the other one."""
+        """Estimate the store's clock at a later monotonic time."""
         return self.store_ms + int(now_ms - self.now_ms)
 
 
 @dataclass(frozen=True, slots=True)
 class ScanResult:
-    """What a look came upon.
+    """The result of a scan.
 
     Attributes:
-        position: behind everything looked at; the one before where rows were left over.
-        taken: events to publish, a page at most.
-        busy: there is more to look at, at once.
+        position: the position after the scan; unchanged if rows were left over.
+        taken: the events to publish, at most one page.
+        busy: there is more to scan immediately.
     """
 
     position: WatermarkPosition
@@ -76,18 +76,18 @@ Scan = Generator[StoreRequest, Any, ScanResult]
 
 
 class DutyCycle:
-    """Keeps a kind of look to a share of the time, above 0 and up to 1."""
+    """Limits one kind of scan to a share of the time, in (0, 1]."""
 
     def __init__(self, share: float) -> None:
         self._share = share
         self._until_ms = float("-inf")
 
-    def rests(self, moment: ScanTime) -> bool:
-        """Whether it is too early for the next look."""
-        return moment.now_ms < self._until_ms
+    def rests(self, scan_time: ScanTime) -> bool:
+        """Return whether it is too early for the next scan."""
+        return scan_time.now_ms < self._until_ms
 
     def rest(self, began: ScanTime, period_ms: float = 0) -> Generator[StoreRequest, Any, float]:
-        """A look has ended; the next one begins `period_ms` after it at least. Returns the time."""
+        """Schedule the next scan, at least `period_ms` after `began`; return the current time."""
         ended_ms: float = yield GetTime()
         rest_ms = (ended_ms - began.now_ms) * (1 / self._share - 1)
         rested_ms = max(ended_ms, self._until_ms) + rest_ms

@@ -1,4 +1,4 @@
-"""Reconciliation: what the store knows of each entity, against what is published of it."""
+"""The sweep: compares every entity's last sequence number in the store with its published head."""
 
 from collections.abc import Generator
 from dataclasses import dataclass, replace
@@ -17,15 +17,15 @@ __all__ = ["Sweep"]
 
 @dataclass(slots=True)
 class _Listing:
-    """Entities that are being compared.
+    """A page of entities that are being compared.
 
-    They are not listed anew until they are done: busy ones would have more each time, and the sweep
-    would never come to those behind them.
+    It is not listed again until it is done. Busy entities would have new events each time, and the
+    sweep would never reach the following ones.
 
     Attributes:
-        last: persistence id → its highest number, of those that are not done.
-        next: where the following ones begin.
-        feed_reads: how often the change feed had been read when they were listed.
+        last: the highest sequence number of each unfinished entity.
+        next: the paging token for the following entities.
+        feed_reads: the number of feed reads at the time of the listing.
     """
 
     last: dict[str, int]
@@ -34,89 +34,94 @@ class _Listing:
 
 
 class Sweep:
-    """The sweeps of one shard, one after the other.
+    """Runs the sweeps of one shard, one at a time.
 
     Args:
-        indexed: the store has an index by time.
+        indexed: the store has a time index.
 
     Attributes:
-        complete: one has ended that came upon everything that was there at the first look.
-        owed: the sweep that `repeat` has asked for has not ended yet.
+        complete: a finished sweep has covered all events that existed at the first scan.
+        repeat_pending: the sweep requested by `repeat` has not finished yet.
     """
 
     def __init__(
-        self, settings: WatermarkSettings, taker: EventCollector, feed: FeedScan, *, indexed: bool
+        self,
+        settings: WatermarkSettings,
+        collector: EventCollector,
+        feed: FeedScan,
+        *,
+        indexed: bool,
     ) -> None:
         self._settings = settings
-        self._taker = taker
+        self._collector = collector
         self._feed = feed
         self._indexed = indexed
         self._pace = DutyCycle(settings.sweep_share)
         self._listing: _Listing | None = None
         self._began: ScanTime | None = None
-        self._ripe_at_ms: int | None = None
-        self.complete = self.owed = False
+        self._complete_from_ms: int | None = None
+        self.complete = self.repeat_pending = False
 
     def repeat(self) -> None:
-        """Ask for a whole further sweep, at once."""
-        self.owed = True
-        self.hasten()
+        """Request another full sweep now."""
+        self.repeat_pending = True
+        self.start_early()
 
-    def expect(self, ripe_at_ms: int) -> None:
-        """Sweeps that begin from this time of the store on are complete; the first call counts."""
-        if self._ripe_at_ms is None:
-            self._ripe_at_ms = ripe_at_ms
+    def expect(self, complete_from_ms: int) -> None:
+        """Count sweeps that start from this store time on as complete. The first call wins."""
+        if self._complete_from_ms is None:
+            self._complete_from_ms = complete_from_ms
 
-    def hasten(self) -> None:
-        """The next sweep is not to wait for its period."""
+    def start_early(self) -> None:
+        """Start the next sweep without waiting for its period."""
         self._began = None
 
-    def look(self, position: WatermarkPosition, moment: ScanTime) -> Scan:
-        """Compare some of all entities, if it is time to."""
+    def scan(self, position: WatermarkPosition, scan_time: ScanTime) -> Scan:
+        """Compare the next page of entities, if a sweep is due."""
         if self._listing is None:
-            if self._pace.rests(moment) or not self._is_due(position, moment):
+            if self._pace.rests(scan_time) or not self._is_due(position, scan_time):
                 return ScanResult(position)
-            self._listing = yield from self._list(position, moment)
+            self._listing = yield from self._list(position, scan_time)
         listing = self._listing
-        heads = yield from self._taker.ahead.heads(listing.last)
+        heads = yield from self._collector.ahead.heads(listing.last)
         ranges = [
             r
             for pid, last in listing.last.items()
             for r in unpublished_up_to(pid, heads[pid], last)
         ]
         if ranges and position.feed and self._feed.drained_at <= listing.feed_reads:
-            # The feed may be about to tell of them, and it knows their order.
+            # The feed may be about to deliver them, in commit order.
             listing.last = {pid: listing.last[pid] for pid, _, _ in ranges}
-            yield from self._pace.rest(moment)
+            yield from self._pace.rest(scan_time)
             return ScanResult(position, busy=True)
-        taken, left = yield from self._taker.take(ranges, heads, FoundBy.SWEEP, moment)
+        taken, left = yield from self._collector.take(ranges, heads, FoundBy.SWEEP, scan_time)
         if left:
             listing.last = {pid: last for pid, last in listing.last.items() if pid in left}
             return ScanResult(position, taken, busy=True)
         self._listing = None
-        ended_ms = yield from self._pace.rest(moment)
+        ended_ms = yield from self._pace.rest(scan_time)
         position = replace(position, swept=listing.next)
         return ScanResult(position if listing.next else self._end(position, ended_ms), taken)
 
-    def _is_due(self, position: WatermarkPosition, moment: ScanTime) -> bool:
+    def _is_due(self, position: WatermarkPosition, scan_time: ScanTime) -> bool:
         alone = not self._indexed and not position.feed  # nothing else finds events
         if position.swept or alone or not self.complete or self._began is None:
             return True
-        return moment.now_ms >= self._began.now_ms + self._settings.reconcile_period_ms
+        return scan_time.now_ms >= self._began.now_ms + self._settings.reconcile_period_ms
 
     def _list(
-        self, position: WatermarkPosition, moment: ScanTime
+        self, position: WatermarkPosition, scan_time: ScanTime
     ) -> Generator[StoreRequest, Any, _Listing]:
         if not position.swept:
-            self._began = moment
+            self._began = scan_time
         listed: EntitiesListed = yield ListEntities(position.swept)
-        owned = {pid: last for pid, last in listed.entities if self._taker.owns(pid)}
-        return _Listing(owned, listed.next, self._feed.asked)
+        owned = {pid: last for pid, last in listed.entities if self._collector.owns(pid)}
+        return _Listing(owned, listed.next, self._feed.reads)
 
     def _end(self, position: WatermarkPosition, now_ms: float) -> WatermarkPosition:
-        if self._began is None or self._ripe_at_ms is None:
-            return position  # another relay had begun it
-        self.owed = False
-        self.complete = self.complete or self._began.store_ms >= self._ripe_at_ms
+        if self._began is None or self._complete_from_ms is None:
+            return position  # another relay started this sweep
+        self.repeat_pending = False
+        self.complete = self.complete or self._began.store_ms >= self._complete_from_ms
         sweep_ms = max(1, round(now_ms - self._began.now_ms))
         return replace(position, tally=replace(position.tally, sweep_ms=sweep_ms))

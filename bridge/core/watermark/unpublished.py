@@ -1,4 +1,4 @@
-"""Which events of an entity are to be read, given its head and what a store knows of it."""
+"""The ranges of an entity's events to fetch, given its published head."""
 
 from collections.abc import Iterable
 
@@ -12,7 +12,7 @@ __all__ = ["unpublished_among", "unpublished_up_to"]
 def unpublished_among(
     pid: str, head: PublishedHead, numbers: Iterable[int]
 ) -> Iterable[EventRange]:
-    """The events with these numbers that are not published, and all that precede them."""
+    """Yield ranges for the unpublished `numbers`, and for all between the head and them."""
     found = sorted({number for number in numbers if not head.took(number)})
     below = IdRanges.of([number for number in found if number < head.last])
     yield from (EventRange(pid, first, last) for first, last in below.ranges)
@@ -21,7 +21,7 @@ def unpublished_among(
 
 
 def unpublished_up_to(pid: str, head: PublishedHead, last: int) -> Iterable[EventRange]:
-    """The events up to the last one that are not published, those given up among them."""
+    """Yield ranges for all unpublished events up to `last`, including the holes."""
     if head.holes:
         yield from (EventRange(pid, *hole) for hole in head.holes.ranges)
     if last > head.last:

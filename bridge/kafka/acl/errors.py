@@ -24,5 +24,5 @@ class AclError(UnavailableError):
 
 
 def is_acl_missing_at_start(error: BridgeError, running_s: float, *, has_worked: bool) -> bool:
-    """Say whether `error` is a missing ACL that should end the process instead of being retried."""
+    """Return whether `error` is a missing ACL that should exit the process, not be retried."""
     return isinstance(error, AclError) and not has_worked and running_s < _START_S

@@ -1,9 +1,9 @@
-"""Test ACLs without using them.
+"""Tests ACLs without side effects.
 
-A broker authorizes a request before it looks at its content. So each test is a request that can
-have no effect: for partition -1, from an unknown group member, or only to be validated. None
-initializes a producer, which would fence a running relay. librdkafka cannot send such requests, so
-they go through aiokafka, which also shows that projections can connect.
+A broker authorizes a request before it validates the content. So each test is a request that can
+have no effect: for partition -1, from an unknown group member, or validate-only. None initializes a
+producer, which would fence a running relay. librdkafka cannot send such requests, so they go
+through aiokafka, which also shows that projections can connect.
 """
 
 import asyncio
@@ -35,7 +35,7 @@ from bridge.kafka.client.settings import KafkaSettings
 __all__ = ["denied_acls"]
 
 _NONE = -1
-"""As a partition, producer id, epoch or generation: one that never exists."""
+"""A partition, producer id, epoch or generation that never exists."""
 
 _TOPIC_RESOURCE = 2
 _GROUP_COORDINATOR = 0
@@ -49,13 +49,14 @@ _DENIED = {
 
 
 def denied_acls(settings: KafkaSettings, acls: Collection[Acl], transactional_id: str) -> list[Acl]:
-    """Return those ACLs, each on a topic, group or transactional id by name, that Kafka denies.
+    """Return the ACLs that Kafka denies. Each must name a topic, group or transactional id.
 
     Args:
-        transactional_id: Write on topics is tested under it, and so only if it may be used.
+        transactional_id: used to test Write on topics, which therefore needs access to this id.
 
     Raises:
-        BridgeError: the brokers cannot be reached; ConfigError: not by aiokafka.
+        BridgeError: the brokers are unreachable.
+        ConfigError: aiokafka does not support the connection settings.
     """
     return asyncio.run(_denied(settings, acls, transactional_id))
 

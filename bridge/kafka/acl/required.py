@@ -72,7 +72,7 @@ def projection_group_name(app: str, projection: str) -> str:
 
 
 def internal_topics(config: Config, journal: str) -> list[Resource]:
-    """Return the topics that a journal's relay keeps for itself."""
+    """Return the internal topics of a journal's relay."""
     names = [cursor_topic_name, parked_topic_name, dead_letter_topic_name]
     if config.journals[journal].strategy == "watermark":
         names.append(heads_topic_name)

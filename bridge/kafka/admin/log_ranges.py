@@ -1,4 +1,4 @@
-"""Where the logs of partitions begin and end, and whether an offset still belongs to them."""
+"""Reads the offset ranges and leader epochs of partitions, and detects log truncation."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -17,8 +17,8 @@ __all__ = ["LogRange", "LogRangeReader"]
 
 _VALIDATION_S = 10.0
 
-# The client says the last one when it would start elsewhere and is not allowed to: truncation as
-# well as an offset out of range.
+# The client reports the last code when it would reset the offset and may not. That covers both
+# truncation and an offset out of range.
 _NOT_THE_SAME_LOG = {
     KafkaError._LOG_TRUNCATION,
     KafkaError.OFFSET_OUT_OF_RANGE,
@@ -27,12 +27,12 @@ _NOT_THE_SAME_LOG = {
 
 
 class LogRange(NamedTuple):
-    """Offsets of a partition.
+    """The offset range of a partition.
 
     Attributes:
-        start: the first one that is still there.
-        end: behind the last one; aborted and open transactions count.
-        leader_epoch: of the leader that told the end; None: the broker does not say.
+        start: the log start offset.
+        end: the high watermark.
+        leader_epoch: the epoch of the responding leader; None if the broker does not report it.
     """
 
     start: int
@@ -41,29 +41,32 @@ class LogRange(NamedTuple):
 
 
 class LogRangeReader:
-    """Looks at partitions beside the consumer; calls block and may come from any thread."""
+    """Queries partitions independently of any consumer. Calls block, and are thread-safe."""
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
         self._offsets = KafkaOffsets(settings)
 
     def ranges(self, places: Iterable[PartitionId]) -> dict[PartitionId, LogRange]:
-        """Beginning and end of each partition."""
+        """Return each partition's offset range."""
         return {
             place: LogRange(start.offset, end.offset, end.leader_epoch)
-            for place, (start, end) in self._ask(places, OffsetKind.BEGIN, OffsetKind.END).items()
+            for place, (start, end) in self._list_offsets(
+                places, OffsetKind.BEGIN, OffsetKind.END
+            ).items()
         }
 
     def leader_epochs(self, places: Iterable[PartitionId]) -> dict[PartitionId, int | None]:
-        """Epoch of each partition's leader."""
+        """Return each partition's leader epoch."""
         return {
-            place: end.leader_epoch for place, (end,) in self._ask(places, OffsetKind.END).items()
+            place: end.leader_epoch
+            for place, (end,) in self._list_offsets(places, OffsetKind.END).items()
         }
 
     def was_truncated(self, place: PartitionId, offset: int, leader_epoch: int) -> bool:
-        """Whether records below `offset` are others than the leader of `leader_epoch` had.
+        """Return whether the log below `offset` has diverged since `leader_epoch`.
 
-        Asks as a consumer does that moves to another leader (KIP-320).
+        It validates the offset as a consumer does after a leader change (KIP-320).
         """
         consumer = create_client(Consumer, self._settings.reader())
         try:
@@ -83,10 +86,10 @@ class LogRangeReader:
         finally:
             consumer.close()
 
-    def _ask(
+    def _list_offsets(
         self, places: Iterable[PartitionId], *edges: OffsetKind
     ) -> dict[PartitionId, list[ListOffsetsResultInfo]]:
         try:
             return self._offsets.of(list(places), *edges)
         except KafkaException as e:
-            raise to_bridge_error(e, "asking for the ends of partitions") from e
+            raise to_bridge_error(e, "listing partition offsets") from e

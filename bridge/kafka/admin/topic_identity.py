@@ -1,4 +1,4 @@
-"""Are the tag topics still those that the cursor knows?"""
+"""Checks that the tag topics are still the ones that the cursor knows."""
 
 from collections.abc import Iterable, Sequence
 from typing import Protocol
@@ -16,17 +16,17 @@ class TopicLister(Protocol):
     """Finds topics and records in them."""
 
     def existing(self) -> Sequence[str]:
-        """Names of all topics."""
+        """Return the names of all topics."""
 
     def first_with_records(self, names: Iterable[str]) -> str | None:
-        """A topic among these that holds, or once held, a record."""
+        """Return one of these topics that holds, or once held, a record."""
 
 
 def possible_tag_topics(admin: TopicLister, names: TopicNames, internal_prefix: str) -> list[str]:
-    """Existing topics that hold, or could hold, a journal's events.
+    """Return the existing topics that hold, or could hold, a journal's events.
 
     Args:
-        internal_prefix: what names of internal topics begin with.
+        internal_prefix: the name prefix of internal topics.
     """
     return [
         name
@@ -36,19 +36,19 @@ def possible_tag_topics(admin: TopicLister, names: TopicNames, internal_prefix: 
 
 
 def require_empty_topics(admin: TopicLister, names: TopicNames, internal_prefix: str) -> None:
-    """Raise OperatorError when there is no cursor and yet something was published.
+    """Raise OperatorError if events were published; for a journal that has no cursor.
 
     Args:
-        internal_prefix: what names of internal topics begin with.
+        internal_prefix: the name prefix of internal topics.
     """
     used = admin.first_with_records(possible_tag_topics(admin, names, internal_prefix))
     if used is not None:
         raise OperatorError(
-            f"topic {used} holds records, but there is no cursor that says up to where: "
-            "the cursor is lost, or somebody else writes to the topic",
+            f"topic {used} holds records, but there is no cursor: "
+            "the cursor is lost, or another producer writes to the topic",
             "starting over would publish events twice; restore the cursor topic, or run `bridge "
-            "cursors reanchor`, which publishes what the tag topics lack; if they are somebody "
-            "else's, choose another app or topics.name",
+            "cursors reanchor`, which publishes what the tag topics lack; if they belong to "
+            "another application, choose another app or topics.name",
             code="cursor-lost",
         )
     heads = heads_topic_name(names.app, names.journal)
@@ -62,21 +62,21 @@ def require_empty_topics(admin: TopicLister, names: TopicNames, internal_prefix:
 
 
 def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
-    """Raise OperatorError when a topic was deleted, made anew or got partitions.
+    """Raise OperatorError if a topic was deleted, recreated or given more partitions.
 
     Args:
         stored: the topic at first use.
-        found: the topic now; None when there is none of that name.
+        found: the topic now; None if it does not exist.
     """
     if found is None:
         raise OperatorError(
             f"topic {stored.name} (id {stored.topic_id}) was deleted",
-            "restore it, or run `bridge cursors reanchor`, which publishes its records anew",
+            "restore it, or run `bridge cursors reanchor`, which republishes its records",
             code="topic-changed",
         )
     if found.topic_id != stored.topic_id:
         raise OperatorError(
-            f"topic {stored.name} was deleted and made anew: its id is {found.topic_id}, the "
+            f"topic {stored.name} was deleted and recreated: its id is {found.topic_id}, the "
             f"cursor knows {stored.topic_id}",
             "run `bridge cursors reanchor`, which publishes what it lacks",
             code="topic-changed",
@@ -85,7 +85,7 @@ def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
         raise OperatorError(
             f"topic {stored.name} has {found.partitions} partitions, the cursor knows "
             f"{stored.partitions}: entities would move to other partitions and lose their order",
-            f"make the topic anew with {stored.partitions} partitions, or publish everything anew "
+            f"recreate the topic with {stored.partitions} partitions, or republish everything "
             "into topics under another name",
             code="topic-changed",
         )

@@ -1,4 +1,4 @@
-"""Which topic settings may be dropped when a managed cluster's policy refuses them."""
+"""Decides which topic settings to drop when a managed cluster's policy refuses them."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 
@@ -19,14 +19,14 @@ _TUNING = frozenset(
         "message.timestamp.before.max.ms",
     }
 )
-"""Settings without which no event is lost, duplicated or reordered."""
+"""Settings that can be dropped without losing, duplicating or reordering events."""
 
 _KAFKA_DEFAULTS = {"min.insync.replicas": "1", "unclean.leader.election.enable": "false"}
 """Settings that a topic inherits under the same name; assumed where brokers hide their own."""
 
 
 def is_refusal(error: KafkaError) -> bool:
-    """Say whether a cluster has refused a topic for its settings."""
+    """Return whether the cluster refused a topic because of its settings."""
     if error.code() == KafkaError.INVALID_CONFIG:
         # Apache Kafka before 3.6 does not know the timestamp limits, and must not be used.
         return "Unknown topic config" not in error.str()
@@ -34,7 +34,7 @@ def is_refusal(error: KafkaError) -> bool:
 
 
 def optional_settings(wanted: Mapping[str, str], brokers: Sequence[Mapping[str, str]]) -> set[str]:
-    """Return the names of the tuning, and of the settings that every broker has as its default."""
+    """Return the tuning settings, and those whose wanted value is every broker's default."""
     same = {
         name
         for name, default in _KAFKA_DEFAULTS.items()

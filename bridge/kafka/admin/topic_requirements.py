@@ -28,7 +28,7 @@ def require_compacted(topic: TopicFacts) -> None:
 
 
 def uneven_partitions(topic: TopicFacts, shards: int) -> str | None:
-    """Say why two shards would write to one partition of a tag topic; None if they would not."""
+    """Return why two shards would share a partition of a tag topic; None if they would not."""
     if topic.partitions % shards == 0:
         return None
     return (

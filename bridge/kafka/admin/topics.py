@@ -1,6 +1,5 @@
-"""Topics: created explicitly, their facts and identities."""
+"""Creates and describes topics, and names the internal ones."""
 
-import time
 from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import Future
 from dataclasses import dataclass
@@ -33,6 +32,7 @@ from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
+from bridge.retry import attempts
 
 __all__ = [
     "KafkaTopics",
@@ -56,7 +56,7 @@ TAG_TOPIC_CONFIG = {
     # The topic is the log that projections are rebuilt from.
     "retention.ms": "-1",
     "retention.bytes": "-1",
-    # Record times are event times: old ones would roll a segment a day, far ones be refused.
+    # Timestamps are event times: old ones would roll segments early, distant ones be rejected.
     "segment.ms": _FOREVER,
     "message.timestamp.type": "CreateTime",
     "message.timestamp.after.max.ms": _FOREVER,
@@ -73,28 +73,28 @@ COMPACTED_TOPIC_CONFIG = {
 
 
 def cursor_topic_name(app: str, journal: str) -> str:
-    """Name of the compacted topic that holds a journal's cursors."""
+    """Return the name of the compacted topic for a journal's cursors."""
     return f"{app}--{journal}--cursors"
 
 
 def parked_topic_name(app: str, journal: str) -> str:
-    """Name of the compacted topic that tells which of a journal's entities are parked."""
+    """Return the name of the compacted topic for a journal's parked entities."""
     return f"{app}--{journal}--parked"
 
 
 def dead_letter_topic_name(app: str, journal: str) -> str:
-    """Name of the topic that holds the events of parked entities."""
+    """Return the name of the topic for the events of parked entities."""
     return f"{app}--{journal}--dlq"
 
 
 def heads_topic_name(app: str, journal: str) -> str:
-    """Name of the compacted topic that says what is published of each entity of a journal."""
+    """Return the name of the compacted topic for a journal's published heads."""
     return f"{app}--{journal}--heads"
 
 
 @dataclass(frozen=True, slots=True)
 class TopicDefaults:
-    """How new topics are made; `replication_factor` -1 means the broker's default."""
+    """Defaults for new topics; `replication_factor` -1 means the broker's default."""
 
     partitions: int
     replication_factor: int
@@ -111,7 +111,7 @@ class KafkaTopics:
         self._defaults = defaults
 
     def ensure(self, names: Iterable[str]) -> dict[str, TopicFacts]:
-        """Facts of the topics; missing ones are created first."""
+        """Create the missing topics, and return the facts of all."""
         wanted = list(names)
         described = self._describe(wanted)
         if missing := [name for name in wanted if name not in described]:
@@ -128,8 +128,8 @@ class KafkaTopics:
         config = {**config, **self._in_sync()}
         created = [name for name in names if self._create(name, partitions, config)]
         described = self._await(names)
-        # A broker is named as the leader some time before it has the log and answers as one.
-        self._edges(_partitions(described[name] for name in created), OffsetKind.END)
+        # Metadata names a leader some time before that broker has the log and serves it.
+        self._list_offsets(_partitions(described[name] for name in created), OffsetKind.END)
 
     def refused_tuning(self, name: str, partitions: int, config: Mapping[str, str]) -> list[str]:
         """Return the settings that `create` would drop; nothing is created.
@@ -190,13 +190,13 @@ class KafkaTopics:
             request_timeout=CALL_TIMEOUT_S,
         )
         try:
-            self._answer(requests[name])
+            self._result(requests[name])
         except KafkaException as e:
             error: KafkaError = e.args[0]
             return error
         return None
 
-    def _answer(self, request: "Future[T]") -> T:
+    def _result(self, request: "Future[T]") -> T:
         return await_result(request, settings=self._connection)
 
     def grow(self, name: str, partitions: int) -> None:
@@ -207,26 +207,25 @@ class KafkaTopics:
             request_timeout=CALL_TIMEOUT_S,
         )[name]
         try:
-            self._answer(future)
+            self._result(future)
         except KafkaException as e:
             raise to_bridge_error(e, f"giving topic {name} {partitions} partitions") from e
-        deadline = Deadline(CALL_TIMEOUT_S)
-        while len(self._describe([name])[name].partitions) < partitions:
-            if deadline.expired:
-                raise outage(
-                    f"the new partitions of topic {name} do not appear",
-                    "check the brokers' controller and metadata, then try again",
-                )
-            time.sleep(_METADATA_PAUSE_S)
+        for _ in attempts(Deadline(CALL_TIMEOUT_S), _METADATA_PAUSE_S):
+            if len(self._describe([name])[name].partitions) >= partitions:
+                return
+        raise outage(
+            f"the new partitions of topic {name} do not appear",
+            "check the brokers' controller and metadata, then try again",
+        )
 
     def facts(self, names: Iterable[str]) -> dict[str, TopicFacts]:
-        """Facts of the topics that exist."""
+        """Return the facts of the topics that exist."""
         return {name: facts for name, (facts, _) in self.facts_and_settings(names).items()}
 
     def facts_and_settings(
         self, names: Iterable[str]
     ) -> dict[str, tuple[TopicFacts, dict[str, str]]]:
-        """Facts of the topics that exist, and all their settings."""
+        """Return the facts and all settings of the topics that exist."""
         described = self._describe(names)
         settings = self._settings(
             ResourceType.TOPIC, described, f"the settings of {', '.join(described)}"
@@ -234,55 +233,55 @@ class KafkaTopics:
         return {name: (_facts(described[name], found), found) for name, found in settings.items()}
 
     def identities(self, names: Iterable[str]) -> dict[str, TopicIdentity]:
-        """Ids and partitions of the topics that exist; cheaper than `facts`."""
+        """Return id and partition count of the topics that exist; cheaper than `facts`."""
         return {
             name: TopicIdentity(name, str(found.topic_id), len(found.partitions))
             for name, found in self._describe(names).items()
         }
 
     def existing(self) -> list[str]:
-        """Names of all topics that this client may see."""
+        """Return the names of all topics that this client may see."""
         return sorted(self._metadata("listing topics").topics)
 
     def first_with_records(self, names: Iterable[str]) -> str | None:
-        """Name of a topic that holds, or once held, a record; None when all are untouched."""
-        ends = self._edges(_partitions(self._describe(names).values()), OffsetKind.END)
+        """Return one of these topics that holds, or once held, a record; None if all are unused."""
+        ends = self._list_offsets(_partitions(self._describe(names).values()), OffsetKind.END)
         return next((topic for (topic, _), end in ends.items() if end > 0), None)
 
     def await_visible(self, names: Iterable[str], limit_s: float = CALL_TIMEOUT_S) -> None:
-        """Return once `read_committed` readers can see the topics to their ends.
+        """Wait until the last stable offset of every partition has reached its high watermark.
 
-        Just after a commit its records can stay invisible for some ms.
+        Records can stay invisible for some ms after their commit.
 
         Raises:
-            UnavailableError: an open transaction hides an end for longer than `limit_s`.
+            UnavailableError: a transaction stays open for longer than `limit_s`.
         """
         deadline = Deadline(limit_s)
         where = _partitions(self._describe(names).values())
-        while (hidden := self._hidden(where)) is not None:
-            if deadline.expired:
-                raise UnavailableError(
-                    f"Kafka: the end of {hidden} is hidden by an open transaction",
-                    "everything is published; readers see it once that transaction ends",
-                    code="kafka-open-transaction",
-                )
-            time.sleep(_METADATA_PAUSE_S)
+        for _ in attempts(deadline, _METADATA_PAUSE_S):
+            if (hidden := self._hidden(where)) is None:
+                return
+        raise UnavailableError(
+            f"Kafka: the end of {hidden} is hidden by an open transaction",
+            "everything is published; readers see it once that transaction ends",
+            code="kafka-open-transaction",
+        )
 
-    def _hidden(self, places: list[PartitionId]) -> str | None:
-        stable = self._edges(places, OffsetKind.STABLE)
-        ends = self._edges(places, OffsetKind.END)
-        hidden = (place for place, end in ends.items() if stable[place] < end)
+    def _hidden(self, tps: list[PartitionId]) -> str | None:
+        stable = self._list_offsets(tps, OffsetKind.STABLE)
+        ends = self._list_offsets(tps, OffsetKind.END)
+        hidden = (tp for tp, end in ends.items() if stable[tp] < end)
         return next((f"{topic}[{partition}]" for topic, partition in hidden), None)
 
-    def _edges(self, places: list[PartitionId], edge: OffsetKind) -> dict[PartitionId, int]:
+    def _list_offsets(self, tps: list[PartitionId], kind: OffsetKind) -> dict[PartitionId, int]:
         try:
-            told = self._offsets.of(places, edge)
+            responses = self._offsets.of(tps, kind)
         except KafkaException as e:
-            raise to_bridge_error(e, "asking for the ends of topics") from e
-        return {place: answer.offset for place, (answer,) in told.items()}
+            raise to_bridge_error(e, "listing topic offsets") from e
+        return {tp: answer.offset for tp, (answer,) in responses.items()}
 
     def broker_settings(self) -> dict[str, dict[str, str]]:
-        """Settings of each broker by its id: limits that safety rests on are among them."""
+        """Return each broker's settings, by broker id."""
         brokers = [str(broker) for broker in self._metadata("listing brokers").brokers]
         return self._settings(ResourceType.BROKER, brokers, "broker settings")
 
@@ -290,25 +289,25 @@ class KafkaTopics:
         self, kind: ResourceType, names: Iterable[str], what: str
     ) -> dict[str, dict[str, str]]:
         resources = [ConfigResource(kind, name) for name in names]
-        # A broker's own settings are told by that broker alone: one call for each.
+        # Only a broker itself reports its settings, so each needs its own request.
         apart = kind is ResourceType.BROKER
         calls = [[r] for r in resources] if apart else [resources] if resources else []
-        told: dict[ConfigResource, dict[str, ConfigEntry]] = {}
+        responses: dict[ConfigResource, dict[str, ConfigEntry]] = {}
         try:
             for call in calls:
-                told |= retry_on_stale_metadata(partial(self._ask_settings, call))
+                responses |= retry_on_stale_metadata(partial(self._describe_configs, call))
         except KafkaException as e:
-            raise to_bridge_error(e, f"asking for {what}") from e
+            raise to_bridge_error(e, f"requesting {what}") from e
         return {
             resource.name: {k: e.value for k, e in entries.items() if e.value is not None}
-            for resource, entries in told.items()
+            for resource, entries in responses.items()
         }
 
-    def _ask_settings(
+    def _describe_configs(
         self, resources: list[ConfigResource]
     ) -> dict[ConfigResource, dict[str, ConfigEntry]]:
         requests = self._admin.describe_configs(resources, request_timeout=CALL_TIMEOUT_S)
-        return {resource: self._answer(request) for resource, request in requests.items()}
+        return {resource: self._result(request) for resource, request in requests.items()}
 
     def _metadata(self, doing: str) -> ClusterMetadata:
         try:
@@ -317,16 +316,16 @@ class KafkaTopics:
             raise to_bridge_error(e, doing) from e
 
     def _describe(self, names: Iterable[str]) -> dict[str, TopicDescription]:
-        """Those that exist for certain: a broker may not have heard of a topic yet."""
+        """Describe the topics that exist, confirming absent ones with the controller."""
         names = list(names)
-        found = self._heard_of(names)
+        found = self._describe_known(names)
         absent = [name for name in names if name not in found]
         if absent and (late := existing_on_controller(self._admin, absent)):
             found |= self._await(late)
         return found
 
-    def _heard_of(self, names: Collection[str]) -> dict[str, TopicDescription]:
-        self._admin.poll(0)  # hands over the client's log lines, which would pile up
+    def _describe_known(self, names: Collection[str]) -> dict[str, TopicDescription]:
+        self._admin.poll(0)  # drains the client's log queue
         if not names:
             return {}
         futures = self._admin.describe_topics(
@@ -335,29 +334,28 @@ class KafkaTopics:
         found = {}
         for name, future in futures.items():
             try:
-                found[name] = self._answer(future)
+                found[name] = self._result(future)
             except KafkaException as e:
                 if e.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
-                    # It may go on waiting for a controller that is gone; another one asks anew.
+                    # The client may keep waiting for a former controller; a new one looks it up
+                    # again.
                     self._admin = create_client(AdminClient, self._client)
                     servers = self._connection.bootstrap_servers
-                    raise to_bridge_error(e, f"asking {servers} for topic {name}") from e
+                    raise to_bridge_error(e, f"describing topic {name} on {servers}") from e
         return found
 
     def _await(self, names: Collection[str]) -> dict[str, TopicDescription]:
-        """Topics that exist, once the brokers that are asked know of them."""
-        deadline = Deadline(CALL_TIMEOUT_S)
-        while len(found := self._heard_of(names)) < len(names):
-            if deadline.expired:
-                raise outage(
-                    f"topics {', '.join(names)} exist but do not appear",
-                    "check the brokers' controller and metadata",
-                )
-            time.sleep(_METADATA_PAUSE_S)
-        return found
+        """Describe existing topics, waiting until they appear in the brokers' metadata."""
+        for _ in attempts(Deadline(CALL_TIMEOUT_S), _METADATA_PAUSE_S):
+            if len(found := self._describe_known(names)) >= len(names):
+                return found
+        raise outage(
+            f"topics {', '.join(names)} exist but do not appear",
+            "check the brokers' controller and metadata",
+        )
 
     def _refuse_collisions(self, names: list[str]) -> None:
-        """A broker's metrics cannot tell '.' from '_' in names."""
+        """Reject names that differ only in '.' and '_', which collide in broker metrics."""
         forms = {collision_key(name): name for name in self.existing()}
         for name in names:
             other = forms.setdefault(collision_key(name), name)
@@ -369,7 +367,9 @@ class KafkaTopics:
                 )
 
     def _in_sync(self) -> dict[str, str]:
-        """Two replicas must hold a record where the cluster has three; else none may be lost."""
+        """Require two in-sync replicas if there are at least three; with fewer, keep the
+        default.
+        """
         replicas = self._defaults.replication_factor
         if replicas == -1:
             replicas = len(_brokers(self._metadata("counting brokers")))
@@ -377,7 +377,7 @@ class KafkaTopics:
 
 
 def _brokers(cluster: ClusterMetadata) -> set[int]:
-    """One that is away is not listed, but its replicas are."""
+    """Return all broker ids. An offline broker is not listed, but its replicas are."""
     partitions = (one for topic in cluster.topics.values() for one in topic.partitions.values())
     return {*cluster.brokers, *(broker for one in partitions for broker in one.replicas)}
 

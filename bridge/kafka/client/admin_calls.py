@@ -1,4 +1,4 @@
-"""Waiting for the brokers: within a limit, and no longer than it takes to identify a refusal."""
+"""Waits for Kafka responses with a time limit, and fails early if the connection is refused."""
 
 from concurrent import futures
 from concurrent.futures import Future
@@ -28,15 +28,15 @@ __all__ = [
 T = TypeVar("T")
 
 CALL_TIMEOUT_S = 10.0
-_ANSWER_TIMEOUT_S = 15.0
-"""Above the call's own time-out, so that its error arrives, not ours."""
+_RESPONSE_TIMEOUT_S = 15.0
+"""Longer than the call's own time-out, so that the client's error is reported instead of ours."""
 
 COORDINATOR_TIMEOUT_S = 3_600.0
-"""The client's own time-out for a request to a group's coordinator; the longest that it takes.
+"""The client's time-out for requests to a group coordinator; the largest value that it accepts.
 
-Such a request must not time out in a client that lives on: it goes on looking for the coordinator,
-and on finding it uses freed memory, which aborts the process (librdkafka 2.16, its issue 4605). So
-the caller sets its own limit, and drops the client when that expires.
+Such a request must not time out in a client that stays in use. The client keeps searching for the
+coordinator, and on finding it uses freed memory, which aborts the process (librdkafka 2.16, its
+issue 4605). So the caller sets its own limit, and drops the client when that expires.
 """
 
 POLL_S = 0.1
@@ -48,10 +48,10 @@ _HANDSHAKE_FAILED = (KafkaError._AUTHENTICATION, KafkaError._SSL)
 
 
 class BrokerWait(Deadline):
-    """A wait for the brokers. After a second of silence their connection is diagnosed, once.
+    """A deadline for a Kafka call. After a second of silence it diagnoses the connection, once.
 
     Args:
-        settings: None: nothing is diagnosed.
+        settings: None disables the diagnosis.
     """
 
     def __init__(self, limit_s: float, settings: KafkaSettings | None) -> None:
@@ -60,7 +60,7 @@ class BrokerWait(Deadline):
         self._diagnosis: Future[BridgeError | None] | None = None
 
     def is_over(self) -> bool:
-        """Say whether to give up; call it between two steps of the wait.
+        """Return whether the wait has expired; call it between two steps of the wait.
 
         Raises:
             BridgeError: the brokers refuse the connection.
@@ -77,7 +77,7 @@ class BrokerWait(Deadline):
             BridgeError: the brokers refuse the connection.
         """
         if error.code() in _HANDSHAKE_FAILED and (diagnosis := self._start_diagnosis()):
-            futures.wait([diagnosis])  # it has a limit of its own
+            futures.wait([diagnosis])  # the diagnosis has its own time limit
         if error.code() < 0 and (outage := self._outage()):
             error = KafkaError(error.code(), f"{error.str()}; {outage.what}")
         return KafkaException(error)
@@ -91,7 +91,8 @@ class BrokerWait(Deadline):
         cause = self._diagnosis.result() if self._diagnosis and self._diagnosis.done() else None
         if cause is None or isinstance(cause, UnavailableError):
             return cause
-        raise copy(cause)  # in a cycle with the future, it would keep the callers' clients alive
+        # the original is in a cycle with the future, and would keep clients alive
+        raise copy(cause)
 
 
 def await_result(
@@ -106,11 +107,11 @@ def await_result(
         KafkaException: the request failed, or was not answered in time.
         BridgeError: the brokers refuse the connection.
     """
-    wait = BrokerWait(_ANSWER_TIMEOUT_S if limit_s is None else limit_s, settings)
+    wait = BrokerWait(_RESPONSE_TIMEOUT_S if limit_s is None else limit_s, settings)
     while not futures.wait([request], POLL_S).done:
-        # A process that was frozen wakes up to the time-out and the response at once.
+        # A process that was frozen sees the time-out and the response at the same time.
         if wait.is_over() and not request.done():
-            late = KafkaError(KafkaError._TIMED_OUT, "the answer did not come in time")
+            late = KafkaError(KafkaError._TIMED_OUT, "no response in time")
             raise wait.explained(late)
     if isinstance(failure := request.exception(), KafkaException):
         raise wait.explained(failure.args[0])

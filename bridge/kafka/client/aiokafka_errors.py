@@ -1,4 +1,4 @@
-"""aiokafka's failures as the errors that the librdkafka clients give for the same causes."""
+"""Translates aiokafka's errors into those that the librdkafka clients raise for the same causes."""
 
 import asyncio
 from collections.abc import Coroutine, Iterator

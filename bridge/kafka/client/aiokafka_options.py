@@ -52,7 +52,8 @@ def client_options(properties: Mapping[str, str], bootstrap_servers: str = "") -
     ):
         raise ConfigError(
             f"kafka.properties: projections do not support {', '.join(unsupported)}",
-            "docs/operations/secure.md lists the supported ways to connect",
+            "remove them; projections support TLS certificates and keystores, SASL PLAIN, SCRAM "
+            "and GSSAPI, OIDC with client credentials, and AWS_MSK_IAM",
         )
     options: dict[str, Any] = {"client_id": "bridge", "security_protocol": security.protocol}
     options |= {option: given[name] for name, option in _RENAMED.items() if name in given}

@@ -1,4 +1,4 @@
-"""The brokers as everything else reaches them: their settings and their topics."""
+"""The handle through which the rest of bridge reaches a Kafka cluster."""
 
 from dataclasses import dataclass
 from functools import cache
@@ -19,11 +19,11 @@ _log = structlog.get_logger("bridge.kafka")
 
 @dataclass(frozen=True, slots=True)
 class Brokers:
-    """One cluster; another kind of cluster is another such object, given in its place.
+    """A cluster's connection settings and topic administration. The demo supplies its own.
 
     Attributes:
-        check_crcs: whether consumers check the checksums of what they fetch.
-        publisher: class of the transactional publisher.
+        check_crcs: whether consumers verify record checksums.
+        publisher: the class of the transactional publisher.
     """
 
     settings: KafkaSettings

@@ -63,7 +63,8 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
         SetupError for a refusal, UnavailableError for the last connection error of an outage, and
         None if the cluster responds or no error is reported.
     """
-    # Once the brokers were reached the names are right: records vanish while pods restart.
+    # If the brokers were reached before, the names are right: DNS records vanish while pods
+    # restart.
     if not was_reached(settings.bootstrap_servers) and all(map(_is_unknown, settings.addresses)):
         return SetupError(
             f"Kafka: no host name of {settings.bootstrap_servers} resolves",
@@ -97,7 +98,7 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
 
 
 def _is_unknown(address: str) -> bool:
-    """Say whether DNS denies that the host exists; a resolver that is down denies nothing."""
+    """Return whether DNS reports that the host does not exist; False if DNS is down."""
     try:
         socket.getaddrinfo(address.rpartition(":")[0].strip("[]"), None)
     except (OSError, UnicodeError) as e:

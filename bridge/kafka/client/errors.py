@@ -1,4 +1,4 @@
-"""Kafka exceptions → outcomes, by the triage table."""
+"""Translates librdkafka's exceptions into outcomes and errors, using `triage`."""
 
 from confluent_kafka import KafkaError, KafkaException
 
@@ -11,14 +11,14 @@ __all__ = ["outage", "to_bridge_error", "to_failure"]
 
 
 def to_failure(exception: KafkaException, doing: str) -> Failed:
-    """Outcome for the relay's machine. `doing` says what was tried, e.g. ``committing``."""
+    """Return the outcome for the state machine. `doing` names the action, e.g. ``committing``."""
     error = _kafka_error(exception)
     verdict = triage(error.name())
     return Failed(verdict, _bridge_error(error, verdict, doing))
 
 
 def to_bridge_error(exception: KafkaException, doing: str) -> BridgeError:
-    """The same as an exception to raise."""
+    """Return the error of `to_failure`, for callers that raise."""
     return to_failure(exception, doing).error
 
 
@@ -44,10 +44,10 @@ def _bridge_error(error: KafkaError, verdict: Verdict, doing: str) -> BridgeErro
     if verdict is Verdict.STOP:
         return SetupError(what, "correct the setting named in the message")
     if verdict is Verdict.FENCED:
-        return OperatorError(what, "see whether another relay runs for this journal")
+        return OperatorError(what, "check whether another relay runs for this journal")
     if "AUTHORIZATION" in error.name():
         return AclError(what)
-    if error.code() == KafkaError.INVALID_REPLICATION_FACTOR:  # also while brokers are away
+    if error.code() == KafkaError.INVALID_REPLICATION_FACTOR:  # also while brokers are offline
         hint = "start the missing brokers, or lower topics.replication_factor"
         return UnavailableError(what, hint, code="kafka-replicas")
     return outage(detail)

@@ -1,4 +1,4 @@
-"""The life of librdkafka clients: creating them, calling them in the background, freeing them."""
+"""The lifecycle of librdkafka clients: creation, background calls and destruction."""
 
 import gc
 import logging
@@ -38,7 +38,7 @@ def create_client(client: Callable[[dict[str, Any]], T], properties: dict[str, A
         BridgeError: no token for its login can be obtained.
     """
     if "oauth_cb" in properties:
-        # Called by the client, a failure would cost 10 s and lose its cause.
+        # Fetch the token now: inside the client, a failure would cost 10 s and lose its cause.
         properties["oauth_cb"](None)
     if len(_loggers_of_live_clients) >= _collect_at and not _collecting.locked():
         in_background(_collect)
@@ -53,7 +53,7 @@ def create_client(client: Callable[[dict[str, Any]], T], properties: dict[str, A
 
 def _refusal(reason: str, properties: dict[str, Any]) -> ConfigError:
     for name, path in properties.items():
-        # OpenSSL's own words for it are "BIO lib".
+        # OpenSSL only reports "BIO lib".
         if name.endswith(".location") and name in reason and not os.access(path, os.R_OK):
             hint = "check the path, the mount and the file's permissions"
             return ConfigError(f"kafka.properties.{name} names no readable file", hint)
@@ -80,7 +80,7 @@ def in_background(call: Callable[[], T]) -> "Future[T]":
 
 
 def has_live_clients() -> bool:
-    """Say whether a client's threads may be running.
+    """Return whether any client's threads may be running.
 
     A process must not exit normally then: OpenSSL's exit handler frees its state under these
     threads, and one that is in a handshake crashes with SIGSEGV.

@@ -1,4 +1,4 @@
-"""Where partitions begin and end, as their leaders tell it."""
+"""ListOffsets requests: log start offset, last stable offset and high watermark."""
 
 from collections.abc import Collection, Iterable
 from concurrent.futures import Future
@@ -18,45 +18,45 @@ PartitionId = tuple[str, int]
 """Topic and partition."""
 
 _Requests = list[Future[ListOffsetsResultInfo]]
-_Answers = dict[PartitionId, list[ListOffsetsResultInfo]]
+_Results = dict[PartitionId, list[ListOffsetsResultInfo]]
 
 _GONE = {KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_PARTITION}
 
 
 class OffsetKind(Enum):
-    """An offset of a partition that can be asked for."""
+    """The offsets of a partition that can be requested."""
 
     BEGIN = (OffsetSpec.earliest(), IsolationLevel.READ_UNCOMMITTED)
-    """The first one that is still there."""
+    """The log start offset."""
 
     STABLE = (OffsetSpec.latest(), IsolationLevel.READ_COMMITTED)
-    """Where the first open transaction begins; the end when none is open."""
+    """The last stable offset: the start of the first open transaction, else the high watermark."""
 
     END = (OffsetSpec.latest(), IsolationLevel.READ_UNCOMMITTED)
-    """Behind the last one; aborted and open transactions count."""
+    """The high watermark."""
 
 
 class KafkaOffsets:
-    """Asks for edges of partitions; calls raise KafkaException and may come from any thread.
+    """Lists offsets of partitions. Calls are thread-safe and raise KafkaException.
 
-    Each gives, for each partition, the answers in the order of the edges.
+    Each returns, by partition, one result for each requested kind, in the same order.
     """
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
         self._admin: AdminClient | None = None
 
-    def of(self, places: Collection[PartitionId], *edges: OffsetKind) -> _Answers:
-        """Of partitions that exist; brokers get some time to learn of them and of their leaders."""
-        return retry_on_stale_metadata(lambda: self._ask(places, edges, gone=()))
+    def of(self, tps: Collection[PartitionId], *kinds: OffsetKind) -> _Results:
+        """List offsets of existing partitions, retrying while the brokers' metadata is stale."""
+        return retry_on_stale_metadata(lambda: self._list_offsets(tps, kinds, gone=()))
 
-    def at_once(self, places: Collection[PartitionId], *edges: OffsetKind) -> _Answers:
-        """Without waiting for a leader; partitions that do not exist are left out."""
+    def at_once(self, tps: Collection[PartitionId], *kinds: OffsetKind) -> _Results:
+        """List offsets without waiting for a leader; omit partitions that do not exist."""
         try:
-            return self._ask(places, edges, gone=_GONE)
+            return self._list_offsets(tps, kinds, gone=_GONE)
         except KafkaException as e:
-            # The client has one word for "none has a leader" and "none exists".
-            if e.args[0].code() == KafkaError._NOENT and self._are_gone({t for t, _ in places}):
+            # The client uses one code for "none has a leader" and "none exists".
+            if e.args[0].code() == KafkaError._NOENT and self._are_gone({t for t, _ in tps}):
                 return {}
             raise
 
@@ -69,73 +69,73 @@ class KafkaOffsets:
         unknown = all(error is not None and error.code() in _GONE for error in errors)
         return unknown and not existing_on_controller(admin, topics)
 
-    def _ask(
-        self, places: Collection[PartitionId], edges: Iterable[OffsetKind], gone: Collection[int]
-    ) -> _Answers:
-        if not places:
+    def _list_offsets(
+        self, tps: Collection[PartitionId], kinds: Iterable[OffsetKind], gone: Collection[int]
+    ) -> _Results:
+        if not tps:
             return {}
         admin = self._admin or create_client(AdminClient, self._settings.administrator())
-        # One that fails is not asked again: it may wait for a broker long gone, or go on denying a
-        # partition that it was once told does not exist.
+        # Do not reuse a client after a failure: it may keep waiting for a removed broker, or keep
+        # reporting a partition as unknown.
         self._admin = None
         try:
-            _learn_leaders(admin, self._settings, {topic for topic, _ in places})
-            found = _answers(_requests(admin, places, edges), gone, self._settings)
+            _learn_leaders(admin, self._settings, {topic for topic, _ in tps})
+            found = _results(_requests(admin, tps, kinds), gone, self._settings)
             self._admin = admin
             return found
         finally:
-            # A failed request and its error hold each other, and this frame, until garbage is
+            # A failed request and its error form a cycle that holds this frame until garbage is
             # collected. The client's threads and sockets must not wait for that.
             del admin
 
 
-def _answers(
-    asked: dict[PartitionId, _Requests], gone: Collection[int], settings: KafkaSettings
-) -> _Answers:
+def _results(
+    pending: dict[PartitionId, _Requests], gone: Collection[int], settings: KafkaSettings
+) -> _Results:
     found = {}
-    for place, requests in asked.items():
+    for tp, requests in pending.items():
         try:
-            found[place] = [_offset_of(request, settings) for request in requests]
+            found[tp] = [_offset_of(request, settings) for request in requests]
         except KafkaException as e:
             if e.args[0].code() not in gone:
-                raise _naming(place, e.args[0]) from e
+                raise _naming(tp, e.args[0]) from e
     return found
 
 
 def _offset_of(
     request: Future[ListOffsetsResultInfo], settings: KafkaSettings
 ) -> ListOffsetsResultInfo:
-    """When a leader does not answer, the client tells no error, but offset -1001 (librdkafka 2.16).
+    """Await an offset. For a silent leader librdkafka 2.16 returns offset -1001 and no error.
 
-    Taken for an end, that would make an empty partition of one with cursors, heads or records.
+    Used as an end offset, it would make a partition with cursors, heads or records look empty.
     """
-    answer = await_result(request, settings=settings)
-    if answer.offset < 0:
-        silent = KafkaError(KafkaError.LEADER_NOT_AVAILABLE, "its leader has not answered")
+    result = await_result(request, settings=settings)
+    if result.offset < 0:
+        silent = KafkaError(KafkaError.LEADER_NOT_AVAILABLE, "its leader has not responded")
         raise KafkaException(silent)
-    return answer
+    return result
 
 
 def _requests(
-    admin: AdminClient, places: Collection[PartitionId], edges: Iterable[OffsetKind]
+    admin: AdminClient, tps: Collection[PartitionId], kinds: Iterable[OffsetKind]
 ) -> dict[PartitionId, _Requests]:
-    admin.poll(0)  # hands over the client's log lines, which would pile up
-    where = {place: TopicPartition(*place) for place in places}
-    asked = [
+    admin.poll(0)  # drains the client's log queue
+    where = {tp: TopicPartition(*tp) for tp in tps}
+    pending = [
         admin.list_offsets(
             dict.fromkeys(where.values(), spec),
             isolation_level=isolation,
             request_timeout=CALL_TIMEOUT_S,
         )
-        for spec, isolation in (edge.value for edge in edges)
+        for spec, isolation in (kind.value for kind in kinds)
     ]
-    return {place: [requests[one] for requests in asked] for place, one in where.items()}
+    return {tp: [requests[one] for requests in pending] for tp, one in where.items()}
 
 
 def _learn_leaders(admin: AdminClient, settings: KafkaSettings, topics: Collection[str]) -> None:
-    """Let the client know who leads the partitions of topics, before their offsets are asked for.
+    """Fetch the topics' metadata, so that the client knows their leaders before ListOffsets.
 
-    It would find out by itself, but now and then it misses the answer and asks again only after
+    The client would fetch it by itself, but sometimes misses the response and retries only after
     three seconds (one time in 25, librdkafka 2.16).
     """
     fetch_metadata(
@@ -143,6 +143,6 @@ def _learn_leaders(admin: AdminClient, settings: KafkaSettings, topics: Collecti
     )
 
 
-def _naming(place: PartitionId, error: KafkaError) -> KafkaException:
-    topic, partition = place
+def _naming(tp: PartitionId, error: KafkaError) -> KafkaException:
+    topic, partition = tp
     return KafkaException(KafkaError(error.code(), f"{topic}[{partition}]: {error.str()}"))

@@ -1,4 +1,4 @@
-"""librdkafka properties that safety rests on; the user's own pass through beside them."""
+"""The librdkafka properties that the guarantees depend on, merged with the user's own."""
 
 import logging
 import re
@@ -12,7 +12,7 @@ from bridge.kafka.client.oauth_tokens import msk_tokens
 __all__ = ["READER_GROUP", "KafkaSettings"]
 
 TRANSACTION_TIMEOUT_MS = 15_000
-"""The broker ends the transaction of a dead owner after this time; it looks every 10 s."""
+"""The broker aborts a dead producer's transaction after this time; it checks every 10 s."""
 
 METADATA_PROPAGATION_MS = 5_000
 """How long a topic just created may be unknown to a broker before producing to it fails."""
@@ -23,10 +23,10 @@ BATCH_SHARE = 0.8
 HEARTBEAT_MS = 100
 
 POLL_INTERVAL_MS = 60_000
-"""A relay that does not look after its membership for this long has to give up its shards."""
+"""A relay that does not poll its group for this long loses its shards."""
 
 READER_GROUP = "bridge-unused"
-"""The client requires a group of readers; they never join it, and commit no offsets."""
+"""librdkafka requires a group id. Readers never join this group, and commit no offsets."""
 
 _QUEUE_KBYTES = 2_000_000
 _HUGE = 1_000_000_000
@@ -34,11 +34,12 @@ _HUGE = 1_000_000_000
 
 @dataclass(frozen=True, slots=True)
 class KafkaSettings:
-    """How to reach the brokers.
+    """Kafka connection settings, and the properties for each kind of client.
 
     Attributes:
         bootstrap_servers: ``host:port``, several separated by commas.
-        properties: further librdkafka properties, safety-critical ones already refused.
+        properties: the user's librdkafka properties; the configuration rejects safety-critical
+            ones.
     """
 
     bootstrap_servers: str
@@ -56,14 +57,14 @@ class KafkaSettings:
         return [one if re.search(r":\d+$", one) else f"{one}:9092" for one in servers]
 
     def client(self) -> dict[str, Any]:
-        """Properties of every client."""
+        """Return the properties common to all clients."""
         return {
             "client.id": "bridge",
             "log_level": 4,
             **self._login(),
             "bootstrap.servers": self.bootstrap_servers,
             "logger": logging.getLogger("bridge.kafka"),
-            # Else to ask for a deleted topic brings it back, with the brokers' own settings.
+            # Otherwise a metadata request would recreate a deleted topic with default settings.
             "allow.auto.create.topics": False,
             "reconnect.backoff.ms": 50,
             "reconnect.backoff.max.ms": 1_000,
@@ -78,19 +79,19 @@ class KafkaSettings:
         return {**security.properties, "sasl.mechanism": "OAUTHBEARER", "oauth_cb": tokens}
 
     def administrator(self) -> dict[str, Any]:
-        """Properties of an administration client."""
+        """Return the properties of an admin client."""
         return {
             **self.client(),
-            # Without a connection to each broker, librdkafka's request to one that is down spins:
-            # two threads wake each other without a pause, and the machine has nothing left for the
-            # brokers that are to take over.
+            # With sparse connections, a request to an offline broker makes two librdkafka threads
+            # spin, which takes the CPU from local brokers that should take over.
             "enable.sparse.connections": False,
         }
 
     def producer(self, transactional_id: str, batch_bytes: int) -> dict[str, Any]:
-        """Properties of a transactional producer whose batches stay below `batch_bytes`."""
+        """Return the properties of a transactional producer with batches below `batch_bytes`."""
         return {
-            # A transaction is bounded before; a queue smaller than one record would never take it.
+            # Transactions are bounded elsewhere; a queue smaller than a record would never accept
+            # it.
             "queue.buffering.max.kbytes": _QUEUE_KBYTES,
             **self.client(),
             "transactional.id": transactional_id,
@@ -100,14 +101,14 @@ class KafkaSettings:
             "linger.ms": 0,
             "batch.size": int(batch_bytes * BATCH_SHARE),
             "batch.num.messages": 100_000,
-            "message.max.bytes": _HUGE,  # sizes are checked before, by each topic's own limit
+            "message.max.bytes": _HUGE,  # sizes are checked earlier, against each topic's limit
             "topic.metadata.propagation.max.ms": METADATA_PROPAGATION_MS,
             "retry.backoff.ms": 1,
             "retry.backoff.max.ms": 10,
         }
 
     def plain_producer(self, timeout_ms: int) -> dict[str, Any]:
-        """Properties of an idempotent producer for single records; it gives up in time."""
+        """Return the properties of an idempotent producer with a delivery time-out."""
         return {
             **self.client(),
             "enable.idempotence": True,
@@ -117,16 +118,16 @@ class KafkaSettings:
         }
 
     def group_member(self, group: str, owner: str, session_timeout_ms: int) -> dict[str, Any]:
-        """Properties of a relay's membership in its group; see `membership`."""
+        """Return the properties of a member of the relay group."""
         return {
             **self.client(),
-            "client.id": owner,  # how others see this member
+            "client.id": owner,  # identifies the member to other relays
             "group.id": group,
-            # The newer protocol hands over more slowly: see docs/decisions/0014.
+            # The KIP-848 protocol hands over shards more slowly.
             "group.protocol": "classic",
             "partition.assignment.strategy": "cooperative-sticky",
             "session.timeout.ms": session_timeout_ms,
-            # A standby learns of a change by the answer to its heartbeat.
+            # A standby learns of a rebalance from the response to its heartbeat.
             "heartbeat.interval.ms": min(HEARTBEAT_MS, session_timeout_ms // 4),
             "max.poll.interval.ms": max(session_timeout_ms, POLL_INTERVAL_MS),
             "enable.auto.commit": False,
@@ -134,7 +135,7 @@ class KafkaSettings:
         }
 
     def reader(self) -> dict[str, Any]:
-        """Properties of a consumer without a group that sees committed records only."""
+        """Return the properties of a ``read_committed`` consumer that joins no group."""
         return {
             **self.client(),
             "group.id": READER_GROUP,
@@ -144,6 +145,6 @@ class KafkaSettings:
             "auto.offset.reset": "error",
             "enable.partition.eof": True,
             "check.crcs": True,
-            # The end of a partition shows only after this time; a hand-over reads to several.
+            # Partition EOF is reported only after this time, and a takeover waits for several.
             "fetch.wait.max.ms": 5,
         }

@@ -1,10 +1,9 @@
-"""What brokers say of topics is hearsay: each learns a little later of what the controller decided.
+"""Handles stale broker metadata: brokers learn of the controller's decisions with a delay.
 
-The broker that answers may not know of a topic that another one has just made, or that leads a
-partition since a moment. "There is no such topic" is therefore believed only of the controller.
+The responding broker may not yet know a new topic or a new partition leader. So only the controller
+is trusted to report that a topic does not exist.
 """
 
-import time
 from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from typing import TypeVar
@@ -16,6 +15,7 @@ from bridge.core.model.backoff import Backoff
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import to_bridge_error
+from bridge.retry import attempts
 
 __all__ = ["existing_on_controller", "retry_on_stale_metadata"]
 
@@ -24,7 +24,7 @@ T = TypeVar("T")
 _LIMIT_S = 10.0
 _PAUSE = Backoff(first_ms=20, max_ms=200)
 
-_NOT_HEARD_YET = frozenset(
+_STALE_METADATA = frozenset(
     {
         KafkaError.UNKNOWN_TOPIC_OR_PART,
         KafkaError.LEADER_NOT_AVAILABLE,
@@ -32,14 +32,14 @@ _NOT_HEARD_YET = frozenset(
         KafkaError.UNKNOWN_LEADER_EPOCH,
         KafkaError.FENCED_LEADER_EPOCH,
         KafkaError.OFFSET_NOT_AVAILABLE,
-        # The client's own words for it, by what a broker has told it before.
+        # Client-side codes, based on earlier metadata.
         KafkaError._NOENT,  # none of the partitions has a leader
         KafkaError._UNKNOWN_PARTITION,
         KafkaError._UNKNOWN_TOPIC,
     }
 )
 
-_NO_ANSWER = frozenset(
+_NO_RESPONSE = frozenset(
     {
         KafkaError.BROKER_NOT_AVAILABLE,
         KafkaError.NOT_CONTROLLER,
@@ -47,17 +47,19 @@ _NO_ANSWER = frozenset(
         KafkaError.NETWORK_EXCEPTION,
     }
 )
-"""Nor is any code below 0: those are the client's own, and a broker's "unknown error"."""
+"""The controller did not respond. So do all negative codes: the client's own, and "unknown
+error".
+"""
 
 
 def existing_on_controller(admin: AdminClient, names: Collection[str]) -> list[str]:
-    """Those of the names that are topics, by a request that only the controller answers.
+    """Return the topics that exist, by a validate-only CreateTopics request to the controller.
 
-    It is asked whether they could be created. Who may not create a topic is not told; then there is
-    nothing better than the word of the brokers that did not know it.
+    Without the ACL to create a topic the response reveals nothing, and the topic counts as absent,
+    as the brokers reported.
 
     Raises:
-        BridgeError: the controller cannot be asked.
+        BridgeError: the controller cannot be queried.
     """
     futures = admin.create_topics(
         [NewTopic(name, num_partitions=1) for name in names],
@@ -73,25 +75,23 @@ def _exists(name: str, future: "Future[None]") -> bool:
         await_result(future)
     except KafkaException as e:
         code = e.args[0].code()
-        if code < 0 or code in _NO_ANSWER:
-            raise to_bridge_error(e, f"asking the controller for topic {name}") from e
+        if code < 0 or code in _NO_RESPONSE:
+            raise to_bridge_error(e, f"querying the controller for topic {name}") from e
         return bool(code == KafkaError.TOPIC_ALREADY_EXISTS)
     return False
 
 
-def retry_on_stale_metadata(ask: Callable[[], T]) -> T:
-    """The answer about something that exists; asked again while a broker has not heard of it.
+def retry_on_stale_metadata(request: Callable[[], T]) -> T:
+    """Return the result of a request about an existing topic, retrying while metadata is stale.
 
     Raises:
-        KafkaException: there is no answer, or still none after 10 s.
+        KafkaException: the request failed, or the metadata is still stale after 10 s.
     """
-    deadline = Deadline(_LIMIT_S)
-    tries = 0
-    while True:
-        tries += 1
+    for _ in attempts(Deadline(_LIMIT_S), lambda tries: _PAUSE.delay_ms(tries) / 1000):
         try:
-            return ask()
+            return request()
         except KafkaException as e:
-            if e.args[0].code() not in _NOT_HEARD_YET or deadline.expired:
+            if e.args[0].code() not in _STALE_METADATA:
                 raise
-        time.sleep(_PAUSE.delay_ms(tries) / 1000)
+            error = e.args[0]  # not `e`: its traceback would keep the client alive
+    raise KafkaException(error)

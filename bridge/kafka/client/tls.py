@@ -26,7 +26,7 @@ TLS_PROPERTIES = frozenset(
         "ssl.key.pem",
         "ssl.keystore.location",
         "ssl.keystore.password",
-        "ssl.providers",  # for old keystores, which `cryptography` reads without being told
+        "ssl.providers",  # for old keystores, which `cryptography` reads without it
     }
 )
 """The ``ssl.*`` properties that `tls_context` honours."""

@@ -1,8 +1,8 @@
-"""What each Kafka error asks of the relay: one argued table, pure.
+"""The table that classifies Kafka errors by what the relay must do.
 
-librdkafka sorts its errors itself (fatal, retriable, "abort the transaction") by what a producer
-can do next. A relay can always do the same: end the producer's life and read the cursor. The table
-names the codes for which that is not enough.
+librdkafka classifies errors (fatal, retriable, abortable) by what a producer can do next. A relay
+can always do the same thing: close the producer, open a new one and read the cursor. The table
+lists the codes for which that is not enough.
 """
 
 from bridge.core.relay.effects import Verdict
@@ -12,10 +12,10 @@ __all__ = ["triage"]
 
 _FENCED = frozenset(
     {
-        # Another producer with our transactional id, or the coordinator's time-out of our own
-        # transaction: both raise the epoch, only the cursor topic tells which it was.
+        # Another producer with our transactional id, or a time-out of our own transaction. Both
+        # bump the epoch; only the cursor topic shows which it was.
         "_FENCED",
-        "_FATAL",  # what a producer says after it was fenced
+        "_FATAL",  # reported by a producer after it was fenced
         "PRODUCER_FENCED",
         "INVALID_PRODUCER_EPOCH",
     }
@@ -40,14 +40,14 @@ _STOP = frozenset(
 
 
 def triage(name: str) -> Verdict:
-    """Verdict on an error of any Kafka call, by its code name (``_TIMED_OUT``, ``NOT_LEADER…``).
+    """Return the verdict for a Kafka error, by its code name (``_TIMED_OUT``, ``NOT_LEADER…``).
 
     Unlisted errors (time-outs, transport, leader elections, too few replicas or brokers, unknown or
-    aborted transactions, deleted topics, withdrawn ACLs) end the life of the producer: a new one
-    reads the cursor and so learns what was committed. Nothing is ever skipped.
+    aborted transactions, deleted topics, withdrawn ACLs) lead to a new producer, which reads the
+    cursor to learn what was committed. Nothing is ever skipped.
 
-    ``_AUTHENTICATION`` and ``_SSL`` are among them, because a connection that drops during the
-    handshake gives these, too. `bridge.kafka.client.diagnosis` identifies a real refusal.
+    That includes ``_AUTHENTICATION`` and ``_SSL``, which a connection dropped during the handshake
+    also causes. `bridge.kafka.client.diagnosis` identifies a real refusal.
     """
     if name in _FENCED:
         return Verdict.FENCED

@@ -22,7 +22,7 @@ __all__ = ["REBALANCE_S", "GroupConsumer", "RebalanceListener", "client_options"
 PartitionId = tuple[str, int]
 
 REBALANCE_S = 20
-"""How long a group waits for its members when partitions move."""
+"""The rebalance time-out: how long the group waits for its members."""
 
 _SESSION_MS = 10_000
 _METADATA_MAX_AGE_MS = 5_000
@@ -34,23 +34,23 @@ _FETCH_BYTES = 4 * 1024 * 1024
 
 
 class RebalanceListener(Protocol):
-    """Is told that the group moves partitions."""
+    """Callbacks for a rebalance."""
 
     async def revoked(self) -> None:
-        """All partitions are to be given up; the group waits for this, not for ever."""
+        """Release all partitions. The group waits for this, up to the rebalance time-out."""
 
     def assigned(self) -> None:
-        """Partitions were given out; each of them has to be sought."""
+        """Handle a new assignment; every partition needs a `seek`."""
 
 
 class GroupConsumer:
-    """A member of a group; it never commits and never resets offsets: it only goes where told.
+    """A group member that never commits or resets offsets; the caller seeks every partition.
 
     Args:
-        check_crcs: False only for librdkafka's test cluster, whose control batches have none.
+        check_crcs: False only for librdkafka's mock cluster, whose control batches have no CRC.
 
     Raises:
-        ConfigError: a property about security has no counterpart in this client.
+        ConfigError: aiokafka has no counterpart for a security property.
     """
 
     def __init__(self, settings: KafkaSettings, group: str, *, check_crcs: bool = True) -> None:
@@ -64,7 +64,7 @@ class GroupConsumer:
     async def start(self, listener: RebalanceListener) -> None:
         """Connect."""
         self._listener = _Rebalances(listener)
-        # Made here: the client belongs to the event loop in which it is made.
+        # Created here, because the client is bound to the event loop that creates it.
         self._consumer = AIOKafkaConsumer(
             bootstrap_servers=self._settings.addresses,
             group_id=self._group,
@@ -95,15 +95,15 @@ class GroupConsumer:
                     await self._consumer.stop()
 
     def subscribe(self, topics: Collection[str]) -> None:
-        """Read these topics from now on, and no others."""
+        """Replace the subscription with these topics."""
         self._consumer.subscribe(list(topics), listener=self._listener)
 
     def assigned(self) -> Collection[PartitionId]:
-        """The partitions that the group has given to this member."""
+        """Return the partitions assigned to this member."""
         return [(tp.topic, tp.partition) for tp in self._consumer.assignment()]
 
     def seek(self, place: PartitionId, offset: int) -> bool:
-        """Read on from there; False: the partition is not assigned any more."""
+        """Seek to `offset`; return False if the partition is no longer assigned."""
         try:
             self._consumer.seek(TopicPartition(*place), offset)
         except IllegalStateError:
@@ -113,13 +113,13 @@ class GroupConsumer:
     async def fetch(
         self, places: Collection[PartitionId], max_records: int
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
-        """Committed records of these partitions, in order; nothing after a short wait.
+        """Return committed records of these partitions, in order; empty after a short wait.
 
-        Without partitions it only shows the group that this member is alive.
+        Without partitions it only keeps the membership alive.
 
         Raises:
-            UnavailableError: nothing can be read; every partition has to be sought again, because
-                records may have been passed over.
+            UnavailableError: the fetch failed. Seek every partition again, because records may have
+                been skipped.
         """
         wanted = [TopicPartition(*place) for place in places]
         with translated_errors("fetching"):
@@ -128,7 +128,8 @@ class GroupConsumer:
                     *wanted, timeout_ms=_FETCH_WAIT_MS, max_records=max_records
                 )
             except NoOffsetForPartitionError:
-                # A partition that was not sought yet: nothing of it was read. It comes at once.
+                # A partition has no position yet, so nothing was read. The error comes without a
+                # wait.
                 await asyncio.sleep(_FETCH_WAIT_MS / 1000)
                 return {}
         return {
@@ -140,9 +141,9 @@ class GroupConsumer:
         }
 
     async def position(self, place: PartitionId) -> int | None:
-        """Behind what was fetched, aborted records and transaction markers included.
+        """Return the next offset to fetch, counting aborted records and transaction markers.
 
-        None when the partition is not assigned any more, or not sought since.
+        Return None if the partition is no longer assigned, or has had no `seek` since.
         """
         try:
             async with asyncio.timeout(_POSITION_S):
@@ -159,5 +160,5 @@ class _Rebalances(ConsumerRebalanceListener):  # type: ignore[misc]
     async def on_partitions_revoked(self, revoked: object) -> None:  # noqa: ARG002 - always all
         await self._listener.revoked()
 
-    async def on_partitions_assigned(self, assigned: object) -> None:  # noqa: ARG002 - asked for when needed
+    async def on_partitions_assigned(self, assigned: object) -> None:  # noqa: ARG002
         self._listener.assigned()

@@ -1,7 +1,7 @@
-"""The group in which relays share out a journal's shards: whoever gets partition s runs shard s.
+"""The consumer group that assigns shards to relays: the owner of partition s runs shard s.
 
-It only says who is to run what, and promptly. What makes two owners of a shard harmless is the
-fence of its transactional id.
+The group only provides fast assignment. Fencing by transactional id is what makes two owners of a
+shard harmless.
 """
 
 import time
@@ -35,6 +35,7 @@ from bridge.kafka.client.errors import outage, to_bridge_error
 from bridge.kafka.client.lifecycle import create_client, in_background
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.logs.repeats import LogRateLimiter
+from bridge.retry import attempts
 
 __all__ = ["GroupMember", "GroupMembership", "RelayGroup", "relay_group_name"]
 
@@ -42,7 +43,7 @@ _log = structlog.get_logger("bridge.kafka")
 
 
 _SETTLE_S = 10.0
-"""How long a group may take to settle before the question who holds a shard stays unanswered."""
+"""How long an ownership check waits for a rebalance to finish."""
 
 _SETTLE_PAUSE = Backoff(first_ms=10, max_ms=200)
 _JOIN_LIMIT_S = 30.0
@@ -53,7 +54,7 @@ Revoked = Callable[[Collection[int]], None]
 
 
 def relay_group_name(app: str, journal: str) -> str:
-    """Name of the group of a journal's relays."""
+    """Return the group id of a journal's relays."""
     return f"{app}--{journal}--relay"
 
 
@@ -62,8 +63,8 @@ class GroupMember:
     """A relay in the group.
 
     Attributes:
-        owner: the relay as cursors name it.
-        shards: what it is to run; none while it stands by.
+        owner: the relay's name in cursors.
+        shards: its assignment; empty for a standby.
     """
 
     owner: str
@@ -71,7 +72,7 @@ class GroupMember:
 
 
 class RelayGroup:
-    """The group as its coordinator sees it; nothing here joins it."""
+    """Describes the relay group without joining it."""
 
     def __init__(self, settings: KafkaSettings, name: str) -> None:
         self._settings = settings
@@ -79,10 +80,10 @@ class RelayGroup:
         self.name = name
 
     def members(self) -> Sequence[GroupMember] | None:
-        """All members; None while the group, or its coordinator, is changing: nobody knows then.
+        """Return all members; None during a rebalance or a change of coordinator.
 
         Raises:
-            UnavailableError: the brokers cannot be asked.
+            UnavailableError: the brokers cannot be queried.
         """
         admin = self._admin = self._admin or create_client(
             AdminClient, self._settings.administrator()
@@ -97,42 +98,39 @@ class RelayGroup:
             self._admin = None
             raise
         except KafkaException as e:
-            self._admin = None  # it would go on asking a former coordinator, or one long gone
-            if e.args[0].code() in _SETTLING:
+            self._admin = None  # it would keep querying the former coordinator
+            if e.args[0].code() in _COORDINATOR_CHANGING:
                 return None
-            raise to_bridge_error(e, f"asking for the members of group {self.name}") from e
+            raise to_bridge_error(e, f"describing group {self.name}") from e
         finally:
             del admin  # the error holds this frame, and may be kept for long
-        if found.state in _MOVING:
+        if found.state in _REBALANCING:
             return None
         return [_member(one) for one in found.members]
 
     def holds(self, owner: str, shard: int) -> bool:
-        """Whether a relay is to run a shard; waits until the group has settled.
+        """Return whether the shard is assigned to `owner`, waiting for a rebalance to finish.
 
         Raises:
-            UnavailableError: it does not settle, or the brokers cannot be asked.
+            UnavailableError: the rebalance does not finish, or the brokers cannot be queried.
         """
         deadline = Deadline(_SETTLE_S)
-        tries = 0
-        while (members := self.members()) is None:
-            tries += 1
-            if deadline.expired:
-                raise outage(
-                    f"group {self.name} has been rebalancing for {deadline.elapsed_s:.0f} s",
-                    "check whether its members keep restarting",
-                )
-            time.sleep(_SETTLE_PAUSE.delay_ms(tries) / 1000)
-        return any(one.owner == owner and shard in one.shards for one in members)
+        for _ in attempts(deadline, lambda tries: _SETTLE_PAUSE.delay_ms(tries) / 1000):
+            if (members := self.members()) is not None:
+                return any(one.owner == owner and shard in one.shards for one in members)
+        raise outage(
+            f"group {self.name} has been rebalancing for {deadline.elapsed_s:.0f} s",
+            "check whether its members keep restarting",
+        )
 
 
 class GroupMembership:
-    """Membership of one relay; used by one thread, but for `holds`.
+    """One relay's membership. Only `holds` may be called from other threads.
 
     Args:
         topic: the cursor topic.
-        owner: this relay as cursors name it.
-        session_timeout_ms: after this time without a sign of life a member's shards go to others.
+        owner: this relay's name in cursors.
+        session_timeout_ms: a member's shards are reassigned after this time without a heartbeat.
     """
 
     def __init__(
@@ -144,20 +142,19 @@ class GroupMembership:
         self._group = RelayGroup(settings, group)
         self._topic = topic
         self._consumer: Consumer | None = None
-        self._revoked: Revoked = _nobody
+        self._revoked: Revoked = _not_joined
         self._joined = False
         self._join_until = 0.0
         self._rejoining: BrokerWait | None = None
         self._error: BridgeError | None = None
-        self._seldom = LogRateLimiter(_QUIET_S)
+        self._log_limiter = LogRateLimiter(_QUIET_S)
         self.assigned: frozenset[int] = frozenset()
 
     def join(self, revoked: Revoked) -> None:
-        """Enter the group.
+        """Join the group.
 
         Args:
-            revoked: called by `poll` and `close` with the shards that go to others; once it returns
-                they do.
+            revoked: called by `poll` and `close` with shards that are reassigned once it returns.
         """
         self._revoked = revoked
         self._join_until = time.monotonic() + _JOIN_LIMIT_S
@@ -170,10 +167,10 @@ class GroupMembership:
         )
 
     def poll(self, wait_ms: float) -> None:
-        """Show that this relay is alive, and take what the group decides.
+        """Keep the membership alive, and process rebalances.
 
         Raises:
-            UnavailableError: the group did not take it in within 30 s.
+            UnavailableError: the relay could not join within 30 s.
             AclError: it may not join the group.
             SetupError: it has lost its session, and the brokers refuse a new connection.
         """
@@ -182,27 +179,27 @@ class GroupMembership:
             self._error = to_bridge_error(
                 KafkaException(message.error()), f"joining group {self._group.name}"
             )
-            if self._seldom.due(self._error.what):
+            if self._log_limiter.due(self._error.what):
                 error = self._error
                 _log.warning("group_trouble", error=error.what, hint=error.hint, code=error.code)
         if self._rejoining is not None and self._rejoining.is_over():
             self._rejoining = BrokerWait(CALL_TIMEOUT_S, self._settings)  # to diagnose it again
         denied = isinstance(self._error, AclError)
         if not self._joined and (denied or time.monotonic() > self._join_until):
-            raise self._error or outage(f"group {self._group.name} did not take this relay in")
+            raise self._error or outage(f"group {self._group.name} did not admit this relay")
 
     def holds(self, shard: int) -> bool:
-        """Ask the group's coordinator whether this relay is to run the shard; from any thread.
+        """Query the coordinator whether the shard is assigned to this relay; thread-safe.
 
-        What `assigned` says may be old: a process that was frozen believes it for a while.
+        `assigned` can be out of date, for example in a process that was frozen.
 
         Raises:
-            UnavailableError: nobody can tell now.
+            UnavailableError: the assignment is unknown at the moment.
         """
         return self._group.holds(self._owner, shard)
 
     def has_others(self) -> bool:
-        """Whether other relays are in the group; False when nobody can tell now."""
+        """Return whether other relays are in the group; False if that is unknown."""
         try:
             members = self._group.members() or ()
         except BridgeError:
@@ -210,7 +207,7 @@ class GroupMembership:
         return any(member.owner != self._owner for member in members)
 
     def close(self) -> None:
-        """Leave the group; its shards go to others at once."""
+        """Leave the group, so that the shards are reassigned at once."""
         consumer, self._consumer = self._consumer, None
         if consumer is not None:
             # The client's close() has no limit. If it is abandoned, the session times out instead.
@@ -224,7 +221,7 @@ class GroupMembership:
     def _on_assign(self, consumer: Consumer, added: list[TopicPartition]) -> None:
         try:
             consumer.incremental_assign(added)
-        except KafkaException as e:  # the group has moved on meanwhile, and will say so
+        except KafkaException as e:  # the assignment is outdated, and a new one will follow
             _log.warning("assignment_outdated", error=str(e))
             return
         self._joined, self._error, self._rejoining = True, None, None
@@ -237,11 +234,11 @@ class GroupMembership:
         self._on_revoke(consumer, gone)
 
     def _on_revoke(self, consumer: Consumer, gone: list[TopicPartition]) -> None:
-        """They go to others now, or have gone to them already."""
+        """Stop shards that are being reassigned, or already were."""
         self.assigned -= _numbers(gone)
         if gone:
             self._revoked(_numbers(gone))
-        with suppress(KafkaException):  # after a time-out there may be nothing left to give back
+        with suppress(KafkaException):  # after a session time-out there may be nothing to unassign
             consumer.incremental_unassign(gone)
 
     def _live(self) -> Consumer:
@@ -250,13 +247,13 @@ class GroupMembership:
         return self._consumer
 
 
-_SETTLING = (
+_COORDINATOR_CHANGING = (
     KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
     KafkaError.COORDINATOR_NOT_AVAILABLE,
     KafkaError.NOT_COORDINATOR,
 )
 
-_MOVING = (
+_REBALANCING = (
     ConsumerGroupState.PREPARING_REBALANCING,
     ConsumerGroupState.COMPLETING_REBALANCING,
     ConsumerGroupState.UNKNOWN,
@@ -272,5 +269,5 @@ def _numbers(partitions: list[TopicPartition]) -> frozenset[int]:
     return frozenset(tp.partition for tp in partitions)
 
 
-def _nobody(_gone: Collection[int]) -> None:
+def _not_joined(_gone: Collection[int]) -> None:
     raise RuntimeError("the group was not joined")

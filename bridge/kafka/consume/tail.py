@@ -1,4 +1,4 @@
-"""Following a topic as any `read_committed` consumer sees it."""
+"""Follows a topic as a ``read_committed`` consumer."""
 
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass
@@ -20,8 +20,8 @@ from bridge.kafka.client.settings import KafkaSettings
 
 __all__ = ["TailedRecord", "read_partition", "tail"]
 
-_PATIENT = {"fetch.wait.max.ms": 50}
-"""Whoever follows topics is at their ends most of the time."""
+_LONG_FETCH = {"fetch.wait.max.ms": 50}
+"""A longer fetch wait, because a tailing consumer is mostly at the end of its partitions."""
 
 _POLL_S = 0.5
 _SILENCE_LIMIT_S = 30.0
@@ -49,16 +49,16 @@ class TailedRecord:
 def tail(
     settings: KafkaSettings, topic: str, partitions: int, *, from_beginning: bool
 ) -> Generator[TailedRecord, None, None]:
-    """Committed records of a topic as they come, without end; in order within each partition.
+    """Yield a topic's committed records without end, in order within each partition.
 
     Args:
-        from_beginning: False: only what is committed from now on.
+        from_beginning: if False, yield only records committed from now on.
 
     Raises:
         BridgeError: reading has failed.
     """
     start = OFFSET_BEGINNING if from_beginning else OFFSET_END
-    consumer = create_client(Consumer, settings.reader() | _PATIENT)
+    consumer = create_client(Consumer, settings.reader() | _LONG_FETCH)
     try:
         consumer.assign([TopicPartition(topic, p, start) for p in range(partitions)])
         while True:
@@ -74,12 +74,12 @@ def tail(
 def read_partition(
     settings: KafkaSettings, topic: str, partition: int
 ) -> Generator[TailedRecord, None, None]:
-    """Committed records of one partition, up to where it ends now.
+    """Yield the committed records of one partition, up to its current end.
 
     Raises:
         BridgeError: reading has failed.
     """
-    consumer = create_client(Consumer, settings.reader() | _PATIENT)
+    consumer = create_client(Consumer, settings.reader() | _LONG_FETCH)
     try:
         consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
         wait = BrokerWait(_SILENCE_LIMIT_S, settings)
@@ -109,7 +109,7 @@ def _is_record(message: Message) -> bool:
 def _record(topic: str, message: Message) -> TailedRecord:
     partition, offset = message.partition(), message.offset()
     if partition is None or offset is None:
-        raise RuntimeError("a fetched message without its place")
+        raise RuntimeError("a fetched message without partition or offset")
     kind, timestamp_ms = message.timestamp()
     return TailedRecord(
         topic,

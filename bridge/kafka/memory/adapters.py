@@ -1,4 +1,4 @@
-"""Publisher, cursor store and topic administration of a broker in memory, behind the same ports."""
+"""In-memory implementations of the relay's Kafka ports, on a `MemoryBroker`."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from math import inf
@@ -71,7 +71,7 @@ class MemoryPublisher:
             for record in records:
                 self._produce(session, record)
         except BrokerError as fault:
-            return self._give_up(fault, "producing")
+            return self._abort(fault, "producing")
         return None
 
     def commit(
@@ -83,7 +83,7 @@ class MemoryPublisher:
         try:
             self._produce(session, record)
         except BrokerError as fault:
-            return self._give_up(fault, "sending the cursor")
+            return self._abort(fault, "sending the cursor")
         if check is not None and (failure := check(self._first_offsets)):
             self.close()
             return failure
@@ -114,7 +114,7 @@ class MemoryPublisher:
         offset = self._broker.produce(session, record)
         self._first_offsets.setdefault((record.topic, record.partition), offset)
 
-    def _give_up(self, fault: BrokerError, doing: str) -> Failed:
+    def _abort(self, fault: BrokerError, doing: str) -> Failed:
         self.close()
         return _failed(fault, doing)
 
@@ -136,11 +136,11 @@ class MemoryCursorStore:
         self.read_ends: dict[PartitionId, int] = {}
 
     def latest(self) -> Cursor | None:
-        """The last committed cursor; None only if none was ever committed.
+        """Return the last committed cursor; None only if none was ever committed.
 
         Raises:
-            UnavailableError: the broker cannot be asked, or an open transaction hides the end.
-            OperatorError: it cannot be read.
+            UnavailableError: the broker is unreachable, or a transaction is open.
+            OperatorError: the cursor cannot be decoded.
         """
         try:
             end, stable = self._broker.end(*self._where), self._broker.stable(*self._where)
@@ -153,7 +153,7 @@ class MemoryCursorStore:
             return None
         if stable < end:
             raise UnavailableError(
-                f"{self._where}: an open transaction hides what is behind offset {stable}",
+                f"{self._where}: an open transaction hides the records from offset {stable} on",
                 "it ends by its time-out or an abort",
                 code="kafka-open-transaction",
             )
@@ -168,13 +168,13 @@ class MemorySiblings:
         self._stores = [MemoryCursorStore(broker, topic, number) for number in others]
 
     def any(self) -> Cursor | None:
-        """The cursor of one that has begun. Raises as `MemoryCursorStore.latest` does."""
+        """Return the cursor of any other shard; raises as `MemoryCursorStore.latest` does."""
         found = (store.latest() for store in self._stores)
         return next((cursor for cursor in found if cursor is not None), None)
 
 
 class MemoryParkedStore:
-    """Reads what is parked of one shard; see `bridge.kafka.state.parked.KafkaParkedStore`.
+    """Reads one shard's parked entities; see `bridge.kafka.state.parked.KafkaParkedStore`.
 
     It never waits: an open transaction at the end is an error of `read` at once.
     """
@@ -185,11 +185,11 @@ class MemoryParkedStore:
         self.read_ends: dict[PartitionId, int] = {}
 
     def read(self) -> ParkedLedger:
-        """Everything that is committed.
+        """Return the whole committed state.
 
         Raises:
-            UnavailableError: the broker cannot be asked, or an open transaction hides the end.
-            OperatorError: a record cannot be read.
+            UnavailableError: the broker is unreachable, or a transaction is open.
+            OperatorError: a record cannot be decoded.
         """
         try:
             end, stable = self._broker.end(*self._where), self._broker.stable(*self._where)
@@ -197,7 +197,7 @@ class MemoryParkedStore:
             raise _error(fault, "reading the parked entities") from fault
         if stable < end:
             raise UnavailableError(
-                f"{self._where}: an open transaction hides what is behind it",
+                f"{self._where}: an open transaction hides the later records",
                 "it ends by its time-out or an abort",
                 code="kafka-open-transaction",
             )
@@ -205,7 +205,7 @@ class MemoryParkedStore:
         return self._ledger(end)
 
     def follow(self) -> ParkedLedger:
-        """What is visible by now. Raises as `read` does, but for open transactions."""
+        """Return the visible state; unlike `read`, tolerate an open transaction."""
         return self._ledger(inf)
 
     def _ledger(self, end: float) -> ParkedLedger:
@@ -228,21 +228,21 @@ class MemoryHeads:
 
     def __init__(self, broker: MemoryBroker, topic: str, partitions: Sequence[int]) -> None:
         self._broker = broker
-        self._places = [(topic, partition) for partition in partitions]
+        self._tps = [(topic, partition) for partition in partitions]
         self._heads: dict[str, PublishedHead] = {}
         self._recalled_ends: dict[PartitionId, int] = {}
 
     def recall(self) -> None:
-        """See :class:`bridge.journals.watermark.store.HeadsView`."""
+        """Load all committed heads; see :class:`bridge.journals.watermark.store.HeadsView`."""
         try:
-            found = {p: (self._broker.stable(*p), self._broker.end(*p)) for p in self._places}
+            found = {p: (self._broker.stable(*p), self._broker.end(*p)) for p in self._tps}
         except BrokerError as fault:
             raise _error(fault, "reading the published heads") from fault
-        if hidden := [place for place, (stable, end) in found.items() if stable < end]:
+        if hidden := [tp for tp, (stable, end) in found.items() if stable < end]:
             raise UnavailableError(
                 f"{hidden}: an open transaction hides the end", code="kafka-open-transaction"
             )
-        ends = {place: end for place, (_, end) in found.items()}
+        ends = {tp: end for tp, (_, end) in found.items()}
         self._read(ends)
         self._recalled_ends = ends
 
@@ -252,15 +252,14 @@ class MemoryHeads:
         return ends
 
     def follow(self) -> None:
-        """See the protocol."""
         self._read({})
 
     def _read(self, ends: Mapping[PartitionId, int]) -> None:
         found: dict[str, PublishedHead] = {}
         try:
-            for place in self._places:
-                for record in self._broker.committed(*place):
-                    if record.offset >= ends.get(place, inf):
+            for tp in self._tps:
+                for record in self._broker.committed(*tp):
+                    if record.offset >= ends.get(tp, inf):
                         break
                     key, value = record.key or b"", record.value or b""
                     found[key.decode("utf-8", "surrogatepass")] = decode_head(value)
@@ -269,11 +268,9 @@ class MemoryHeads:
         self._heads = found
 
     def of(self, persistence_ids: Sequence[str]) -> Mapping[str, PublishedHead]:
-        """See the protocol."""
         return {pid: self._heads[pid] for pid in persistence_ids if pid in self._heads}
 
     def close(self) -> None:
-        """See the protocol."""
         self._heads = {}
 
 
@@ -285,7 +282,7 @@ class MemoryTopics:
         self._partitions = partitions
 
     def ensure(self, names: Iterable[str]) -> dict[str, TopicFacts]:
-        """Facts of the topics; missing ones are created first."""
+        """Create the missing topics, and return the facts of all."""
         wanted = list(names)
         try:
             forms = {collision_key(name): name for name in self._broker.topics()}
@@ -303,7 +300,7 @@ class MemoryTopics:
         return self.facts(wanted)
 
     def facts(self, names: Iterable[str]) -> dict[str, TopicFacts]:
-        """Facts of the topics that exist."""
+        """Return the facts of the topics that exist."""
         try:
             topics = self._broker.topics()
         except BrokerError as fault:
@@ -311,14 +308,14 @@ class MemoryTopics:
         return {name: topics[name].facts for name in names if name in topics}
 
     def existing(self) -> list[str]:
-        """Names of all topics."""
+        """Return the names of all topics."""
         try:
             return sorted(self._broker.topics())
         except BrokerError as fault:
             raise _error(fault, "listing topics") from fault
 
     def first_with_records(self, names: Iterable[str]) -> str | None:
-        """Name of a topic that holds, or once held, a record."""
+        """Return one of these topics that holds, or once held, a record."""
         found = self.facts(names)
         try:
             used = (
@@ -328,7 +325,7 @@ class MemoryTopics:
             )
             return next(used, None)
         except BrokerError as fault:
-            raise _error(fault, "looking for records") from fault
+            raise _error(fault, "checking for records") from fault
 
 
 def _failed(fault: BrokerError, doing: str) -> Failed:
@@ -338,6 +335,6 @@ def _failed(fault: BrokerError, doing: str) -> Failed:
 def _error(fault: BrokerError, doing: str) -> BridgeError:
     return UnavailableError(
         f"memory broker: {doing}: {fault.name}",
-        "see why the broker refuses",
+        "check the memory broker's state",
         code="kafka-unavailable",
     )

@@ -1,9 +1,8 @@
-"""A broker in memory that keeps the failure semantics of a real one; see `memory` for its clients.
+"""An in-memory broker with the failure semantics of Kafka; `adapters` has its clients.
 
-Fencing by transactional id, records of aborted and open transactions hidden from ``read_committed``
-readers, the last stable offset, transaction time-outs, topic ids, size limits, commits whose answer
-is lost, and partitions without a leader, in which transactions end without a mark. Nothing happens
-by itself: time moves when `advance` is called.
+It models fencing by transactional id, ``read_committed`` visibility, the last stable offset,
+transaction time-outs, topic ids, size limits, lost commit responses, and leaderless partitions that
+miss their transaction markers. Time passes only through `advance`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -27,7 +26,7 @@ _FOREVER = 2**63 - 1
 
 
 class BrokerError(Exception):
-    """What the broker answers instead; `name` as in Kafka's protocol."""
+    """An error response; `name` is the error's name in the Kafka protocol."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -35,13 +34,13 @@ class BrokerError(Exception):
 
 
 class LostResponse(Enum):
-    """What had happened to the commit whose answer never came."""
+    """The real outcome of a commit whose response is lost."""
 
     COMMITTED = auto()
     NOT_COMMITTED = auto()
 
 
-class _Fate(Enum):
+class _Outcome(Enum):
     OPEN = auto()
     COMMITTED = auto()
     ABORTED = auto()
@@ -50,7 +49,7 @@ class _Fate(Enum):
 @dataclass(slots=True)
 class _Transaction:
     began_ms: float
-    fate: _Fate = _Fate.OPEN
+    outcome: _Outcome = _Outcome.OPEN
     touched: list["_Partition"] = field(default_factory=list)
 
 
@@ -68,8 +67,8 @@ class StoredRecord:
 
 @dataclass(slots=True)
 class _Partition:
-    """Attributes:
-    undecided: transactions that have ended without a mark here, and whose they were.
+    """A partition's log; `undecided` lists the transactions whose marker is missing, with
+    owners.
     """
 
     log: list[tuple[_Transaction | None, StoredRecord | None]] = field(default_factory=list)
@@ -80,30 +79,30 @@ class _Partition:
     def stable(self) -> int:
         """The last stable offset: where the first open transaction begins."""
         for offset, (transaction, _) in enumerate(self.log):
-            if transaction is not None and transaction.fate is _Fate.OPEN:
+            if transaction is not None and transaction.outcome is _Outcome.OPEN:
                 return offset
         return len(self.log)
 
     def committed(self) -> Iterator[StoredRecord]:
-        """What a ``read_committed`` consumer gets."""
+        """Yield the records that a ``read_committed`` consumer receives."""
         for transaction, record in self.log[: self.stable]:
-            hidden = transaction is not None and transaction.fate is _Fate.ABORTED
+            hidden = transaction is not None and transaction.outcome is _Outcome.ABORTED
             if record is not None and not hidden:
                 yield record
 
-    def mark(self, owner: "_Owner", fate: _Fate) -> None:
-        """Write the outcome of the owner's transaction; it decides what is undecided, too."""
-        for whose, transaction in self.undecided:
-            if whose is owner:
-                transaction.fate = fate
+    def mark(self, owner: "_Owner", outcome: _Outcome) -> None:
+        """Write a transaction marker. It also decides the owner's transactions without one."""
+        for producer, transaction in self.undecided:
+            if producer is owner:
+                transaction.outcome = outcome
         self.undecided = [entry for entry in self.undecided if entry[0] is not owner]
         self.log.append((None, None))  # the marker takes an offset, too
 
     def leave_open(self, owner: "_Owner", ended: _Transaction) -> None:
-        """Nobody is there to write the outcome, and nobody will come back to it."""
+        """Leave the transaction open here: there is no leader to write its marker, and no retry."""
         left = _Transaction(ended.began_ms)
         self.undecided.append((owner, left))
-        self.log = [(left if who is ended else who, record) for who, record in self.log]
+        self.log = [(left if writer is ended else writer, record) for writer, record in self.log]
 
 
 @dataclass(slots=True)
@@ -116,7 +115,7 @@ class MemoryTopic:
 
 @dataclass(slots=True, eq=False)
 class _Owner:
-    """What the coordinator knows of a transactional id."""
+    """The coordinator's state for one transactional id."""
 
     epoch: int = 0
     transaction: _Transaction | None = None
@@ -124,7 +123,7 @@ class _Owner:
 
 @dataclass(frozen=True, slots=True)
 class ProducerSession:
-    """A producer's right to its transactional id, until a later one takes it."""
+    """A producer's transactional id and epoch; valid until the next `init` of that id."""
 
     transactional_id: str
     epoch: int
@@ -143,11 +142,11 @@ class MemoryBroker:
         self._now_ms = 0.0
         self._lock = RLock()
         self._topics: dict[str, MemoryTopic] = {}
-        self._topics_made = 0
+        self._topics_created = 0
         self._owners: dict[str, _Owner] = {}
-        self._lost_answers: list[LostResponse] = []
+        self._lost_responses: list[LostResponse] = []
 
-    # --- for tests: what the world does -----------------------------------------------------
+    # --- fault injection for tests ---
 
     def advance(self, ms: float) -> None:
         """Let time pass; transactions that took too long are aborted and their owners fenced."""
@@ -156,19 +155,19 @@ class MemoryBroker:
             for owner in self._owners.values():
                 open_ = owner.transaction
                 if open_ is not None and self._now_ms - open_.began_ms >= self._timeout_ms:
-                    self._finish(owner, _Fate.ABORTED)
+                    self._finish(owner, _Outcome.ABORTED)
                     owner.epoch += 1
 
     def lose_next_commit(self, happened: LostResponse) -> None:
-        """The answer to the next commit never comes."""
-        self._lost_answers.append(happened)
+        """Lose the response to the next commit."""
+        self._lost_responses.append(happened)
 
     def delete_topic(self, name: str) -> None:
         """Delete a topic with its records; one of the same name will have another id."""
         self._topics.pop(name, None)
 
     def lead(self, topic: str, partition: int, *, led: bool) -> None:
-        """Let a partition have a leader, or none."""
+        """Give a partition a leader, or take it away."""
         self._topics[topic].partitions[partition].has_leader = led
 
     # --- topics -----------------------------------------------------------------------------
@@ -179,10 +178,10 @@ class MemoryBroker:
             self.require_reachable()
             if name in self._topics:
                 raise BrokerError("TOPIC_ALREADY_EXISTS")
-            self._topics_made += 1
+            self._topics_created += 1
             facts = TopicFacts(
                 name=name,
-                topic_id=f"topic-{self._topics_made}",
+                topic_id=f"topic-{self._topics_created}",
                 partitions=partitions,
                 max_message_bytes=int(settings.get("max.message.bytes", 1_048_588)),
                 retention_ms=int(settings.get("retention.ms", 604_800_000)),
@@ -196,33 +195,33 @@ class MemoryBroker:
             self._topics[name] = MemoryTopic(facts, [_Partition() for _ in range(partitions)])
 
     def topics(self) -> Mapping[str, MemoryTopic]:
-        """All topics by name."""
+        """Return all topics by name."""
         self.require_reachable()
         return self._topics
 
     def end(self, topic: str, partition: int) -> int:
-        """The true end of a partition."""
+        """Return a partition's high watermark."""
         return len(self._partition(topic, partition).log)
 
     def stable(self, topic: str, partition: int) -> int:
-        """The last stable offset of a partition."""
+        """Return a partition's last stable offset."""
         return self._partition(topic, partition).stable
 
     def ends(self, places: Iterable[tuple[str, int]]) -> dict[tuple[str, int], tuple[int, int]]:
-        """Last stable offset and true end of partitions; those that do not exist are left out."""
+        """Return last stable offset and high watermark of the partitions that exist."""
         with self._lock:
             self.require_reachable()
             known = [(topic, p) for topic, p in places if topic in self._topics]
-            found = {place: self._partition(*place) for place in known}
-            return {place: (log.stable, len(log.log)) for place, log in found.items()}
+            found = {tp: self._partition(*tp) for tp in known}
+            return {tp: (log.stable, len(log.log)) for tp, log in found.items()}
 
     def committed(self, topic: str, partition: int) -> list[StoredRecord]:
-        """What a ``read_committed`` consumer gets of a partition."""
+        """Return the records that a ``read_committed`` consumer receives."""
         with self._lock:
             return list(self._partition(topic, partition).committed())
 
     def written(self, topic: str, partition: int) -> list[StoredRecord]:
-        """What a ``read_uncommitted`` consumer gets of a partition."""
+        """Return the records that a ``read_uncommitted`` consumer receives."""
         with self._lock:
             log = self._partition(topic, partition).log
             return [record for _, record in log if record is not None]
@@ -234,12 +233,12 @@ class MemoryBroker:
         with self._lock:
             self.require_reachable()
             owner = self._owners.setdefault(transactional_id, _Owner())
-            self._finish(owner, _Fate.ABORTED)
+            self._finish(owner, _Outcome.ABORTED)
             owner.epoch += 1
             return ProducerSession(transactional_id, owner.epoch)
 
     def begin(self, session: ProducerSession) -> None:
-        """Begin a transaction. A client does this by itself: the coordinator is not asked."""
+        """Begin a transaction. As in Kafka, this does not contact the coordinator."""
         owner = self._owners[session.transactional_id]
         if owner.epoch == session.epoch:
             owner.transaction = _Transaction(self._now_ms)
@@ -269,19 +268,19 @@ class MemoryBroker:
         with self._lock:
             self._open_transaction(session)
             owner = self._owners[session.transactional_id]
-            if not self._lost_answers:
-                self._finish(owner, _Fate.COMMITTED)
+            if not self._lost_responses:
+                self._finish(owner, _Outcome.COMMITTED)
                 return
-            if self._lost_answers.pop(0) is LostResponse.COMMITTED:
-                self._finish(owner, _Fate.COMMITTED)
+            if self._lost_responses.pop(0) is LostResponse.COMMITTED:
+                self._finish(owner, _Outcome.COMMITTED)
             raise BrokerError("_TIMED_OUT")
 
     def abort(self, session: ProducerSession) -> None:
-        """Abort the session's transaction, if it is still the session's to abort."""
+        """Abort the session's transaction, unless the session is fenced or the broker is down."""
         with self._lock:
             owner = self._owners[session.transactional_id]
             if self.reachable and owner.epoch == session.epoch:
-                self._finish(owner, _Fate.ABORTED)
+                self._finish(owner, _Outcome.ABORTED)
 
     def require_reachable(self) -> None:
         """Raise BrokerError when the brokers are down."""
@@ -297,14 +296,14 @@ class MemoryBroker:
             raise BrokerError("INVALID_TXN_STATE")
         return owner.transaction
 
-    def _finish(self, owner: _Owner, fate: _Fate) -> None:
+    def _finish(self, owner: _Owner, outcome: _Outcome) -> None:
         transaction, owner.transaction = owner.transaction, None
         if transaction is None:
             return
-        transaction.fate = fate
+        transaction.outcome = outcome
         for partition in {id(log): log for log in transaction.touched}.values():
             if partition.has_leader:
-                partition.mark(owner, fate)
+                partition.mark(owner, outcome)
             else:
                 partition.leave_open(owner, transaction)
 

@@ -1,6 +1,4 @@
-"""The ends of partitions of a broker in memory; see
-`bridge.kafka.produce.open_transactions.KafkaTails`.
-"""
+"""The in-memory counterpart of `bridge.kafka.produce.open_transactions`."""
 
 from collections.abc import Iterable, Mapping
 
@@ -14,38 +12,38 @@ __all__ = ["MemoryTails"]
 
 
 class MemoryTails:
-    """Looks at many partitions at a time."""
+    """Reads the end offsets and last records of many partitions at once."""
 
     def __init__(self, broker: MemoryBroker) -> None:
         self._broker = broker
 
     def ends(self, places: Iterable[PartitionId]) -> dict[PartitionId, LogEnd]:
-        """The ends of partitions; those that do not exist are left out."""
+        """Return the offsets of the partitions that exist."""
         try:
             found = self._broker.ends(places)
         except BrokerError as fault:
             raise _error(fault) from fault
-        return {place: LogEnd(0, stable, end) for place, (stable, end) in found.items()}
+        return {tp: LogEnd(0, stable, end) for tp, (stable, end) in found.items()}
 
     def read(
         self, spans: Mapping[PartitionId, tuple[int, int]], *, committed: bool
     ) -> dict[PartitionId, list[WrittenRecord]]:
-        """The records of [start, end) of each partition; all, or what readers get."""
+        """Return each partition's records in [start, end), optionally only the committed ones."""
         read = self._broker.committed if committed else self._broker.written
         try:
             return {
-                place: [_written(place, r) for r in read(*place) if start <= r.offset < end]
-                for place, (start, end) in spans.items()
+                tp: [_written(tp, r) for r in read(*tp) if start <= r.offset < end]
+                for tp, (start, end) in spans.items()
             }
         except BrokerError as fault:
             raise _error(fault) from fault
 
 
-def _written(place: PartitionId, r: StoredRecord) -> WrittenRecord:
-    record = OutboundRecord(*place, r.key or b"", r.value, r.timestamp_ms, list(r.headers))
+def _written(tp: PartitionId, r: StoredRecord) -> WrittenRecord:
+    record = OutboundRecord(*tp, r.key or b"", r.value, r.timestamp_ms, list(r.headers))
     return WrittenRecord(r.offset, record)
 
 
 def _error(fault: BrokerError) -> UnavailableError:
-    what = f"memory broker: looking at partitions: {fault.name}"
-    return UnavailableError(what, "see why the broker refuses", code="kafka-unavailable")
+    what = f"memory broker: reading partitions: {fault.name}"
+    return UnavailableError(what, "check the memory broker's state", code="kafka-unavailable")

@@ -1,6 +1,6 @@
-"""Why records did not reach the brokers in time, as far as the cluster's metadata tells.
+"""Explains a delivery time-out from the cluster's metadata.
 
-The client retries by itself and does not say what it was refused with.
+librdkafka retries internally, and does not report the brokers' errors.
 """
 
 from collections.abc import Iterable
@@ -19,34 +19,34 @@ _NAMED = 3
 def delivery_timeout_error(
     producer: Producer, records: int, partitions: Iterable[tuple[str, int]]
 ) -> UnavailableError:
-    """The error for records that were not delivered in time.
+    """Return the error for records that were not delivered in time.
 
     Args:
-        partitions: where they may have been going.
+        partitions: the records' possible destinations.
     """
     what = f"{records} records were not delivered in time"
     hint = "check that the brokers are up and reachable"
-    if troubles := _troubles(producer, partitions):
-        more = len(troubles) - _NAMED
-        named = "; ".join(troubles[:_NAMED]) + (f"; and {more} more" if more > 0 else "")
+    if problems := _partition_problems(producer, partitions):
+        more = len(problems) - _NAMED
+        named = "; ".join(problems[:_NAMED]) + (f"; and {more} more" if more > 0 else "")
         what = f"{what}: {named}"
         hint = (
-            "bring the missing brokers back: fewer replicas in sync than min.insync.replicas take "
-            "no records"
+            "bring the missing brokers back: a partition with fewer in-sync replicas than "
+            "min.insync.replicas rejects writes"
         )
     return outage(what, hint)
 
 
-def _troubles(producer: Producer, partitions: Iterable[tuple[str, int]]) -> list[str]:
+def _partition_problems(producer: Producer, partitions: Iterable[tuple[str, int]]) -> list[str]:
     try:
         topics = producer.list_topics(timeout=_TIMEOUT_S).topics
     except KafkaException:
-        return ["no broker answers"]
+        return ["no broker responds"]
     found = []
     for topic, number in sorted(partitions):
         partition = topics[topic].partitions.get(number) if topic in topics else None
         if partition is None:
-            found.append(f"{topic}[{number}] is not there")
+            found.append(f"{topic}[{number}] does not exist")
         elif partition.leader < 0:
             found.append(f"{topic}[{number}] has no leader")
         elif len(partition.isrs) < len(partition.replicas):

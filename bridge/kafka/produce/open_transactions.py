@@ -1,4 +1,4 @@
-"""What stands at the ends of partitions, also what no reader of committed records gets."""
+"""Reads the ends of partitions, including records of open and aborted transactions."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
@@ -19,12 +19,12 @@ _READ_LIMIT_S = 30.0
 
 
 class LogEnd(NamedTuple):
-    """Offsets of a partition.
+    """The offsets of a partition.
 
     Attributes:
-        begin: the first one that is still there.
-        stable: where the first open transaction begins; `end` when none is open.
-        end: behind the last one.
+        begin: the log start offset.
+        stable: the last stable offset.
+        end: the high watermark.
     """
 
     begin: int
@@ -40,42 +40,42 @@ class WrittenRecord(NamedTuple):
 
 
 class KafkaTails:
-    """Looks at many partitions at a time; calls raise errors of :mod:`bridge.errors`."""
+    """Reads many partitions at once; calls raise errors of :mod:`bridge.errors`."""
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
         self._offsets = KafkaOffsets(settings)
 
     def ends(self, places: Iterable[PartitionId]) -> dict[PartitionId, LogEnd]:
-        """The ends of partitions; those that do not exist are left out."""
+        """Return the offsets of the partitions that exist."""
         try:
-            told = self._offsets.at_once(
+            results = self._offsets.at_once(
                 list(places), OffsetKind.BEGIN, OffsetKind.STABLE, OffsetKind.END
             )
         except KafkaException as e:
-            raise to_bridge_error(e, "asking for the ends of partitions") from e
-        return {place: LogEnd(*(one.offset for one in edges)) for place, edges in told.items()}
+            raise to_bridge_error(e, "listing partition offsets") from e
+        return {tp: LogEnd(*(one.offset for one in offsets)) for tp, offsets in results.items()}
 
     def read(
         self, spans: Mapping[PartitionId, tuple[int, int]], *, committed: bool
     ) -> dict[PartitionId, list[WrittenRecord]]:
-        """The records of [start, end) of each partition, in order.
+        """Return each partition's records in [start, end), in order.
 
         Args:
-            committed: only those that readers of committed records get.
+            committed: read with ``read_committed`` instead of ``read_uncommitted``.
         """
         level = "read_committed" if committed else "read_uncommitted"
-        found: dict[PartitionId, list[WrittenRecord]] = {place: [] for place in spans}
-        left = {place: end for place, (start, end) in spans.items() if start < end}
+        found: dict[PartitionId, list[WrittenRecord]] = {tp: [] for tp in spans}
+        left = {tp: end for tp, (start, end) in spans.items() if start < end}
         if not left:
             return found
         consumer = create_client(Consumer, {**self._settings.reader(), "isolation.level": level})
         try:
-            consumer.assign([TopicPartition(*place, spans[place][0]) for place in left])
+            consumer.assign([TopicPartition(*tp, spans[tp][0]) for tp in left])
             for message in _messages(consumer, left, BrokerWait(_READ_LIMIT_S, self._settings)):
-                place, offset = _place(message), message.offset() or 0
-                if message.error() is None and offset < spans[place][1]:
-                    found[place].append(WrittenRecord(offset, _record(message)))
+                tp, offset = _tp(message), message.offset() or 0
+                if message.error() is None and offset < spans[tp][1]:
+                    found[tp].append(WrittenRecord(offset, _record(message)))
         except KafkaException as e:
             raise to_bridge_error(e, "reading the ends of partitions") from e
         finally:
@@ -86,7 +86,7 @@ class KafkaTails:
 def _messages(
     consumer: Consumer, left: dict[PartitionId, int], wait: BrokerWait
 ) -> Iterator[Message]:
-    """Messages until each partition has reached its end; `left` is emptied."""
+    """Yield messages until each partition has reached its end; empties `left`."""
     while left:
         message = consumer.poll(POLL_S)
         if message is not None:
@@ -94,15 +94,15 @@ def _messages(
             if error is not None and error.code() != KafkaError._PARTITION_EOF:
                 raise KafkaException(error)
             yield message
-            place, offset = _place(message), message.offset() or 0
-            if offset + (error is None) >= left.get(place, 0):
-                left.pop(place, None)
+            tp, offset = _tp(message), message.offset() or 0
+            if offset + (error is None) >= left.get(tp, 0):
+                left.pop(tp, None)
         elif wait.is_over():
             (topic, partition), end = next(iter(left.items()))
             raise outage(f"{topic}[{partition}] could not be read up to offset {end}")
 
 
-def _place(message: Message) -> PartitionId:
+def _tp(message: Message) -> PartitionId:
     topic, partition = message.topic(), message.partition()
     if topic is None or partition is None:
         raise RuntimeError("a fetched message without a partition")
@@ -114,7 +114,7 @@ def _record(message: Message) -> OutboundRecord:
     key: Any = message.key()
     headers: Any = message.headers() or []
     return OutboundRecord(
-        *_place(message),
+        *_tp(message),
         key or b"",
         value,
         message.timestamp()[1],

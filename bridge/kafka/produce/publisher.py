@@ -1,4 +1,4 @@
-"""Transactional publisher: records and the cursor behind them in one Kafka transaction."""
+"""The transactional publisher: commits records and their cursor in one Kafka transaction."""
 
 import threading
 import time
@@ -26,40 +26,40 @@ from bridge.kafka.produce.throttling import ThrottleLogger
 __all__ = ["KafkaPublisher", "OffsetCheck"]
 
 OffsetCheck = Callable[[Mapping[PartitionId, int]], Failed | None]
-"""Gets the offset of a transaction's first record in each partition; a failure aborts it."""
+"""Receives the offset of a transaction's first record in each partition; a failure aborts it."""
 
 INIT_TIMEOUT_S = 10.0
 WARM_TIMEOUT_S = 5.0
 FLUSH_TIMEOUT_S = 12.0
-"""Below the broker's transaction time-out: what is not out by then would be aborted anyway."""
+"""Below the transaction time-out: records undelivered by then would be aborted anyway."""
 COMMIT_TRY_S = 5.0
 COMMIT_DEADLINE_S = 20.0
-"""How long a commit of unknown outcome is repeated before the cursor topic is asked."""
+"""How long a commit with an unknown outcome is retried; after that the cursor topic decides."""
 ABORT_TIMEOUT_S = 3.0
 SETTLED_S = 3600.0
-"""How long a partition counts as settled; far below the broker's `producer.id.expiration.ms`."""
+"""How long the result of `_settle` stays valid; far below ``producer.id.expiration.ms``."""
 CLOSE_LIMIT_S = 2.0
 _FULL_QUEUE_POLL_S = 0.05
 _STEP_S = 1.0
 """How long one call may block before the deadline, and so a stop request, is checked."""
-_HIDDEN = (AttributeError, SystemError)
-"""What comes of a fatal error that the client raises while it still has lines to log: it looks for
-the logger's method, does not find it with an error pending, and drops that one (2.16)."""
+_MASKED_ERRORS = (AttributeError, SystemError)
+"""Raised instead of a fatal error if the client still has lines to log: with the error pending, its
+lookup of the logger's method fails and replaces that error (confluent-kafka 2.16).
+"""
 _UNKNOWN = -1
 _NOW = 0
 """A timestamp that the client replaces by its clock."""
 
 
 class KafkaPublisher:
-    """One transactional producer at a time.
+    """Manages one transactional producer at a time.
 
     A producer lives from `open` to its first failure; after that only `open` is allowed.
 
     Args:
-        settings: how to reach the brokers.
-        transactional_id: stable name of the shard; the fence.
-        cursor_topic: topic of cursors; the shard's own partition is `cursor_partition`.
-        cursor_key: key of the cursor record, for compaction.
+        transactional_id: the shard's stable name, by which producers fence each other.
+        cursor_topic, cursor_partition: the shard's partition of the cursor topic.
+        cursor_key: the key of the cursor record, for compaction.
     """
 
     def __init__(
@@ -85,10 +85,10 @@ class KafkaPublisher:
         self._throttled = ThrottleLogger()
 
     def warm(self, batch_bytes: int) -> None:
-        """Make a producer and connect it; it fences nobody before `open`.
+        """Create and connect a producer, without fencing; `open` then uses it.
 
         Raises:
-            BridgeError: it cannot be made, or no broker answers.
+            BridgeError: the producer cannot be created, or no broker responds.
         """
         producer = create_client(Producer, self._properties(batch_bytes))
         try:
@@ -98,7 +98,7 @@ class KafkaPublisher:
         self._warm = (producer, batch_bytes)
 
     def open(self, batch_bytes: int) -> Failed | None:
-        """Make a producer and fence every earlier one with this transactional id."""
+        """Create a producer and fence all earlier ones with this transactional id."""
         self.close()
         self._settled_until = 0.0
         (warm, bytes_), self._warm = self._warm, (None, 0)
@@ -137,7 +137,7 @@ class KafkaPublisher:
         try:
             self._live().begin_transaction()
         except KafkaException as e:
-            return self._give_up(to_failure(e, "beginning a transaction"))
+            return self._abort(to_failure(e, "beginning a transaction"))
         return None
 
     def send(self, records: Iterable[OutboundRecord]) -> Failed | None:
@@ -156,11 +156,11 @@ class KafkaPublisher:
                     break
                 except BufferError:
                     if deadline.expired:
-                        return self._give_up(_stuck("the client's queue stayed full"))
+                        return self._abort(_stuck("the client's queue stayed full"))
                     if failure := self._make_room():
                         return failure
                 except KafkaException as e:
-                    return self._give_up(to_failure(self._cause_of(e), f"producing to {topic}"))
+                    return self._abort(to_failure(self._cause_of(e), f"producing to {topic}"))
         return None
 
     def commit(
@@ -181,7 +181,7 @@ class KafkaPublisher:
     ) -> Failed | None:
         """Write records only to abort them, and drop the producer.
 
-        What earlier transactions have left open in their partitions ends with them.
+        The abort markers also end this shard's hanging transactions in those partitions.
         """
         if failure := self.begin() or self.send(records) or self._flush() or self._checked(check):
             return failure
@@ -198,9 +198,9 @@ class KafkaPublisher:
         producer, self._producer = self._producer, None
         if producer is not None:
             producer.purge()
-            # The client's close() aborts and flushes without a limit: with the brokers away it
-            # would keep the relay from ever stopping or trying again. What it leaves open, the
-            # next producer's init ends; a late abort of its own is fenced by then.
+            # The client's close() aborts and flushes without a time limit, so during an outage it
+            # would block a stop or a retry. The next producer's init aborts anything left open, and
+            # fences a late abort from this one.
             closing = threading.Thread(target=_close, args=(producer,), daemon=True)
             closing.start()
             closing.join(CLOSE_LIMIT_S)
@@ -209,13 +209,13 @@ class KafkaPublisher:
         return self._settings.producer(self._id, batch_bytes) | {"throttle_cb": self._throttled}
 
     def _settle(self, topic: str, partition: int) -> Failed | None:
-        """See to it that a partition's first record is acknowledged before its second is sent.
+        """Ensure that a partition's first record is acknowledged before its second is sent.
 
-        A broker that knows nothing of a producer in a partition takes any sequence number for the
-        first. When it refuses the first batch, because it does not host a new partition yet, and
-        then takes the second, it tells the first one, sent again, to be a repetition: the
-        transaction commits without it and without an error (seen for one topic in ten that was
-        used as soon as its metadata was there).
+        A broker without state for a producer in a partition accepts any sequence number as the
+        first. If it rejects the first batch because it does not host a new partition yet, and then
+        accepts the second, it treats the retried first batch as a duplicate. The transaction then
+        commits without that batch and without an error (seen for one topic in ten that was used as
+        soon as its metadata appeared).
         """
         where = (topic, partition)
         if where in self._begun and where not in self._settled and (failure := self._flush()):
@@ -225,22 +225,22 @@ class KafkaPublisher:
             self._open_for_more.add(where)
         return None
 
-    def _producing_first(self, place: PartitionId) -> Callable[..., None]:
+    def _producing_first(self, tp: PartitionId) -> Callable[..., None]:
         """Return `produce`; for a partition's first record, one that notes the offset."""
         offsets, produce = self._first_offsets, self._live().produce
-        if place in offsets:
+        if tp in offsets:
             return produce
-        offsets[place] = _UNKNOWN
+        offsets[tp] = _UNKNOWN
 
         def delivered(_: KafkaError | None, message: Message) -> None:
             offset = message.offset()
-            offsets[place] = _UNKNOWN if offset is None else offset
+            offsets[tp] = _UNKNOWN if offset is None else offset
 
         return partial(produce, on_delivery=delivered)
 
     def _checked(self, check: OffsetCheck | None) -> Failed | None:
         failure = check(self._first_offsets) if check else None
-        return failure and self._give_up(failure)
+        return failure and self._abort(failure)
 
     def _flush(self) -> Failed | None:
         deadline = Deadline(FLUSH_TIMEOUT_S)
@@ -248,11 +248,11 @@ class KafkaPublisher:
             while (left := self._live().flush(_STEP_S)) > 0:
                 if deadline.expired:
                     error = delivery_timeout_error(self._live(), left, self._settled | self._begun)
-                    return self._give_up(Failed(Verdict.NEW_PRODUCER, error))
+                    return self._abort(Failed(Verdict.NEW_PRODUCER, error))
         except KafkaException as e:
-            return self._give_up(to_failure(e, "delivering records"))
-        except _HIDDEN:
-            return self._give_up(self._hidden_failure())
+            return self._abort(to_failure(e, "delivering records"))
+        except _MASKED_ERRORS:
+            return self._abort(self._masked_failure())
         self._settled |= self._begun
         return None
 
@@ -260,23 +260,23 @@ class KafkaPublisher:
         """Return why the transaction has failed, where `produce` only says that it has."""
         if refusal.args[0].code() == KafkaError._STATE:
             try:
-                self._live().begin_transaction()  # a failed transaction answers with its error
+                self._live().begin_transaction()  # a failed transaction raises its error here
             except KafkaException as e:
                 return e
         return refusal
 
     def _make_room(self) -> Failed | None:
-        """Wait a moment for the client's queue; a fence shows here as well."""
+        """Wait briefly for room in the client's queue. Fencing can also surface here."""
         try:
             self._live().poll(_FULL_QUEUE_POLL_S)
         except KafkaException as e:
-            return self._give_up(to_failure(e, "delivering records"))
-        except _HIDDEN:
-            return self._give_up(self._hidden_failure())
+            return self._abort(to_failure(e, "delivering records"))
+        except _MASKED_ERRORS:
+            return self._abort(self._masked_failure())
         return None
 
-    def _hidden_failure(self) -> Failed:
-        """What the client has raised and hidden; asked for an abort, it tells it again."""
+    def _masked_failure(self) -> Failed:
+        """Recover the error that `_MASKED_ERRORS` replaced: an abort raises it again."""
         try:
             self._live().abort_transaction(ABORT_TIMEOUT_S)
         except KafkaException as e:
@@ -290,18 +290,18 @@ class KafkaPublisher:
                 producer.commit_transaction(COMMIT_TRY_S)
             except KafkaException as e:
                 error = e.args[0]
-                # Unknown outcome: only the same call again may be made, never an abort.
+                # The outcome is unknown: only a retry of the commit is allowed, never an abort.
                 if error.retriable() and not deadline.expired:
                     continue
                 failure = to_failure(e, "committing a transaction")
                 if error.txn_requires_abort():
-                    return self._give_up(failure)
+                    return self._abort(failure)
                 self.close()
                 return failure
             return None
 
-    def _give_up(self, failure: Failed) -> Failed:
-        """Abort, best effort: whatever it leaves open, the next producer's init ends."""
+    def _abort(self, failure: Failed) -> Failed:
+        """Abort as a best effort, and close. The next producer's init aborts anything left open."""
         producer = self._producer
         if producer is not None and failure.verdict is not Verdict.FENCED:
             producer.purge()
@@ -320,7 +320,7 @@ class KafkaPublisher:
 
 def _close(producer: Producer) -> None:
     with warnings.catch_warnings(), suppress(KafkaException):
-        # It warns or raises where there is nothing to abort: a fenced producer.
+        # A fenced producer has nothing to abort, and then warns or raises.
         warnings.simplefilter("ignore", RuntimeWarning)
         producer.close()
 

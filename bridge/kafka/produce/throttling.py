@@ -1,4 +1,4 @@
-"""Tells the operator that a broker's quota slows the relay down, and does not flood the log."""
+"""Logs, at a limited rate, that a broker quota throttles the relay."""
 
 from typing import Any
 
@@ -11,18 +11,18 @@ __all__ = ["ThrottleLogger"]
 _log = structlog.get_logger("bridge.kafka")
 
 _QUIET_S = 30.0
-"""A throttled client hears of it with every answer."""
+"""A throttled client gets an event with every response."""
 
 
 class ThrottleLogger:
-    """Call-back of a client (``throttle_cb``)."""
+    """A client's ``throttle_cb``."""
 
     def __init__(self) -> None:
-        self._seldom = LogRateLimiter(_QUIET_S)
+        self._log_limiter = LogRateLimiter(_QUIET_S)
 
     def __call__(self, event: Any) -> None:
-        """Take a librdkafka ``ThrottleEvent``."""
-        if event.throttle_time > 0 and self._seldom.due(event.broker_name):
+        """Handle a librdkafka ``ThrottleEvent``."""
+        if event.throttle_time > 0 and self._log_limiter.due(event.broker_name):
             _log.warning(
                 "throttled",
                 broker=event.broker_name,

@@ -16,17 +16,12 @@ from bridge.kafka.state.state_partition import StatePartition
 __all__ = ["CommittedCursor", "KafkaCursorStore", "KafkaSiblings"]
 
 FIRST_BLOCK = 64
-"""Offsets looked at first, from the tail; each further look reaches eight times as far."""
+"""Offsets to read first, from the end; each further read goes back eight times as far."""
 
 
 @dataclass(frozen=True, slots=True)
 class CommittedCursor:
-    """A cursor and where it is.
-
-    Attributes:
-        offset: offset of its record.
-        timestamp_ms: time of its record.
-    """
+    """A cursor with the offset and timestamp of its record."""
 
     cursor: Cursor
     offset: int
@@ -34,23 +29,14 @@ class CommittedCursor:
 
 
 class KafkaSiblings:
-    """The cursors of the other shards of a journal.
-
-    Args:
-        topic: the cursor topic.
-        shard: the one whose siblings these are.
-        shards: how many there are.
-    """
+    """Reads the cursors of all shards of a journal except `shard`."""
 
     def __init__(self, settings: KafkaSettings, topic: str, shard: int, shards: int) -> None:
         others = (number for number in range(shards) if number != shard)
         self._stores = [KafkaCursorStore(settings, topic, number) for number in others]
 
     def any(self) -> Cursor | None:
-        """The cursor of one that has begun; None when none has.
-
-        Raises as `KafkaCursorStore.latest` does.
-        """
+        """Return the cursor of any other shard, or None; raises as `KafkaCursorStore` does."""
         found = (store.latest() for store in self._stores)
         return next((cursor for cursor in found if cursor is not None), None)
 
@@ -71,33 +57,30 @@ class KafkaCursorStore:
         self, settings: KafkaSettings, topic: str, partition: int, wait_s: float = 30.0
     ) -> None:
         self._log = StatePartition(settings, topic, partition, wait_s)
-        self._shown = self._log.shown
-        self._place = (topic, partition)
+        self._display_name = self._log.display_name
+        self._tp = (topic, partition)
         self.read_ends: dict[PartitionId, int] = {}
 
     def latest(self) -> Cursor | None:
-        """The last committed cursor; None only if none was ever committed.
-
-        Raises as `latest_record` does.
-        """
+        """Return the last committed cursor, or None if there never was one; see `latest_record`."""
         found = self.latest_record()
         return found.cursor if found else None
 
     def latest_record(self) -> CommittedCursor | None:
-        """The last committed cursor with its record's offset and time.
+        """Return the last committed cursor with its record's offset and timestamp.
 
         Raises:
-            UnavailableError: the brokers cannot be asked, or an open transaction hides the end.
-            OperatorError: there were records, but no cursor is left, or it cannot be read.
+            UnavailableError: the brokers cannot be queried, or a transaction stays open.
+            OperatorError: the partition had records but holds no cursor, or it cannot be decoded.
         """
         try:
             return self._latest()
         except KafkaException as e:
-            raise to_bridge_error(e, f"reading the cursor in {self._shown}") from e
+            raise to_bridge_error(e, f"reading the cursor in {self._display_name}") from e
 
     def _latest(self) -> CommittedCursor | None:
         begin, end = self._log.span()
-        self.read_ends = {self._place: end}
+        self.read_ends = {self._tp: end}
         if end == 0:
             return None
         with self._log.reader() as committed:
@@ -110,15 +93,15 @@ class KafkaCursorStore:
                     return CommittedCursor(decode_cursor(value or b""), offset, timestamp_ms)
                 if start == begin:
                     if begin == 0:
-                        # Nothing was ever committed: the last record of a key outlives
-                        # compaction, so only the aborted first claim of a relay is here.
+                        # Nothing was ever committed. Compaction keeps a key's last record, so the
+                        # partition holds only a relay's aborted first cursor.
                         return None
                     raise self._lost(end)
                 reach *= 8
 
     def _lost(self, end: int) -> OperatorError:
         return OperatorError(
-            f"{self._shown} ends at offset {end} but holds no cursor: the cursor is lost",
+            f"{self._display_name} ends at offset {end} but holds no cursor: the cursor is lost",
             "starting over would publish everything twice; restore the topic, or delete it and run "
             "`bridge cursors reanchor`, which publishes what the tag topics lack",
             code="cursor-lost",

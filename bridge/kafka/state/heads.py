@@ -26,22 +26,21 @@ __all__ = ["KafkaHeads"]
 
 _log = structlog.get_logger("bridge.kafka.heads")
 
-_STORED_AT_ONCE = 20_000
-"""Heads of one write to the cache: it bounds the memory that reading them takes."""
+_CHUNK_SIZE = 20_000
+"""Heads per write to the cache, which bounds the memory for reading them."""
 
 
 class KafkaHeads:
-    """See :class:`bridge.journals.watermark.store.HeadsView`.
+    """Implements :class:`bridge.journals.watermark.store.HeadsView`.
 
-    The cache is trusted only as far as it stands for records that are still there: of the same
-    topic, below its end, and of no leader whose records were replaced by others. Else it is built
-    anew.
+    The cache is rebuilt unless it matches the topic: the same topic id, offsets within the current
+    range, and no log truncation since it was written.
 
     Args:
-        topic: facts of the topic by now, asked at each `recall`.
-        shard, shards: whose heads; those of its partitions.
-        cache: file of the cache; None: none that outlives the relay.
-        wait_s: how long `recall` waits for a foreign open transaction.
+        topic: fetches the topic's current facts; called by each `recall`.
+        shard, shards: select the partitions to read.
+        cache: the cache file; None for a temporary one.
+        wait_s: how long `recall` waits for another producer's open transaction.
     """
 
     def __init__(
@@ -66,19 +65,18 @@ class KafkaHeads:
         self._recalled_ends: dict[PartitionId, int] = {}
 
     def tail(self) -> None:
-        """Take what another relay has committed so far, so that `recall` has little left to read.
+        """Read another relay's commits so far, so that `recall` has little left to read.
 
-        It may be called by another thread, and does nothing from the first `recall` or `close` on.
+        Another thread may call it. It does nothing after the first `recall` or `close`.
         """
         with self._tailing:
             if not self._in_use:
                 self._catch_up(stable=True)
 
     def recall(self) -> None:
-        """See the protocol."""
         self._end_tailing()
         self._catch_up(stable=False)
-        cache, topic = self._recalled()
+        cache, topic = self._loaded()
         with _usable():
             read = cache.read_up_to()
         self._recalled_ends = {(topic.name, p): one.next_offset for p, one in read.items()}
@@ -108,26 +106,23 @@ class KafkaHeads:
         self._partitions = range(number, self._topic.partitions, count)
         if self._cache is None:
             self._cache = HeadsCache(self._path)
-        if why := self._distrust(self._topic, self._cache.read_up_to()):
+        if why := self._cache_mismatch(self._topic, self._cache.read_up_to()):
             _log.info("heads_are_read_anew", why=why)
             self._cache.clear()
-        self._go_on(stable=stable)
+        self._read_new(stable=stable)
 
     def follow(self) -> None:
-        """See the protocol."""
         with _usable():
-            self._go_on(stable=True)
+            self._read_new(stable=True)
 
     def of(self, persistence_ids: Sequence[str]) -> Mapping[str, PublishedHead]:
-        """See the protocol."""
-        cache, _ = self._recalled()
+        cache, _ = self._loaded()
         keys = {persistence_id_bytes(pid): pid for pid in persistence_ids}
         with _usable():
             found = cache.get(list(keys))
         return {keys[key]: decode_head(head) for key, head in found.items()}
 
     def close(self) -> None:
-        """See the protocol."""
         self._end_tailing()
         self._close_cache()
 
@@ -136,54 +131,54 @@ class KafkaHeads:
         if cache is not None:
             cache.close()
 
-    def _distrust(self, topic: TopicFacts, known: Mapping[int, CachedOffset]) -> str | None:
-        """Why what the cache stands for is not what the topic holds; None if it is."""
+    def _cache_mismatch(self, topic: TopicFacts, known: Mapping[int, CachedOffset]) -> str | None:
+        """Return why the cache does not match the topic; None if it does."""
         if not known:
             return "there is no cache"
         if set(known) != set(self._partitions):
-            return "the cache is of other partitions"
+            return "the cache is for other partitions"
         if any(up_to.topic_id != topic.topic_id for up_to in known.values()):
-            return "the cache is of another topic"
-        places = [(topic.name, partition) for partition in self._partitions]
+            return "the cache is for another topic"
+        tps = [(topic.name, partition) for partition in self._partitions]
         logs = LogRangeReader(self._settings)
-        for place, now in logs.ranges(places).items():
-            up_to = known[place[1]]
+        for tp, now in logs.ranges(tps).items():
+            up_to = known[tp[1]]
             if not now.start <= up_to.next_offset <= now.end:
-                return f"partition {place[1]} does not reach to where the cache was read"
+                return f"partition {tp[1]} does not contain the cached offset"
             if (
                 up_to.leader_epoch is not None
                 and up_to.leader_epoch != now.leader_epoch
                 and up_to.next_offset > 0
-                and logs.was_truncated(place, up_to.next_offset, up_to.leader_epoch)
+                and logs.was_truncated(tp, up_to.next_offset, up_to.leader_epoch)
             ):
-                return f"partition {place[1]} lost records that the cache has"
+                return f"partition {tp[1]} lost records that the cache has"
         return None
 
-    def _go_on(self, *, stable: bool) -> None:
-        cache, topic = self._recalled()
+    def _read_new(self, *, stable: bool) -> None:
+        cache, topic = self._loaded()
         known = cache.read_up_to()
-        places = [(topic.name, partition) for partition in self._partitions]
-        epochs = LogRangeReader(self._settings).leader_epochs(places)
-        for place in places:
-            partition = place[1]
-            log = StatePartition(self._settings, *place, self._wait_s)
+        tps = [(topic.name, partition) for partition in self._partitions]
+        epochs = LogRangeReader(self._settings).leader_epochs(tps)
+        for tp in tps:
+            partition = tp[1]
+            log = StatePartition(self._settings, *tp, self._wait_s)
             try:
                 start = known[partition].next_offset if partition in known else 0
-                end = log.end_behind(start, stable=stable)
+                end = log.checked_end(start, stable=stable)
                 if start < end:
                     with log.reader() as committed:
                         for some in _chunks(committed(start, end)):
-                            behind = CachedOffset(
-                                topic.topic_id, some[-1].offset + 1, epochs[place]
-                            )
-                            cache.store(partition, behind, _heads(some, log.shown))
+                            reached = CachedOffset(topic.topic_id, some[-1].offset + 1, epochs[tp])
+                            cache.store(partition, reached, _heads(some, log.display_name))
             except KafkaException as e:
-                raise to_bridge_error(e, f"reading the published heads in {log.shown}") from e
-            cache.store(partition, CachedOffset(topic.topic_id, max(start, end), epochs[place]), ())
+                raise to_bridge_error(
+                    e, f"reading the published heads in {log.display_name}"
+                ) from e
+            cache.store(partition, CachedOffset(topic.topic_id, max(start, end), epochs[tp]), ())
 
-    def _recalled(self) -> tuple[HeadsCache, TopicFacts]:
+    def _loaded(self) -> tuple[HeadsCache, TopicFacts]:
         if self._cache is None or self._topic is None:
-            raise RuntimeError("the heads were not recalled")
+            raise RuntimeError("the heads were not loaded")
         return self._cache, self._topic
 
 
@@ -200,16 +195,16 @@ def _usable() -> Iterator[None]:
 
 
 def _chunks(records: Iterator[LogRecord]) -> Iterator[list[LogRecord]]:
-    while some := list(islice(records, _STORED_AT_ONCE)):
+    while some := list(islice(records, _CHUNK_SIZE)):
         yield some
 
 
-def _heads(records: Iterable[LogRecord], shown: str) -> Iterator[tuple[bytes, bytes]]:
+def _heads(records: Iterable[LogRecord], display_name: str) -> Iterator[tuple[bytes, bytes]]:
     for record in records:
         if record.key is None or record.value is None:
             raise OperatorError(
-                f"{shown} holds no head at offset {record.offset}",
-                "somebody else writes to it; take the right to write from all but the relay",
+                f"{display_name} holds no head at offset {record.offset}",
+                "another producer writes to it; grant the Write ACL to the relay only",
                 code="state-unreadable",
             )
         yield record.key, record.value

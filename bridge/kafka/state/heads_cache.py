@@ -1,4 +1,4 @@
-"""A file with the published heads of a shard: quick to look up, and worth nothing if it is lost."""
+"""A disposable SQLite cache of a shard's published heads."""
 
 import sqlite3
 from collections.abc import Iterable, Mapping, Sequence
@@ -8,7 +8,7 @@ from pathlib import Path
 
 __all__ = ["CachedOffset", "HeadsCache"]
 
-_ASKED_AT_ONCE = 500
+_KEYS_PER_QUERY = 500
 _LOCK_WAIT_S = 0.2
 
 _TABLES = """
@@ -24,10 +24,10 @@ CREATE TABLE IF NOT EXISTS read_up_to (
 
 @dataclass(frozen=True, slots=True)
 class CachedOffset:
-    """What a cache stands for in one partition: all records below an offset.
+    """How far a partition is cached: all records below `next_offset`.
 
     Attributes:
-        leader_epoch: of the leader that had them; None: the broker does not say.
+        leader_epoch: the leader epoch at the time; None if the broker does not report it.
     """
 
     topic_id: str
@@ -36,27 +36,25 @@ class CachedOffset:
 
 
 class HeadsCache:
-    """Heads as bytes, by entity, with the offsets up to which they were read.
-
-    Memory stays small whatever their number.
+    """Encoded heads by entity, and the offsets up to which they were read; uses little memory.
 
     Args:
-        path: None: a file of its own, gone when it is closed. So it is when the file is damaged
-            beyond use or another process holds it.
+        path: the cache file. A temporary file is used if this is None, or if the file is unusable
+            or locked by another process.
     """
 
     def __init__(self, path: Path | None) -> None:
         self._connection = _opened(path)
 
     def read_up_to(self) -> dict[int, CachedOffset]:
-        """By partition, what the cache stands for."""
+        """Return the cached offset of each partition."""
         rows = self._connection.execute(
             "SELECT partition, topic_id, next_offset, leader_epoch FROM read_up_to"
         )
         return {partition: CachedOffset(*rest) for partition, *rest in rows}
 
     def clear(self) -> None:
-        """Forget everything."""
+        """Delete all heads and offsets."""
         with self._connection:
             self._connection.execute("DELETE FROM heads")
             self._connection.execute("DELETE FROM read_up_to")
@@ -64,7 +62,7 @@ class HeadsCache:
     def store(
         self, partition: int, up_to: CachedOffset, heads: Iterable[tuple[bytes, bytes]]
     ) -> None:
-        """Take further heads of a partition, and what the cache stands for with them, as one."""
+        """Store a partition's new heads and its new offset atomically."""
         with self._connection:
             self._connection.executemany("INSERT OR REPLACE INTO heads VALUES (?, ?)", heads)
             self._connection.execute(
@@ -73,12 +71,12 @@ class HeadsCache:
             )
 
     def get(self, entities: Sequence[bytes]) -> Mapping[bytes, bytes]:
-        """The heads of these entities, as far as there are any."""
+        """Return the heads of those entities that have one."""
         found: dict[bytes, bytes] = {}
-        for start in range(0, len(entities), _ASKED_AT_ONCE):
-            some = entities[start : start + _ASKED_AT_ONCE]
-            marks = ",".join("?" * len(some))
-            query = f"SELECT entity, head FROM heads WHERE entity IN ({marks})"
+        for start in range(0, len(entities), _KEYS_PER_QUERY):
+            some = entities[start : start + _KEYS_PER_QUERY]
+            placeholders = ",".join("?" * len(some))
+            query = f"SELECT entity, head FROM heads WHERE entity IN ({placeholders})"
             found.update(self._connection.execute(query, some))
         return found
 
@@ -96,7 +94,7 @@ def _opened(path: Path | None) -> sqlite3.Connection:
             try:
                 return _connected(str(path))
             except sqlite3.OperationalError:
-                break  # another relay has it: a frozen one, perhaps
+                break  # locked by another relay, perhaps a frozen one
             except sqlite3.DatabaseError:
                 continue
     return _connected("")
@@ -107,7 +105,8 @@ def _connected(file: str) -> sqlite3.Connection:
     try:
         connection.execute("PRAGMA locking_mode=EXCLUSIVE")
         connection.execute("PRAGMA journal_mode=WAL")
-        connection.execute("PRAGMA synchronous=NORMAL")  # old after a power failure, never torn
+        # a power failure loses commits, never corrupts
+        connection.execute("PRAGMA synchronous=NORMAL")
         connection.executescript(_TABLES)
         connection.execute("BEGIN IMMEDIATE")
         connection.commit()

@@ -1,4 +1,4 @@
-"""The topic of parked entities: read as a whole, followed, and asked for releases."""
+"""Reads the topic of parked entities, and writes release requests to it."""
 
 from collections.abc import Iterable
 
@@ -16,17 +16,16 @@ from bridge.kafka.state.state_partition import StatePartition
 
 __all__ = ["KafkaParkedStore", "request_release"]
 
-ANSWER_S = 15.0
+_DELIVERY_TIMEOUT_S = 15.0
 """How long a request may take to reach the brokers."""
 
 
 class KafkaParkedStore:
-    """Reads what is parked of one shard of one journal.
+    """Reads the parked entities of one shard.
 
     Args:
-        topic: the compacted topic.
-        partition: the shard's partition.
-        wait_s: how long `read` waits for a foreign open transaction.
+        topic, partition: the shard's partition of the parked topic.
+        wait_s: how long `read` waits for another producer's open transaction.
     """
 
     def __init__(
@@ -35,37 +34,35 @@ class KafkaParkedStore:
         self._log = StatePartition(settings, topic, partition, wait_s)
         self._ledger = ParkedLedger()
         self._next = 0
-        self._place = (topic, partition)
+        self._tp = (topic, partition)
 
     @property
     def read_ends(self) -> dict[PartitionId, int]:
         """The end offset up to which the partition has been read."""
-        return {self._place: self._next}
+        return {self._tp: self._next}
 
     def read(self) -> ParkedLedger:
-        """Everything that is committed; what other producers hold open is waited for.
+        """Return the whole committed state, waiting for open transactions.
 
         Raises:
-            UnavailableError: the brokers cannot be asked, or an open transaction hides the end.
-            OperatorError: a record cannot be read.
+            UnavailableError: the brokers cannot be queried, or a transaction stays open.
+            OperatorError: a record cannot be decoded.
         """
         self._ledger, self._next = ParkedLedger(), 0
-        return self._go_on(stable=False)
+        return self._read_new(stable=False)
 
     def follow(self) -> ParkedLedger:
-        """What is visible by now; nothing is waited for, and nothing read twice.
+        """Read the new visible records, without waiting, and return the state; raises as `read`."""
+        return self._read_new(stable=True)
 
-        Raises as `read` does.
-        """
-        return self._go_on(stable=True)
-
-    def _go_on(self, *, stable: bool) -> ParkedLedger:
+    def _read_new(self, *, stable: bool) -> ParkedLedger:
         try:
-            end = self._log.end_behind(self._next, stable=stable)
+            end = self._log.checked_end(self._next, stable=stable)
             if end < self._next:
                 raise OperatorError(
-                    f"{self._log.shown} ends at offset {end}, it had {self._next} records before",
-                    "the topic was deleted and made anew: what it said of parked entities is "
+                    f"{self._log.display_name} ends at offset {end}, it had {self._next} records "
+                    "before",
+                    "the topic was deleted and recreated: the state of parked entities is "
                     "lost; restore it",
                     code="state-lost",
                 )
@@ -75,17 +72,19 @@ class KafkaParkedStore:
                         self._ledger.apply(record.key, record.value)
             self._next = end
         except KafkaException as e:
-            raise to_bridge_error(e, f"reading the parked entities in {self._log.shown}") from e
+            raise to_bridge_error(
+                e, f"reading the parked entities in {self._log.display_name}"
+            ) from e
         return self._ledger
 
 
 def request_release(
     settings: KafkaSettings, topic: str, partition: int, requests: Iterable[ReleaseRequest]
 ) -> None:
-    """Write requests; the relay performs them.
+    """Write release requests for the relay to carry out.
 
     Raises:
-        UnavailableError: the brokers did not take it in time.
+        UnavailableError: the brokers did not acknowledge them in time.
     """
     failures: list[KafkaError] = []
 
@@ -93,12 +92,12 @@ def request_release(
         if error is not None:
             failures.append(error)
 
-    producer = create_client(Producer, settings.plain_producer(int(ANSWER_S * 1000)))
+    producer = create_client(Producer, settings.plain_producer(int(_DELIVERY_TIMEOUT_S * 1000)))
     try:
         for request in requests:
             key, value = request_key(request.persistence_id), encode_request(request)
             producer.produce(topic, value, key, partition, on_delivery=delivered)
-        wait = BrokerWait(ANSWER_S, settings)
+        wait = BrokerWait(_DELIVERY_TIMEOUT_S, settings)
         while producer.flush(POLL_S) > 0:
             if wait.is_over():
                 raise outage(f"writing to {topic}: not acknowledged in time")

@@ -1,4 +1,4 @@
-"""One partition of an internal topic, read up to its true end."""
+"""Reads one partition of a state topic up to its high watermark."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -25,57 +25,57 @@ class LogRecord(NamedTuple):
 
 
 class StatePartition:
-    """Committed records of a partition; calls raise KafkaException unless said otherwise.
+    """Reads a partition's committed records; calls raise KafkaException unless noted otherwise.
 
     Args:
-        wait_s: how long to wait for a foreign open transaction at the partition's end.
+        wait_s: how long to wait for another producer's open transaction.
 
     Attributes:
-        shown: the partition as errors name it.
+        display_name: ``topic[partition]``, for messages.
     """
 
     def __init__(
         self, settings: KafkaSettings, topic: str, partition: int, wait_s: float = 30.0
     ) -> None:
         self._settings = settings
-        self._place = (topic, partition)
-        self.shown = f"{topic}[{partition}]"
+        self._tp = (topic, partition)
+        self.display_name = f"{topic}[{partition}]"
         self._wait_s = wait_s
         self._offsets = KafkaOffsets(settings)
 
     def span(self, *, stable: bool = False) -> tuple[int, int]:
-        """Begin and true end: an open transaction must not hide that records exist.
+        """Return log start offset and high watermark, which an open transaction cannot hide.
 
         Args:
-            stable: end where the first open transaction begins instead.
+            stable: return the last stable offset instead of the high watermark.
         """
-        told = self._offsets.of(
-            [self._place], OffsetKind.BEGIN, OffsetKind.STABLE if stable else OffsetKind.END
+        results = self._offsets.of(
+            [self._tp], OffsetKind.BEGIN, OffsetKind.STABLE if stable else OffsetKind.END
         )
-        begin, end = told[self._place]
+        begin, end = results[self._tp]
         return begin.offset, end.offset
 
-    def end_behind(self, offset: int, *, stable: bool) -> int:
-        """The end as of `span`, for a reader that needs the last record of every key from here on.
+    def checked_end(self, offset: int, *, stable: bool) -> int:
+        """Return the end as `span` does, and check that no record from `offset` on was deleted.
 
         Raises:
-            OperatorError: some were deleted. Compaction alone never moves a partition's begin.
+            OperatorError: records were deleted. Compaction alone never moves the log start offset.
         """
         begin, end = self.span(stable=stable)
         if begin > offset:
             raise OperatorError(
-                f"{self.shown} begins at offset {begin}: records of the relay were deleted, and "
-                "events would be published twice or never",
-                "restore the topic, with cleanup.policy=compact alone; or begin anew",
+                f"{self.display_name} begins at offset {begin}: records of the relay were "
+                "deleted, and events would be published twice or never",
+                "restore the topic, with cleanup.policy=compact alone; or start over",
                 code="state-lost",
             )
         return end
 
     @contextmanager
     def reader(self) -> Iterator[Callable[[int, int], Iterator[LogRecord]]]:
-        """A function that gives the committed records of [start, end).
+        """Provide a function that yields the committed records in [start, end).
 
-        It raises UnavailableError when an open transaction hides the end for too long.
+        That function raises UnavailableError if a transaction stays open for too long.
         """
         consumer = create_client(Consumer, self._settings.reader())
         try:
@@ -84,26 +84,26 @@ class StatePartition:
             consumer.close()
 
     def _committed(self, consumer: Consumer, start: int, end: int) -> Iterator[LogRecord]:
-        consumer.assign([TopicPartition(*self._place, start)])
+        consumer.assign([TopicPartition(*self._tp, start)])
         wait = BrokerWait(self._wait_s, self._settings)
         reached = start
         while reached < end:
             message = consumer.poll(POLL_S)
             if message is not None:
                 error = message.error()
-                # An end of partition before the true end is only the last stable offset.
+                # Partition EOF before `end` only marks the last stable offset.
                 reached = _next_offset(message.offset(), error)
                 if error is None and reached <= end:
                     value, key = message.value(), message.key()
                     yield LogRecord(reached - 1, message.timestamp()[1], key, value)
-                    wait.restart()  # a long log is no hidden one
+                    wait.restart()  # the limit is for silence, not for a long log
             if reached < end and wait.is_over():
                 raise self._hidden(reached, end)
 
     def _hidden(self, reached: int, end: int) -> UnavailableError:
         return UnavailableError(
-            f"{self.shown}: committed records end at offset {reached}, the partition at {end}: "
-            "an open transaction of another producer hides the rest",
+            f"{self.display_name}: committed records end at offset {reached}, the partition at "
+            f"{end}: an open transaction of another producer hides the rest",
             "`kafka-transactions.sh find-hanging` names it; it ends by its time-out or an abort",
             code="kafka-open-transaction",
         )

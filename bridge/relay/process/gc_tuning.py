@@ -1,19 +1,19 @@
-"""What a process that does nothing but relay sets for itself."""
+"""Garbage collector settings for a process that only runs a relay."""
 
 import gc
 
 __all__ = ["tune_gc"]
 
 YOUNG_OBJECTS = 200_000
-"""Container objects, net, before a collection: more than a full page of rows makes."""
+"""Net container allocations between collections; more than a full page of rows creates."""
 
 
 def tune_gc() -> None:
-    """Let the cyclic collector run rarely.
+    """Make the cyclic garbage collector run rarely.
 
-    A page of rows is a hundred thousand tuples that die by reference count as soon as they are
-    published. With the default threshold of 700 the collector walks them again and again: it took
-    60 % of the relay's time. Cycles are still found, only later.
+    A page of rows is a hundred thousand tuples, freed by reference counting once they are
+    published. At the default threshold of 700 the collector traverses them repeatedly, which took
+    60 % of the relay's time. Cycles are still collected, only later.
     """
     gc.collect()
     gc.freeze()

@@ -1,4 +1,4 @@
-"""One relay process: runs the shards that its group gives it, and stands by for the others."""
+"""One relay process: runs the shards that its group assigns, and stands by for the others."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -20,7 +20,7 @@ __all__ = ["InstanceSettings", "Membership", "RelayInstance", "ShardFactory"]
 _log = structlog.get_logger("bridge.relay")
 
 _PURGING_SHARD = 0
-"""Whoever runs it purges: there is always one, and one only."""
+"""The owner of this shard purges the outbox, because every journal has exactly one shard 0."""
 
 _RELEASE_PAUSE_MS = 5.0
 _OTHERS_PERIOD_MS = 5_000.0
@@ -29,66 +29,66 @@ _START_RETRY = Backoff(500, 2_000)
 
 
 class Membership(Protocol):
-    """The port to the group; see `bridge.kafka.consume.membership.GroupMembership`."""
+    """The port to the relay group; see `bridge.kafka.consume.membership.GroupMembership`."""
 
     @property
     def assigned(self) -> frozenset[int]:
-        """The shards that this relay is to run, as of the last `poll`."""
+        """The shards assigned to this relay, as of the last `poll`."""
 
     def join(self, revoked: "Revoked") -> None:
-        """Enter the group; `revoked` is called with shards that go to others once it returns."""
+        """Join the group. `revoked` is called with shards that are reassigned once it returns."""
 
     def poll(self, wait_ms: float) -> None:
-        """Serve the group for a while."""
+        """Process group events for up to `wait_ms`."""
 
     def has_others(self) -> bool:
-        """Whether other relays could take the shards; False when nobody can tell."""
+        """Return whether other relays could take over the shards; False if unknown."""
 
     def close(self) -> None:
         """Leave the group."""
 
 
 class Revoked(Protocol):
-    """Takes the shards that have to be given up."""
+    """The callback for revoked shards."""
 
     def __call__(self, shards: Collection[int], /) -> None:
-        """Give them up; their producers are gone at the end, if it can be done in time."""
+        """Stop the shards, and wait a limited time until their producers are closed."""
 
 
 class ShardFactory(Protocol):
-    """Makes the relays of shards."""
+    """Creates the drivers of shards."""
 
     def prepare(self) -> None:
-        """Make what all relays need; called first; raises errors of :mod:`bridge.errors`."""
+        """Create the resources that all shards need; call it first. Raises `BridgeError`."""
 
     def interrupt(self) -> None:
         """Make `prepare` stop waiting for the database; safe in a signal handler."""
 
     def warm(self, shard: int) -> None:
-        """Keep ready, until its `driver` is made, what fences nobody; returns at once."""
+        """Keep the shard's clients connected, without fencing, until `driver`; do not block."""
 
     def close(self) -> None:
-        """Keep nothing ready any more."""
+        """Close the clients that `warm` has kept."""
 
     def driver(self, shard: int) -> RelayDriver:
-        """A relay, not started."""
+        """Return the shard's driver, not yet started."""
 
 
 @dataclass(frozen=True, slots=True)
 class InstanceSettings:
-    """What an instance decides by; times in ms.
+    """The settings of a relay instance; times are in ms.
 
     Attributes:
-        shards: of the journal.
-        alone: nobody shares out the shards: being overtaken is a reason to end.
-        until_caught_up: end when all shards have published what was committed at their start.
-        poll_ms: how long one look at the group may take: how soon a failed shard is noticed.
-        release_limit_ms: how long a shard may take to end its transaction when it has to be given
-            up; beyond it the successor's fence does it.
+        shards: the journal's number of shards.
+        alone: there is no group, so a takeover by another relay stops the instance.
+        until_caught_up: stop when all shards have published what was committed at their start.
+        poll_ms: the duration of one group poll, and so how soon a failed shard is noticed.
+        release_limit_ms: how long a revoked shard may take to end its transaction. After that, the
+            next owner's fencing aborts it.
         start_limit_ms: how long brokers may be unavailable at the start.
-        stall_ms: a shard whose relay gets nothing done for this long is stuck.
-        detached_limit_ms: how long a relay may keep a shard whose journal it cannot reach, if there
-            are others that may be able to.
+        stall_ms: a shard without progress for this long is stalled.
+        detached_limit_ms: how long to keep a shard whose journal is unreachable, if other relays
+            could take it over.
     """
 
     journal: str
@@ -103,43 +103,43 @@ class InstanceSettings:
 
 
 class RelayInstance:
-    """Starts and ends the relays of shards as the group says; one that fails is started again.
+    """Starts and stops shards as the group assigns them, and restarts those that fail.
 
-    It ends by itself when it has all shards of the journal and none of them can run.
+    It stops by itself when it owns all shards of the journal and none of them can run.
 
     Args:
-        purger: None when nothing is to be purged.
+        purger: None if there is no outbox.
 
     Attributes:
-        report: its state; replaced as a whole, so any thread may read it.
-        heartbeat_ms: when its main loop last turned, on the runtime's clock.
+        report: the current state; replaced atomically, so any thread may read it.
+        heartbeat_ms: the time of the main loop's last iteration, on the runtime's clock.
     """
 
     def __init__(
         self,
         settings: InstanceSettings,
         membership: Membership,
-        maker: ShardFactory,
+        factory: ShardFactory,
         runtime: Runtime,
         purger: Purger | None = None,
     ) -> None:
         self._purger = purger
         self._settings = settings
         self._membership = membership
-        self._factory = maker
+        self._factory = factory
         self._runtime = runtime
         self._runs: dict[int, ShardTask] = {}
         self._failures: dict[int, _Failure] = {}
         self._finished: set[int] = set()
         self._topics: set[str] = set()
         self._stopping = False
-        self._leads: frozenset[int] | None = None
-        self._ask_others_at_ms = 0.0
+        self._logged_assignment: frozenset[int] | None = None
+        self._check_others_at_ms = 0.0
         self.report = InstanceReport()
         self.heartbeat_ms = runtime.clock_ms()
 
     def stop(self) -> None:
-        """Ask for a clean end; safe in a signal handler and from any thread."""
+        """Request a clean stop; safe in a signal handler and from any thread."""
         self._stopping = True
         self._factory.interrupt()
         if self._purger is not None:
@@ -149,22 +149,22 @@ class RelayInstance:
 
     @property
     def failures(self) -> Mapping[int, BridgeError]:
-        """Why shards do not run now, by number; they are tried again."""
+        """The errors of the failed shards, by shard number. These shards will be restarted."""
         return {shard: failure.error for shard, failure in self._failures.items()}
 
     @property
     def topics(self) -> Sequence[str]:
-        """Names of the tag topics used so far, once it has ended."""
+        """The names of the tag topics used; complete once the instance has stopped."""
         return sorted(self._topics)
 
     def run(self) -> None:
-        """Relay until stopped, caught up, or unable to.
+        """Relay until stopped or caught up.
 
         Raises:
-            BridgeError: why it cannot go on.
+            BridgeError: the instance cannot continue.
         """
         self._prepare()
-        self._membership.join(self._give_up)
+        self._membership.join(self._revoke)
         try:
             while not self._is_over():
                 self._membership.poll(self._settings.poll_ms)
@@ -180,12 +180,12 @@ class RelayInstance:
                 self._purger.close()
             for shard, run in self._runs.items():
                 run.join(self._settings.stall_ms)
-                self._take_end(shard, run)
+                self._collect_result(shard, run)
         if self._failures and not self._stopping:
             raise next(iter(self._failures.values())).error
 
     def _prepare(self) -> None:
-        """Brokers in trouble may be why this process was started: they get time to recover."""
+        """Prepare the shards, with retries: a broker outage may be why this process restarted."""
         limit_ms, tries = self._runtime.clock_ms() + self._settings.start_limit_ms, 0
         while not self._stopping:
             self.heartbeat_ms = self._runtime.clock_ms()
@@ -208,23 +208,23 @@ class RelayInstance:
         return len(stuck | self._finished) == self._settings.shards and not self._runs
 
     def _is_stuck(self, failure: "_Failure") -> bool:
-        """Whether trying again is pointless: overtaken in a group, it only has to learn of it."""
+        """Return whether a retry is pointless. A fenced group member just awaits the rebalance."""
         return self._settings.alone or not isinstance(failure.error, FencedError)
 
     def _reconcile(self) -> None:
-        """Make what runs agree with what is assigned.
+        """Bring the running shards in line with the assignment.
 
-        Not with what changed: a shard whose relay has ended, for whatever reason, is still ours.
+        It compares states, not changes: a shard that has stopped for any reason is still assigned.
         """
         for shard, run in list(self._runs.items()):
             if run.ended:
                 del self._runs[shard]
-                self._take_end(shard, run)
+                self._collect_result(shard, run)
             elif run.idle_ms > self._settings.stall_ms:
                 raise self._stalled(shard, run.idle_ms)
             elif run.detached_ms > self._settings.detached_limit_ms and self._others_may_help():
                 raise self._detached(shard, run.detached_ms)
-        # The cursor topic keeps the partitions of shards that are no more.
+        # The cursor topic keeps the partitions of removed shards.
         assigned = self._membership.assigned & frozenset(range(self._settings.shards))
         for shard in sorted(assigned - self._runs.keys() - self._finished):
             if not self._stopping and self._may_start(shard):
@@ -233,13 +233,13 @@ class RelayInstance:
             del self._failures[shard]
         if self._purger is not None and not self._settings.until_caught_up:
             self._purger.lead(_PURGING_SHARD in self._runs)
-        self._tell(assigned)
+        self._log_assignment(assigned)
         self.report = InstanceReport({shard: self._report_of(shard) for shard in assigned})
         for shard in set(range(self._settings.shards)) - assigned - self._runs.keys():
             self._factory.warm(shard)
 
     def _report_of(self, shard: int) -> ShardReport:
-        """A shard that was started again keeps its last error until it has proven to work."""
+        """Return a shard's report. A restarted shard keeps its last error until it works."""
         run, failure = self._runs.get(shard), self._failures.get(shard)
         report = ShardReport() if run is None else run.report
         if failure is None or report.proven or report.error is not None:
@@ -253,7 +253,7 @@ class RelayInstance:
         failure = self._failures.get(shard)
         return failure is None or self._runtime.clock_ms() >= failure.retry_at_ms
 
-    def _take_end(self, shard: int, run: ShardTask) -> None:
+    def _collect_result(self, shard: int, run: ShardTask) -> None:
         self._topics.update(run.topics)
         error = run.error
         if error is None:
@@ -278,14 +278,14 @@ class RelayInstance:
         )  # fmt: skip
         self._failures[shard] = _Failure(error, times, self._runtime.clock_ms() + retry_in_ms)
 
-    def _give_up(self, shards: Collection[int]) -> None:
+    def _revoke(self, shards: Collection[int]) -> None:
         runs = {shard: self._runs[shard] for shard in shards if shard in self._runs}
         self._stop_runs(runs)
         for shard in runs:
             _log.info("gave_up", shard=shard)
 
     def _stop_runs(self, runs: dict[int, ShardTask]) -> None:
-        """Stop them and wait until their producers are gone; what takes too long is left to end."""
+        """Stop the shards, and wait up to `release_limit_ms` until their producers are closed."""
         for run in runs.values():
             run.stop()
         deadline_ms = self._runtime.clock_ms() + self._settings.release_limit_ms
@@ -296,18 +296,18 @@ class RelayInstance:
                 return
             self._runtime.pause(_RELEASE_PAUSE_MS)
 
-    def _tell(self, assigned: frozenset[int]) -> None:
-        if assigned == self._leads:
+    def _log_assignment(self, assigned: frozenset[int]) -> None:
+        if assigned == self._logged_assignment:
             return
-        self._leads = assigned
+        self._logged_assignment = assigned
         what = "leads" if assigned else "stands_by"
         _log.info(what, shards=sorted(assigned), of=self._settings.shards)
 
     def _others_may_help(self) -> bool:
         now_ms = self._runtime.clock_ms()
-        if now_ms < self._ask_others_at_ms:
+        if now_ms < self._check_others_at_ms:
             return False
-        self._ask_others_at_ms = now_ms + _OTHERS_PERIOD_MS
+        self._check_others_at_ms = now_ms + _OTHERS_PERIOD_MS
         return self._membership.has_others()
 
     def _detached(self, shard: int, for_ms: float) -> UnavailableError:
@@ -323,8 +323,8 @@ class RelayInstance:
         return UnavailableError(
             f"journal {self._settings.journal}: shard {shard} got nothing done for "
             f"{idle_ms / 1000:.0f} s",
-            "the process ends, so that another relay takes the shard over; if it comes again, see "
-            "what the brokers or the database answer, or raise relay.stall_ms",
+            "the process exits so that another relay takes over the shard; if this repeats, check "
+            "the brokers and the database, or raise relay.stall_ms",
             code="shard-stalled",
         )
 

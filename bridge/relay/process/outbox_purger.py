@@ -1,7 +1,8 @@
-"""Purging the outbox beside the relays: a thread and connections of its own, never their lanes.
+"""Purges the outbox on its own thread and connections, so that publishing never waits for it.
 
-Whoever runs shard 0 does it, so that the work is done once. Nothing rests on that: two at a time,
-or one that was frozen and has a successor, delete only what all readers have released.
+The owner of shard 0 purges, to avoid duplicate work. Correctness does not depend on that: two
+purgers at once, or a frozen one that has been replaced, delete only rows that all readers have
+released.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,21 +25,21 @@ __all__ = ["JournalProgress", "OutboxPurger", "published_by_all"]
 _log = structlog.get_logger("bridge.relay")
 
 PERIOD_MS = 10_000.0
-"""How often it is looked whether rows can go."""
+"""How often to check for rows to purge."""
 
-PATIENCE_MS = 1_000.0
-"""How long the end of a purge is waited for; what is left of it the server rolls back."""
+_CLOSE_WAIT_MS = 1_000.0
+"""How long `close` waits for a running purge; the server rolls back the rest."""
 
 QUIET_S = 600.0
 
 
 @dataclass(frozen=True, slots=True)
 class JournalProgress:
-    """How far all shards of a journal are.
+    """The progress of all shards of a journal.
 
     Attributes:
-        cursor: of the one that is furthest behind.
-        parked: the entities that wait, as of that cursor or later.
+        cursor: the slowest shard's cursor.
+        parked: the parked entities, as of that cursor or later.
     """
 
     cursor: Cursor
@@ -46,10 +47,10 @@ class JournalProgress:
 
 
 def published_by_all(config: Config, journal: str, brokers: Brokers) -> JournalProgress | None:
-    """What every shard has committed; None while one has not begun, or their number changes.
+    """Return the progress of all shards; None if one has no cursor, or during resharding.
 
     Raises:
-        BridgeError: the brokers cannot be asked.
+        BridgeError: the brokers cannot be queried.
     """
     shards = config.relay.shards
     stores = (cursor_store(config, journal, one, brokers.settings) for one in range(shards))
@@ -57,7 +58,7 @@ def published_by_all(config: Config, journal: str, brokers: Brokers) -> JournalP
     slowest = furthest_behind(cursors)
     if slowest is None or len(cursors) < shards or any(one.resharding for one in cursors):
         return None
-    # After the cursors: what was parked before them is in there.
+    # Read after the cursors, so that it includes everything parked before them.
     ledger = read_parked(config, journal, brokers.topics, brokers.settings)
     return JournalProgress(slowest, list(ledger.entities.values()))
 
@@ -66,8 +67,8 @@ class OutboxPurger:
     """Purges while this process runs shard 0; see :class:`bridge.relay.shard.ports.Purger`.
 
     Args:
-        open_outbox: makes the adapter, anew after each failure.
-        published: asks the brokers how far all shards are.
+        open_outbox: creates the outbox adapter; called again after each failure.
+        published: fetches the progress of all shards from Kafka.
     """
 
     def __init__(
@@ -80,34 +81,30 @@ class OutboxPurger:
         self._outbox: Outbox | None = None
         self._published = published
         self._runtime = runtime
-        self._seldom = LogRateLimiter(QUIET_S)
+        self._log_limiter = LogRateLimiter(QUIET_S)
         self._wake: Inbox[tuple[()]] = runtime.inbox()
         self._task: Task | None = None
         self._leads = False
         self._stopping = False
 
     def lead(self, leads: bool) -> None:
-        """See the protocol."""
         self._leads = leads
         if leads and self._task is None:
             self._task = self._runtime.spawn("bridge-purge", self._run)
 
     def finish(self) -> None:
-        """See the protocol."""
         self._leads = True
         self._round()
         self._drop()
 
     def stop(self) -> None:
-        """See the protocol."""
         self._stopping = True
         self._wake.put(())
 
     def close(self) -> None:
-        """See the protocol."""
         self.stop()
         if self._task is not None:
-            self._task.join(PATIENCE_MS)
+            self._task.join(_CLOSE_WAIT_MS)
 
     def _run(self) -> None:
         while self._wake.get(PERIOD_MS) is None:
@@ -124,9 +121,9 @@ class OutboxPurger:
                 return
             outbox.release(claim, published.cursor, published.parked)
             self._purge(outbox)
-        except BridgeError as e:  # no event waits for it: it is tried again in the next round
+        except BridgeError as e:  # no event depends on it, and the next round retries
             self._drop()
-            if self._seldom.due(e.hint):
+            if self._log_limiter.due(e.hint):
                 _log.warning("outbox_not_purged", error=e.what, hint=e.hint)
 
     def _drop(self) -> None:
@@ -139,5 +136,5 @@ class OutboxPurger:
             began_ms = self._runtime.clock_ms()
             if not outbox.purge():
                 return
-            # Half of the time belongs to others: writers of an SQLite file, the server's disk.
+            # Leave half of the time to others: SQLite's writers, or the server's disk.
             self._runtime.pause(self._runtime.clock_ms() - began_ms)

@@ -1,4 +1,4 @@
-"""A shard's relay on a task of its own: how far it is, and how it ended."""
+"""Runs a shard's driver on its own thread, and exposes its progress and result."""
 
 from collections.abc import Sequence
 
@@ -12,12 +12,11 @@ _WAIT_MS = 1_000.0
 
 
 class ShardTask:
-    """Starts with its making.
+    """A running shard; the constructor starts it.
 
     Attributes:
-        shard: which one.
         ended: whether the task has ended.
-        error: what ended it, None for a clean end.
+        error: the exception that ended it; None after a clean stop.
     """
 
     def __init__(self, shard: int, driver: RelayDriver, runtime: Runtime) -> None:
@@ -29,22 +28,21 @@ class ShardTask:
         self._task = runtime.spawn(f"bridge-shard-{shard}", self._run)
 
     def stop(self) -> None:
-        """Ask for a clean end; safe in a signal handler."""
+        """Request a clean stop; safe in a signal handler."""
         self._driver.stop()
 
     def join(self, stall_ms: float) -> None:
-        """Wait for the end of a relay that was told to stop, unless it is idle for this long."""
+        """Wait for the task to end after `stop`, unless it makes no progress for `stall_ms`."""
         while not self._task.join(_WAIT_MS) and self.idle_ms <= stall_ms:
             pass
 
     @property
     def released(self) -> bool:
-        """Whether its producer is gone: whoever comes next waits for nothing."""
+        """Whether its producer is closed, so that the next owner need not wait."""
         return self.ended or self._driver.released
 
     @property
     def report(self) -> ShardReport:
-        """Its state."""
         return self._driver.report
 
     @property
@@ -54,12 +52,12 @@ class ShardTask:
 
     @property
     def idle_ms(self) -> float:
-        """How long ago it got something done, if only a look at the journal."""
+        """The time since its last progress; an empty poll counts as progress."""
         return self._runtime.clock_ms() - self._driver.progress_ms
 
     @property
     def detached_ms(self) -> float:
-        """For how long it has not been able to reach the journal; 0: it is."""
+        """How long the journal has been unreachable; 0 if it is reachable."""
         since_ms = self._driver.detached_at_ms
         return 0.0 if since_ms is None else self._runtime.clock_ms() - since_ms
 
@@ -71,6 +69,6 @@ class ShardTask:
     def _run(self) -> None:
         try:
             self._driver.run()
-        except BaseException as e:  # noqa: BLE001 - raised again by whoever looks after it
+        except BaseException as e:  # noqa: BLE001 - re-raised by the instance
             self.error = e
         self.ended = True

@@ -1,4 +1,4 @@
-"""Membership of a relay that shares its journal with nobody: all shards are its own."""
+"""The membership of a relay that runs all shards itself, without a group."""
 
 from collections.abc import Callable, Collection
 
@@ -8,11 +8,10 @@ __all__ = ["StandaloneMembership"]
 
 
 class StandaloneMembership:
-    """See :class:`bridge.relay.process.instance.Membership`.
+    """Implements :class:`bridge.relay.process.instance.Membership`.
 
     Args:
-        shards: how many the journal has.
-        require_alone: raises an error if others share them out.
+        require_alone: raises an error if a relay group is running the shards.
     """
 
     def __init__(self, shards: int, require_alone: Callable[[], None], runtime: Runtime) -> None:
@@ -21,16 +20,12 @@ class StandaloneMembership:
         self.assigned = frozenset(range(shards))
 
     def join(self, revoked: Callable[[Collection[int]], None]) -> None:  # noqa: ARG002 - never
-        """See the protocol."""
         self._require_alone()
 
     def poll(self, wait_ms: float) -> None:
-        """See the protocol."""
         self._runtime.pause(wait_ms)
 
     def has_others(self) -> bool:
-        """See the protocol."""
         return False
 
-    def close(self) -> None:
-        """See the protocol."""
+    def close(self) -> None: ...

@@ -1,6 +1,6 @@
-"""What a relay keeps ready for a shard that another one runs, so that it can take over at once.
+"""A warm standby for a shard that another relay runs, for a fast takeover.
 
-It only saves time. Whoever takes over fences first and then reads cursor and heads to the end.
+It only saves time. A takeover still fences first, and then reads cursor and heads to the end.
 """
 
 from dataclasses import dataclass
@@ -19,16 +19,16 @@ __all__ = ["ShardClients", "Standby"]
 _log = structlog.get_logger("bridge.relay")
 
 _PERIOD_MS = 5_000.0
-_PATIENCE_MS = 1_000.0
+_CLOSE_WAIT_MS = 1_000.0
 _QUIET_S = 600.0
 
 
 @dataclass(frozen=True, slots=True)
 class ShardClients:
-    """A shard's side of Kafka.
+    """A shard's Kafka clients.
 
     Attributes:
-        heads: what is published of its entities; None where the cursor says that.
+        heads: the published heads; None for orderings that do not use them.
     """
 
     publisher: KafkaPublisher
@@ -37,10 +37,10 @@ class ShardClients:
 
 
 class Standby:
-    """Connects the producer without fencing anybody, and tails cursor and heads, on its own task.
+    """Connects the producer without fencing, and tails cursor and heads on its own thread.
 
     Args:
-        batch_bytes: as the producer will be opened with.
+        batch_bytes: the value that the producer will be opened with.
     """
 
     def __init__(
@@ -49,20 +49,22 @@ class Standby:
         self._shard = shard
         self._clients = clients
         self._batch_bytes = batch_bytes
-        self._connected = self._said = False
-        self._seldom = LogRateLimiter(_QUIET_S)
+        self._connected = self._logged = False
+        self._log_limiter = LogRateLimiter(_QUIET_S)
         self._ended: Inbox[tuple[()]] = runtime.inbox()
         self._task = runtime.spawn(f"bridge-standby-{shard}", self._run)
 
     def take_over(self) -> ShardClients | None:
-        """End, without waiting; the clients, unless the producer is still being connected."""
+        """Stop without waiting, and return the clients; None if the producer is still
+        connecting.
+        """
         self._ended.put(())
         return self._clients if self._connected else None
 
     def close(self) -> None:
-        """End, and give a request that is under way some time."""
+        """Stop, and wait briefly for a request in flight."""
         self._ended.put(())
-        self._task.join(_PATIENCE_MS)
+        self._task.join(_CLOSE_WAIT_MS)
 
     def _run(self) -> None:
         wait_ms = 0.0
@@ -75,14 +77,14 @@ class Standby:
                     self._clients.publisher.warm(self._batch_bytes)
                     self._connected, wait_ms = True, 0.0
             except BridgeError as e:
-                if self._seldom.due(e.hint):
+                if self._log_limiter.due(e.hint):
                     _log.warning("not_warm", shard=self._shard, error=e.what)
 
     def _tail(self) -> None:
-        """A cursor that this relay could not read is named now, not when it is needed."""
+        """Read cursor and heads, so that an unreadable cursor is reported before a takeover."""
         cursor = self._clients.cursors.latest()
         if self._clients.heads is not None:
             self._clients.heads.tail()
-        if cursor is not None and not self._said:
-            self._said = True
+        if cursor is not None and not self._logged:
+            self._logged = True
             _log.info("warm", shard=self._shard, owner=cursor.owner, rows=cursor.rows)

@@ -29,7 +29,7 @@ class Instance(Protocol):
         """Relay until stopped; raises BridgeError."""
 
     def stop(self) -> None:
-        """Request a clean end."""
+        """Request a clean stop."""
 
 
 class RelaySupervisor:
@@ -74,7 +74,7 @@ class RelaySupervisor:
         return max(0.0, self._runtime.clock_ms() - last_ms)
 
     def stop(self) -> None:
-        """Request a clean end; safe in a signal handler."""
+        """Request a clean stop; safe in a signal handler."""
         self.stopping = True
         self._wake.put(())
         if (instance := self._instance) is not None:
@@ -94,7 +94,7 @@ class RelaySupervisor:
             try:
                 return self._run_instance(create)
             except BridgeError as error:
-                # Only the end of the process frees a thread that is stuck.
+                # Only exiting the process frees a stuck thread.
                 if settings.on_fatal == "exit" or error.code in ("shard-stalled", "internal"):
                     raise
                 self.held = error.detached()

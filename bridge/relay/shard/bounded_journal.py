@@ -1,4 +1,4 @@
-"""A journal that ends somewhere: what became visible later is not there."""
+"""A journal reader that stops at a given position."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -24,10 +24,9 @@ __all__ = ["BoundedJournal"]
 
 
 class BoundedJournal:
-    """See :class:`bridge.journals.ports.journal.JournalReader`; its pages end at `until`, a place
-    between windows.
+    """Wraps a journal reader so that its pages end at `until`, a position between windows.
 
-    It brings the shards of a journal, which stand at different places, to the same one.
+    Resharding uses it to bring all shards of a journal to the same position.
     """
 
     def __init__(self, journal: JournalReader, until: Position) -> None:
@@ -35,11 +34,9 @@ class BoundedJournal:
         self._until = until
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See the protocol."""
         return self._journal.attach(cursor)
 
     def read(self, position: Position, *, settle: bool) -> Page:
-        """See the protocol."""
         if position == self._until:
             return Page((), position, position, drained=True)
         match position, self._until:
@@ -53,9 +50,9 @@ class BoundedJournal:
             case GapsPosition(), GapsPosition() as until:
                 return self._read_taken(position, until, settle)
             case WatermarkPosition(), WatermarkPosition() as until:
-                return Page((), until, until, drained=True)  # heads say what is published
+                return Page((), until, until, drained=True)  # the heads record what is published
         raise OperatorError(
-            f"the shard stands at {position}, and is to go up to {self._until}",
+            f"the shard cannot advance from {position} to {self._until}",
             "let the relays finish the history first: see `bridge status`",
             code="command-refused",
         )
@@ -63,26 +60,22 @@ class BoundedJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         return self._journal.read_entity(persistence_id, first, last)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         return self._journal.renew_witness(committed)
 
     def interrupt(self) -> None:
-        """See the protocol."""
         self._journal.interrupt()
 
     def close(self) -> None:
-        """See the protocol."""
         self._journal.close()
 
     def _without_end(self, page: Page) -> Page:
         return replace(page, drained=page.end == self._until)
 
     def _read_taken(self, position: GapsPosition, until: GapsPosition, settle: bool) -> Page:
-        """Rows that are taken at `until` and are not yet at `position`, and no others."""
+        """Read exactly the rows that are read at `until` and unread at `position`."""
         highest = until.highest
         wanted = position.left_out(highest) - until.left_out(highest)
         page = self._journal.read(GapsPosition(highest, wanted), settle=settle)

@@ -1,4 +1,4 @@
-"""Effect → adapter → outcome: the loop around the machine."""
+"""The event loop around the state machine: performs its effects and reports their outcomes."""
 
 from collections import deque
 from dataclasses import replace
@@ -40,35 +40,35 @@ __all__ = ["RelayDriver"]
 _log = structlog.get_logger("bridge.relay")
 
 FENCED_ALARM = 3
-"""Fencings within a minute that are worth an alarm: two relays are probably at it."""
+"""This many fencings within a minute raise an alarm: two relays are probably competing."""
 
 MINUTE_MS = 60_000
 
 _WORKING = ShardReport(claimed=True, proven=True)
 
-Worker = ReaderThread[ReaderEffect, Outcome[OutboundRecord]]
+_ReaderThread = ReaderThread[ReaderEffect, Outcome[OutboundRecord]]
 Message = tuple[ReaderEffect, Outcome[OutboundRecord] | BaseException] | tuple[()]
-"""An effect and its outcome; nothing: look whether to stop."""
+"""An effect and its outcome. An empty tuple wakes the loop to check for a stop request."""
 
 
 class RelayDriver:
-    """Runs one shard: the machine and the publisher lane here, the journal lane on a thread.
+    """Runs one shard: state machine and publisher on this thread, the reader on another.
 
     Args:
-        runtime: its clock is the machine's clock.
-        shard: its number, for logs and the observer.
+        runtime: provides the state machine's clock.
+        shard: the shard number, for logs and the observer.
 
     Attributes:
-        report: its state; replaced as a whole, so any thread may read it.
-        released: whether its producer is gone, at its end.
-        detached_at_ms: since when the journal cannot be reached; None: it can be.
+        report: the current state; replaced atomically, so any thread may read it.
+        released: whether the shard has stopped and closed its producer.
+        detached_at_ms: since when the journal is unreachable; None if it is reachable.
     """
 
     def __init__(
         self,
         machine: RelayMachine[OutboundRecord],
-        journal_lane: ShardReader,
-        publisher_lane: ShardPublisher,
+        reader: ShardReader,
+        publisher: ShardPublisher,
         runtime: Runtime,
         shard: int = 0,
         observer: ShardObserver | None = None,
@@ -79,31 +79,31 @@ class RelayDriver:
         self.report = ShardReport()
         self._read_rows = False
         self._machine = machine
-        self._journal = journal_lane
-        self._publisher = publisher_lane
+        self._reader = reader
+        self._publisher = publisher
         self._runtime = runtime
         self._clock_ms = runtime.clock_ms
         self._inbox: Inbox[Message] = runtime.inbox()
         self._stopping = False
         self.released = False
         self._began_ms = self._turn_ms = self._clock_ms()
-        self._worker: Worker | None = None
+        self._thread: _ReaderThread | None = None
         self.detached_at_ms: float | None = None
-        self._reported = self._reported_parkings = (0, 0)
+        self._reported = self._reported_parking_counts = (0, 0)
         self._reported_stall: str | None = None
         self._fenced_ms: deque[float] = deque(maxlen=FENCED_ALARM)
 
     def stop(self) -> None:
-        """Ask for a clean end; safe in a signal handler and from any thread."""
+        """Request a clean stop; safe in a signal handler and from any thread."""
         self._stopping = True
         self._publisher.hurry()
         self._inbox.put(())
 
     @property
     def progress_ms(self) -> float:
-        """When the slower of its two lanes last got something done, on the machine's clock."""
-        running = self._worker.running if self._worker else None
-        if running is None or _takes_its_time(running[0]):
+        """The time of the last progress of the slower of the two threads."""
+        running = self._thread.running if self._thread else None
+        if running is None or _is_unbounded(running[0]):
             return self._turn_ms
         return min(self._turn_ms, running[1])
 
@@ -119,24 +119,24 @@ class RelayDriver:
         return self._machine.stats.rows
 
     def run(self) -> None:
-        """Relay until stopped, caught up or failed.
+        """Relay until stopped or caught up.
 
         Raises:
-            BridgeError: why it cannot go on.
+            BridgeError: the shard cannot continue.
         """
-        self._worker = worker = ReaderThread(
-            self._runtime, self._journal.perform, self._deliver, self._journal.interrupt
+        self._thread = thread = ReaderThread(
+            self._runtime, self._reader.perform, self._deliver, self._reader.interrupt
         )
         try:
-            self._loop(worker)
+            self._loop(thread)
         finally:
-            # The producer first: it holds the open transaction that readers may be waiting for.
+            # Close the producer first: consumers may be waiting for its open transaction.
             self._publisher.publisher.close()
             self.released = True
-            if worker.end():
-                self._journal.close()
+            if thread.end():
+                self._reader.close()
 
-    def _loop(self, worker: Worker) -> None:
+    def _loop(self, thread: _ReaderThread) -> None:
         while True:
             self._take_outcomes(wait_ms=0)
             if self._stopping:
@@ -149,20 +149,20 @@ class RelayDriver:
                         raise effect.error
                     return
                 case WaitUntil():
-                    self._turn_ms = max(self._turn_ms, effect.at_ms)  # a pause is no stall
+                    self._turn_ms = max(self._turn_ms, effect.at_ms)  # a pause is not a stall
                     self._take_outcomes(wait_ms=effect.at_ms - self._clock_ms())
                 case AttachJournal() | CheckTopics() | ReadPage() | ReadParked() | RenewWitness():
-                    worker.submit(effect)
+                    thread.submit(effect)
                 case _:
                     began_ms = self._clock_ms()
-                    outcome = self._publisher.perform(effect, partial(self._meanwhile, worker))
+                    outcome = self._publisher.perform(effect, partial(self._prefetch, thread))
                     self._receive(effect, outcome, self._clock_ms() - began_ms)
 
-    def _meanwhile(self, worker: Worker) -> None:
+    def _prefetch(self, thread: _ReaderThread) -> None:
         self._take_outcomes(wait_ms=0)
-        effect = self._machine.beside(self._clock_ms())
+        effect = self._machine.prefetch(self._clock_ms())
         if effect is not None:
-            worker.submit(effect)
+            thread.submit(effect)
 
     def _deliver(
         self, effect: ReaderEffect, outcome: Outcome[OutboundRecord] | BaseException
@@ -170,7 +170,7 @@ class RelayDriver:
         self._inbox.put((effect, outcome))
 
     def _take_outcomes(self, wait_ms: float) -> None:
-        """Hand waiting outcomes to the machine; the first may take `wait_ms` to come."""
+        """Pass queued outcomes to the machine, waiting up to `wait_ms` for the first."""
         message = self._inbox.get(wait_ms)
         while message is not None:
             if message:
@@ -214,7 +214,7 @@ class RelayDriver:
                 self._report_parked()
                 if was_running:
                     self._note_success()
-                else:  # the claim succeeds even where every tag topic refuses
+                else:  # the first cursor commits even if every tag topic rejects writes
                     self.report = replace(self.report, claimed=True)
             case _:
                 pass
@@ -222,16 +222,18 @@ class RelayDriver:
     def _commit_of(
         self, effect: Publish[OutboundRecord], outcome: Published, took_ms: float
     ) -> CommitReport:
-        intake = self._machine.intake
+        accumulator = self._machine.accumulator
         return CommitReport(
             effect.cursor,
             outcome.cursor,
             effect.batch.steps[: outcome.steps],
             took_ms,
-            duplicates=intake.duplicates_dropped - self._reported[0],
-            dead_letters=intake.parkings[0] - self._reported_parkings[0],
-            parked=intake.parked,
-            may_be_late=bool(intake.late or intake.parkings[1]),  # a released event can be late
+            duplicates=accumulator.duplicates_dropped - self._reported[0],
+            dead_letters=accumulator.parking_counts[0] - self._reported_parking_counts[0],
+            parked=accumulator.parked,
+            may_be_late=bool(
+                accumulator.late or accumulator.parking_counts[1]
+            ),  # a released event can be late
         )
 
     def _note_failure(self, error: BridgeError) -> None:
@@ -239,7 +241,7 @@ class RelayDriver:
         self.report = replace(self.report, error=error)
 
     def _note_success(self) -> None:
-        """The whole path works: rows were committed, or a poll found nothing to commit."""
+        """Record that the shard works: rows were committed, or a poll found none."""
         if self._reported_stall is not None:
             return
         if self.report.error is not None:
@@ -253,7 +255,7 @@ class RelayDriver:
             self.detached_at_ms = self._clock_ms()
 
     def _report_dropped(self) -> None:
-        dropped, late = self._machine.intake.duplicates_dropped, self._machine.intake.late
+        dropped, late = self._machine.accumulator.duplicates_dropped, self._machine.accumulator.late
         if (dropped, late) != self._reported:
             self._log.warning("rows_out_of_the_ordinary", duplicates_dropped=dropped, late=late)
             self._reported = (dropped, late)
@@ -270,11 +272,11 @@ class RelayDriver:
                 self._note_failure(UnavailableError(stalled, hint, code="journal-stalled"))
 
     def _report_parked(self) -> None:
-        intake = self._machine.intake
-        if intake.parkings != self._reported_parkings:
-            parked, released = self._reported_parkings = intake.parkings
+        accumulator = self._machine.accumulator
+        if accumulator.parking_counts != self._reported_parking_counts:
+            parked, released = self._reported_parking_counts = accumulator.parking_counts
             self._log.warning(
-                "parked", events=parked, releases=released, entities_waiting=len(intake.parked)
+                "parked", events=parked, releases=released, entities_waiting=len(accumulator.parked)
             )
 
     def _alarm_if_fenced_often(self, failure: Failed) -> None:
@@ -286,8 +288,10 @@ class RelayDriver:
             self._log.error("fenced_repeatedly", times=FENCED_ALARM, within_s=MINUTE_MS // 1000)
 
 
-def _takes_its_time(effect: ReaderEffect) -> bool:
-    """No limit fits a history's sorting, the recall of all heads, a binary log's transactions."""
+def _is_unbounded(effect: ReaderEffect) -> bool:
+    """Return whether the effect has no time limit: sorting a backfill, loading all heads, or
+    reading a large binary log transaction.
+    """
     if isinstance(effect, ReadPage):
         return isinstance(effect.position, BackfillPosition | BinlogPosition)
     return isinstance(effect, AttachJournal)

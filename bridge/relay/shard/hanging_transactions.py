@@ -1,4 +1,4 @@
-"""Notices records that readers wait before, though no transaction can be open there any more."""
+"""Detects hanging transactions, which block ``read_committed`` consumers of a partition."""
 
 from collections.abc import Sequence
 
@@ -14,16 +14,15 @@ __all__ = ["HangingTransactionDetector"]
 
 
 class HangingTransactionDetector:
-    """Looks at the shard's partitions now and then, beside its transactions.
+    """Periodically checks whether the last stable offset of a shard's partition is stuck.
 
-    Kafka can leave out a partition when it ends a transaction (see
-    `bridge.core.relay.missing_markers`). The
-    next transaction there would show its records; but in a quiet partition it may never come. A new
-    producer puts that right.
+    Kafka can omit a partition's transaction marker (see `bridge.core.relay.missing_markers`). The
+    next transaction there would resolve it, but an idle partition may never get one. Opening a new
+    producer fixes it.
 
     Args:
-        limit_ms: longer than a transaction can be open before the brokers end it. One that is taken
-            for left open too soon costs a new producer, and nothing else.
+        limit_ms: must exceed the brokers' transaction time-out. A false alarm only costs a new
+            producer.
     """
 
     def __init__(
@@ -37,32 +36,32 @@ class HangingTransactionDetector:
         self._shard = shard
         self._clock_ms = runtime.clock_ms
         self._limit_ms = limit_ms
-        self._looked_at_ms = float("-inf")
+        self._checked_at_ms = float("-inf")
         self._open: dict[PartitionId, tuple[int, float]] = {}
 
     def found(self, topics: Sequence[TopicIdentity]) -> UnavailableError | None:
-        """What is to be said of a partition that was left open; None: none is known of."""
+        """Return the error for a hanging transaction in these topics, if one is detected."""
         now_ms = self._clock_ms()
-        if now_ms - self._looked_at_ms < self._limit_ms / 3:
+        if now_ms - self._checked_at_ms < self._limit_ms / 3:
             return None
-        self._looked_at_ms = now_ms
+        self._checked_at_ms = now_ms
         try:
             ends = self._tails.ends(self._shard.places(topics))
         except UnavailableError:
-            return None  # a partition without a leader is no reason to hold up the others
-        open_ = {place: end.stable for place, end in ends.items() if end.stable < end.end}
+            return None  # a partition without a leader must not delay the others
+        open_ = {tp: end.stable for tp, end in ends.items() if end.stable < end.end}
         before, self._open = self._open, {}
-        for place, offset in open_.items():
-            known = before.get(place)
+        for tp, offset in open_.items():
+            known = before.get(tp)
             since_ms = known[1] if known is not None and known[0] == offset else now_ms
             if now_ms - since_ms >= self._limit_ms:
-                self._open.clear()  # the new producer gets as much time
-                topic, partition = place
+                self._open.clear()  # give the new producer the full time again
+                topic, partition = tp
                 return UnavailableError(
-                    f"Kafka: {topic}[{partition}] hides what is behind offset {offset}: it was not "
-                    "told how a transaction ended",
+                    f"Kafka: {topic}[{partition}] has a hanging transaction at offset {offset}: "
+                    "its transaction marker is missing",
                     "nothing is lost; the shard's next producer ends that transaction",
                     code="kafka-open-transaction",
                 )
-            self._open[place] = (offset, since_ms)
+            self._open[tp] = (offset, since_ms)
         return None

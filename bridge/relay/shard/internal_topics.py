@@ -1,4 +1,4 @@
-"""Topics that a relay keeps for itself: there before its first producer, with what they need."""
+"""Creates and validates the relay's internal topics, before the first producer is opened."""
 
 from bridge.envelope.records import TopicFacts
 from bridge.errors import SetupError
@@ -17,10 +17,10 @@ __all__ = ["ensure_heads_topic", "ensure_internal_topics"]
 def ensure_internal_topics(
     topics: KafkaTopics, app: str, journal: str, shards: int
 ) -> tuple[TopicFacts, TopicFacts]:
-    """The topics of dead letters and of parked entities; missing ones are created first.
+    """Create missing internal topics; return the dead-letter topic and the parked topic.
 
     Raises:
-        SetupError: one exists with settings under which its records vanish or are misplaced.
+        SetupError: an existing topic has settings that would lose or misplace records.
     """
     _ensure_compacted(topics, cursor_topic_name(app, journal), "cursors", shards)
     parked = _ensure_compacted(topics, parked_topic_name(app, journal), "parked entities", shards)
@@ -31,11 +31,11 @@ def ensure_internal_topics(
 def ensure_heads_topic(
     topics: KafkaTopics, app: str, journal: str, partitions: int, shards: int
 ) -> TopicFacts:
-    """The topic of published heads, created with so many partitions if it is missing.
+    """Return the heads topic, creating it with `partitions` partitions if it is missing.
 
     Raises:
-        SetupError: as above; or the shards do not divide its partitions: some would have two
-            writers.
+        SetupError: its settings would lose records, or `shards` does not divide its partitions, so
+            that some would have two writers.
     """
     name = heads_topic_name(app, journal)
     facts = _ensure_compacted(topics, name, "heads", shards, partitions)
@@ -52,7 +52,7 @@ def ensure_heads_topic(
 def _ensure_compacted(
     topics: KafkaTopics, name: str, what: str, shards: int, partitions: int | None = None
 ) -> TopicFacts:
-    """Facts of a compacted topic; a missing one gets a partition for each shard, or so many."""
+    """Validate a compacted topic, or create it with `partitions` (default: one per shard)."""
     found = topics.facts_and_settings([name]).get(name)
     if found is None:
         topics.create([name], partitions or shards, COMPACTED_TOPIC_CONFIG)

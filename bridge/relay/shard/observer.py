@@ -36,13 +36,16 @@ class CommitReport:
 
 
 class ShardObserver:
-    """Receives the events of all shards, on their threads; it must not block. Ignores them."""
+    """Receives the events of all shards, on their threads, and must not block.
+
+    This base class ignores them.
+    """
 
     def committed(self, commit: CommitReport) -> None:
-        """Take note of a committed transaction."""
+        """Handle a committed transaction."""
 
     def failed(self, shard: int, failure: Failed, *, in_transaction: bool) -> None:
-        """Take note of a failed step."""
+        """Handle a failed effect."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,7 @@
-"""What the relay needs of the brokers and of the group, and how their failures are reported."""
+"""The ports through which a shard uses Kafka and its group.
+
+Unless a method returns `Failed`, it reports failures by raising `BridgeError`.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
@@ -31,7 +34,7 @@ class Publisher(Protocol):
     """The port to transactional publishing; see `bridge.kafka.produce.publisher.KafkaPublisher`."""
 
     def open(self, batch_bytes: int) -> Failed | None:
-        """Make a producer and fence every earlier one."""
+        """Create a producer and fence all earlier ones."""
 
     def begin(self) -> Failed | None:
         """Begin a transaction."""
@@ -54,10 +57,10 @@ class Publisher(Protocol):
 
 
 class Ownership(Protocol):
-    """The port to who is to run the shard; asked of whoever decides it, not remembered."""
+    """The port to the shard's assignment. Every call queries the group; nothing is cached."""
 
     def is_held(self) -> bool:
-        """Whether this relay is to run the shard; raises errors of :mod:`bridge.errors`."""
+        """Return whether the shard is assigned to this relay."""
 
 
 class CursorStore(Protocol):
@@ -68,66 +71,66 @@ class CursorStore(Protocol):
         """The end offset up to which the last `latest` has read."""
 
     def latest(self) -> Cursor | None:
-        """The last committed cursor; raises errors of :mod:`bridge.errors`."""
+        """Return the last committed cursor."""
 
 
 class SiblingCursors(Protocol):
     """The port to the cursors of a journal's other shards."""
 
     def any(self) -> Cursor | None:
-        """The cursor of one that has begun; raises errors of :mod:`bridge.errors`."""
+        """Return the cursor of any other shard that has one."""
 
 
 class PartitionTails(Protocol):
-    """The port to the ends of partitions; raises errors of :mod:`bridge.errors`."""
+    """The port to the end offsets and last records of partitions."""
 
     def ends(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogEnd]:
-        """The ends of partitions; those that do not exist are left out."""
+        """Return the offsets of the partitions that exist."""
 
     def read(
         self, spans: Mapping[PartitionId, tuple[int, int]], *, committed: bool
     ) -> Mapping[PartitionId, Sequence[WrittenRecord]]:
-        """The records of [start, end) of each partition; all, or what readers get."""
+        """Return each partition's records in [start, end), optionally only the committed ones."""
 
 
 class ParkedStore(Protocol):
-    """The port to what is parked; raises errors of :mod:`bridge.errors`."""
+    """The port to the topic of parked entities."""
 
     @property
     def read_ends(self) -> Mapping[PartitionId, int]:
         """The end offset up to which the last `read` has read."""
 
     def read(self) -> ParkedLedger:
-        """Everything that is committed."""
+        """Return the whole committed state."""
 
     def follow(self) -> ParkedLedger:
-        """What is visible by now, without waiting."""
+        """Return the state that is visible now, without waiting for open transactions."""
 
 
 class Purger(Protocol):
-    """Removes what is published from the journal's database; its failures are its own."""
+    """Deletes published rows from the journal's database. It handles its own failures."""
 
     def lead(self, leads: bool, /) -> None:
-        """Purge from time to time, as long as this relay leads; returns at once."""
+        """Turn periodic purging on or off, without blocking."""
 
     def finish(self) -> None:
-        """Purge everything that can go now; not beside `lead`."""
+        """Purge everything possible now. Do not combine it with `lead`."""
 
     def stop(self) -> None:
-        """Purge nothing more; safe in a signal handler."""
+        """Stop purging; safe in a signal handler."""
 
     def close(self) -> None:
-        """Stop, and give the purge a moment to end."""
+        """Stop, and wait briefly for a running purge."""
 
 
 class RowFilter(Protocol):
-    """The port to what the topics hold already, while a restored journal is re-anchored."""
+    """Filters out already published records while a restored journal is re-anchored."""
 
     def sift(self, rows: Sequence[EncodedRow[OutboundRecord]]) -> list[EncodedRow[OutboundRecord]]:
-        """Rows that are to be published, with those records only that their topics lack."""
+        """Return the rows to publish, each with only the records that its topics lack."""
 
 
 def failed(error: BridgeError) -> Failed:
-    """The outcome of an effect that raised `error`."""
+    """Return the outcome of an effect that raised `error`."""
     retry = isinstance(error, UnavailableError)
     return Failed(Verdict.RETRY if retry else Verdict.STOP, error)

@@ -1,4 +1,4 @@
-"""The publisher lane of the relay's machine: one transaction at a time."""
+"""Performs the state machine's Kafka effects: fencing, reading the cursor and publishing."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -47,22 +47,22 @@ _FENCE_PAUSE_MS = 250.0
 
 
 class ShardPublisher:
-    """Publishes, one transaction at a time.
+    """Publishes one transaction at a time.
 
     Args:
-        aftermath: of the producers before this lane's.
-        ownership: None where nobody shares out shards: then cursors tell a rival.
-        transaction_max_ms: a transaction that takes longer is committed with what it has.
-        chunk_steps: steps produced between two looks at the clock.
+        recovery: recovers the transactions of earlier producers.
+        ownership: None without a group; then a rival is detected by its cursors.
+        transaction_max_ms: after this time a transaction is committed with the records sent so far.
+        chunk_steps: the steps to produce between two checks of the clock.
         fence_wait_ms: how long a rival may take to commit its first cursor.
-        heads: makes the records of what is published of each entity, where the cursor does not say.
-        recalled_heads: tells, once, up to where the journal has read those records.
+        heads: builds the records of published heads, for orderings that use them.
+        loaded_head_ends: returns, once, the offsets up to which the reader has loaded the heads.
     """
 
     def __init__(
         self,
         publisher: Publisher,
-        aftermath: TransactionRecovery,
+        recovery: TransactionRecovery,
         cursors: CursorStore,
         siblings: SiblingCursors,
         parked: ParkedStore,
@@ -72,11 +72,11 @@ class ShardPublisher:
         fence_wait_ms: float = 5_000.0,
         chunk_steps: int = 500,
         heads: HeadRecords | None = None,
-        recalled_heads: Callable[[], Mapping[PartitionId, int]] = dict,
+        loaded_head_ends: Callable[[], Mapping[PartitionId, int]] = dict,
     ) -> None:
-        self._recalled_heads = recalled_heads
+        self._loaded_head_ends = loaded_head_ends
         self.publisher = publisher
-        self._aftermath = aftermath
+        self._recovery = recovery
         self._transaction = TransactionId(0, 0)
         self._is_first = False
         self._cursors = cursors
@@ -91,19 +91,19 @@ class ShardPublisher:
         self._hurried = False
 
     def hurry(self) -> None:
-        """Commit what has been sent of the transaction in progress; safe in a signal handler."""
+        """Commit the current transaction early, with the records sent so far; signal-safe."""
         self._hurried = True
 
     def perform(
         self,
         effect: OpenPublisher | ReadCursor | Publish[OutboundRecord] | ConfirmFencing,
-        meanwhile: Callable[[], None],
+        prefetch: Callable[[], None],
     ) -> Outcome[OutboundRecord]:
-        """Carry out one effect of the publisher lane.
+        """Perform one effect.
 
         Args:
-            meanwhile: called now and then during a transaction, at the latest before its commit:
-                keeps the journal lane busy.
+            prefetch: keeps the reader thread busy. It is called periodically during a transaction,
+                and at least once before the commit.
         """
         match effect:
             case OpenPublisher():
@@ -115,19 +115,19 @@ class ShardPublisher:
                     read = failed(e)
                 return self._unless_failed(read)
             case Publish():
-                return self._unless_failed(self._publish(effect, meanwhile))
+                return self._unless_failed(self._publish(effect, prefetch))
             case ConfirmFencing():
-                return self._aftermath.confirm_cursor() or self._confirm_fencing(effect)
+                return self._recovery.confirm_cursor() or self._confirm_fencing(effect)
 
     def _unless_failed(self, outcome: Outcome[OutboundRecord]) -> Outcome[OutboundRecord]:
-        """Forget the reads after a failure: nothing relies on them any more."""
+        """Return the outcome; after a failure, first clear the stale-read guard."""
         if isinstance(outcome, Failed):
-            self._aftermath.guard.clear()
+            self._recovery.guard.clear()
         return outcome
 
     def _open(self, effect: OpenPublisher) -> Opened | Failed:
-        """Before it fences anybody, and after it has: a relay that was frozen in between fences."""
-        self._aftermath.guard.clear()
+        """Open the producer, checking ownership before and after: a relay may freeze in between."""
+        self._recovery.guard.clear()
         if failure := self._not_held() or self.publisher.open(effect.batch_bytes):
             return failure
         return self._not_held() or Opened()
@@ -139,31 +139,32 @@ class ShardPublisher:
             return failed(e)
         if held:
             return None
-        error = FencedError("the shard is not this relay's any more", "nothing is to be done")
+        error = FencedError("the shard is no longer assigned to this relay", "no action is needed")
         return Failed(Verdict.STOP, error)
 
     def _read_cursor(self) -> CursorRead | Failed:
-        recalled = self._aftermath.recall()
-        if isinstance(recalled, Failed):
-            return recalled
-        cursor, self._transaction = recalled.cursor, recalled.transaction
+        recovered = self._recovery.recall()
+        if isinstance(recovered, Failed):
+            return recovered
+        cursor, self._transaction = recovered.cursor, recovered.transaction
         self._is_first = cursor is None
-        # Only the producer that was opened before changes either: they agree.
+        # Cursor and parked entities are consistent: only the producer just opened can change them.
         ledger = self._parked.read()
-        self._aftermath.guard.note(self._parked.read_ends, state=True)
+        self._recovery.guard.note(self._parked.read_ends, state=True)
         parked = tuple(ledger.entities.values())
         if cursor is None and parked:
-            # Unless a successor wrote both just now. That is no lost cursor: our claim is fenced.
+            # A successor may have just written both. Then the cursor is not lost, and our first
+            # commit will be fenced.
             cursor = self._cursors.latest()
         sibling = self._siblings.any() if cursor is None else None
         lost = {pid: runs[-1][1] for pid, runs in ledger.lost.items()}
         return CursorRead(cursor, parked, sibling, lost)
 
     def _publish(
-        self, effect: Publish[OutboundRecord], meanwhile: Callable[[], None]
+        self, effect: Publish[OutboundRecord], prefetch: Callable[[], None]
     ) -> Published | Failed:
         try:
-            failure = self._aftermath.ensure_no_open_transaction(effect.cursor.topics)
+            failure = self._recovery.ensure_no_open_transaction(effect.cursor.topics)
         except BridgeError as e:
             return failed(e)
         began_ms = self._runtime.clock_ms()
@@ -178,28 +179,28 @@ class ShardPublisher:
             if failure := self.publisher.send(records):
                 return failure
             sent += len(chunk)
-            meanwhile()
+            prefetch()
             late = self._runtime.clock_ms() - began_ms >= self._transaction_max_ms
             if late or self._hurried:
                 break
         heads = () if self._heads is None else self._heads.behind(steps[:sent])
         state = [
             with_transaction_header(record, begins, begun)
-            for record in (*heads, *self._aftermath.probes())
+            for record in (*heads, *self._recovery.probes())
         ]
         if state and (failure := self.publisher.send(state)):
             return failure
         taken = rows_taken(steps[:sent])
         cursor = effect.cursor.moved(steps[sent - 1].position, taken, self._runtime.wall_ms())
         cursor = replace(cursor, last_events=last_events_after(effect.cursor, steps[:sent]))
-        guard = self._aftermath.guard
-        guard.note(self._recalled_heads(), state=True)
+        guard = self._recovery.guard
+        guard.note(self._loaded_head_ends(), state=True)
         if failure := self.publisher.commit(encode_cursor(cursor), [begins], guard.check):
             return failure
         self._transaction = self._transaction.next
         if self._is_first:
             try:
-                failure = self._aftermath.confirm()
+                failure = self._recovery.confirm()
             except BridgeError as e:
                 return Failed(Verdict.NEW_PRODUCER, e)
             if failure is not None:

@@ -1,4 +1,4 @@
-"""The journal lane of the relay's machine: reads, keeps what belongs to the shard, encodes."""
+"""Performs the state machine's reader effects: reads the shard's rows and encodes them."""
 
 from collections.abc import Sequence
 
@@ -38,12 +38,12 @@ __all__ = ["ShardReader"]
 
 
 class ShardReader:
-    """Reads and encodes; used by one thread at a time.
+    """Reads and encodes rows; not thread-safe.
 
     Args:
-        sieve: holds back what the topics have already; None: the cursor says what that is.
-        heads: the topic of published heads, where the journal's ordering needs one.
-        routing: as configured; None: it is not compared with the cursor's.
+        row_filter: drops records that the topics already have; only used when re-anchoring.
+        heads: the heads topic, for orderings that use one.
+        routing: the configured routing, to compare with the cursor's; None skips the check.
     """
 
     def __init__(
@@ -55,10 +55,10 @@ class ShardReader:
         parked: ParkedStore,
         siblings: SiblingCursors,
         shard: Shard,
-        left_open: HangingTransactionDetector,
+        hanging: HangingTransactionDetector,
         batch_bytes: int,
         runtime: Runtime,
-        sieve: RowFilter | None = None,
+        row_filter: RowFilter | None = None,
         heads: TopicIdentity | None = None,
         routing: Routing | None = None,
     ) -> None:
@@ -70,14 +70,14 @@ class ShardReader:
         self._parked = parked
         self._siblings = siblings
         self._shard = shard
-        self._left_open = left_open
+        self._hanging = hanging
         self._batch_bytes = batch_bytes
         self._wall_ms = runtime.wall_ms
-        self._sieve = sieve
+        self._row_filter = row_filter
         self._heads = [] if heads is None else [heads]
 
     def perform(self, effect: ReaderEffect) -> Outcome[OutboundRecord]:
-        """Carry out one effect of the journal lane."""
+        """Perform one effect."""
         try:
             match effect:
                 case AttachJournal():
@@ -94,17 +94,17 @@ class ShardReader:
             return failed(e)
 
     def interrupt(self) -> None:
-        """Make the effect that is being performed fail soon."""
+        """Make the running effect fail soon."""
         self._journal.interrupt()
 
     def close(self) -> None:
-        """Release the journal."""
+        """Close the journal."""
         self._journal.close()
 
     def _attach(self, cursor: Cursor | None) -> Attached:
         self._catalog.forget()
         if cursor is None:
-            self._require_past_of_siblings()
+            self._require_siblings_accept()
             return self._journal.attach(None)
         if self._routing is not None:
             require_same_routing(cursor, self._routing)
@@ -112,8 +112,8 @@ class ShardReader:
         require_last_events(self._journal, cursor, attached, self._parked.follow)
         return attached
 
-    def _require_past_of_siblings(self) -> None:
-        """A database that the other shards refuse, as it was restored, is not begun on either."""
+    def _require_siblings_accept(self) -> None:
+        """Refuse to start on a restored database that the other shards' cursors reject."""
         sibling = self._siblings.any()
         while sibling is not None:
             try:
@@ -128,31 +128,31 @@ class ShardReader:
     def _check_topics(self, effect: CheckTopics) -> TopicsMatch | Failed:
         try:
             self._parking.learn(self._catalog.check(effect.stored, fresh=effect.fresh))
-        except OperatorError:  # perhaps for records of a shard that has begun since
+        except OperatorError:  # perhaps caused by records of a shard that has just started
             if not self._is_overtaken(effect):
                 raise
         else:
             if not self._is_overtaken(effect):
-                if (open_ := self._left_open.found(self._written_to(effect))) is not None:
+                if (open_ := self._hanging.found(self._written_to(effect))) is not None:
                     return Failed(Verdict.NEW_PRODUCER, open_)
                 return TopicsMatch(self._requests(effect))
-        begun = UnavailableError("another shard of the journal has just begun")
+        begun = UnavailableError("another shard of the journal has just started")
         return Failed(Verdict.NEW_PRODUCER, begun)
 
     def _written_to(self, effect: CheckTopics) -> tuple[TopicIdentity, ...]:
-        """The cursor's topics and that of parked entities, which every producer writes to once."""
+        """Return the cursor's topics and the parked topic, which every producer writes to once."""
         return tuple(dict.fromkeys((*effect.stored, self._parking.state_topic)))
 
     def _requests(self, effect: CheckTopics) -> tuple[ReleaseRequest, ...]:
         requests = tuple(self._parked.follow().requests.values())
-        if requests:  # who asks for a release has raised a limit, perhaps since they were learnt
+        if requests:  # the operator may have raised a topic's limit since the check
             self._parking.learn(self._catalog.check(effect.stored, fresh=False))
         return requests
 
     def _is_overtaken(self, effect: CheckTopics) -> bool:
-        """Whether another shard has begun since this one looked: it has to begin with that one.
+        """Return whether another shard has started meanwhile, so this one must adopt its origin.
 
-        With `start: now` it would leave out what became visible between the two beginnings.
+        Otherwise, with `start: now`, it would skip the rows committed between the two starts.
         """
         return effect.fresh and self._siblings.any() is not None
 
@@ -164,8 +164,8 @@ class ShardReader:
             owns = self._shard.owns
             found = [row for row in found if owns(row[0])]
         rows, topics, batch_bytes = self._encode(found, read_at_ms)
-        if self._sieve is not None:
-            rows = self._sieve.sift(rows)
+        if self._row_filter is not None:
+            rows = self._row_filter.sift(rows)
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
             passed=len(page.rows) - len(rows), late=page.late, stalled=page.stalled,
@@ -181,7 +181,7 @@ class ShardReader:
             found, more = self._journal.read_entity(
                 entity.persistence_id, entity.first, entity.last
             )
-        except OperatorError as e:  # it stays parked: that is no reason to stop everybody else
+        except OperatorError as e:  # the entity stays parked, and the others continue
             problem = e.what
         rows, topics, batch_bytes = self._encode(found, self._wall_ms())
         return ParkedRead(rows, more, problem, topics, batch_bytes)
@@ -189,7 +189,7 @@ class ShardReader:
     def _encode(
         self, found: Sequence[JournalRow], now_ms: int
     ) -> tuple[list[EncodedRow[OutboundRecord]], list[TopicIdentity], int]:
-        """Rows encoded, identities of their topics, most bytes of a batch that all topics take."""
+        """Return the encoded rows, their topics, and the largest batch that all topics accept."""
         lists = self._encoder.topic_lists(found)
         topics = self._catalog.usable_together(lists)
         names = {name for names in lists for name in names}

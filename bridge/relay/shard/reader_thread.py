@@ -1,4 +1,4 @@
-"""The task of the journal lane: one effect at a time, and an end in bounded time."""
+"""The reader thread: performs one effect at a time, and stops within a time limit."""
 
 from collections.abc import Callable
 from typing import Generic, TypeVar
@@ -11,23 +11,22 @@ E = TypeVar("E")
 O = TypeVar("O")  # noqa: E741 - outcome
 
 STOP_TIMEOUT_MS = 3_000.0
-"""How long a running effect may take to end by itself, and again once it was interrupted."""
+"""How long to wait for a running effect to end, before and again after interrupting it."""
 
 _IDLE_MS = 60_000.0
-"""One wait for an effect; the next one follows at once."""
+"""The time-out of one wait for an effect; the wait is simply repeated."""
 
 
 class ReaderThread(Generic[E, O]):
-    """Performs effects beside its maker: a database that never answers must not keep the process.
+    """Performs effects on its own thread, so that a silent database cannot block shutdown.
 
     Args:
-        runtime: runs the task.
-        perform: carries out one effect.
-        deliver: takes an effect and its outcome, or the exception that it raised.
+        perform: performs one effect.
+        deliver: receives an effect and its outcome, or the exception that it raised.
         interrupt: makes a running effect fail soon.
 
     Attributes:
-        running: the effect that is being performed, and since when on the runtime's clock.
+        running: the current effect and its start time on the runtime's clock.
     """
 
     def __init__(
@@ -47,11 +46,11 @@ class ReaderThread(Generic[E, O]):
         self._task = runtime.spawn("bridge-journal", self._run)
 
     def submit(self, effect: E) -> None:
-        """Perform `effect` after those that wait."""
+        """Queue an effect."""
         self._effects.put((effect,))
 
     def end(self) -> bool:
-        """Perform nothing more; True when the task has ended and its resources may be closed."""
+        """Stop, and return whether the thread has ended, so that its resources can be closed."""
         self._ending = True
         self._effects.put(())
         if self._task.join(STOP_TIMEOUT_MS):
@@ -71,7 +70,7 @@ class ReaderThread(Generic[E, O]):
         self.running = (effect, self._clock_ms())
         try:
             outcome = self._perform(effect)
-        except BaseException as e:  # noqa: BLE001 - raised again by whoever takes it
+        except BaseException as e:  # noqa: BLE001 - re-raised by the driver
             outcome = e
         self.running = None
         self._deliver(effect, outcome)

@@ -1,4 +1,4 @@
-"""Time, waiting and threads, as everything in the relay gets them: a simulation gives others."""
+"""The relay's clocks, sleeps, queues and threads, behind a port that the simulation replaces."""
 
 import queue
 import threading
@@ -12,62 +12,57 @@ T = TypeVar("T")
 
 
 class Inbox(Protocol[T]):
-    """Items from any task to the one that takes them, in order."""
+    """A FIFO queue with any number of producers and one consumer."""
 
     def put(self, item: T, /) -> None:
-        """Add an item; never waits, and may be called by a signal handler."""
+        """Add an item without blocking; safe in a signal handler."""
 
     def get(self, wait_ms: float, /) -> T | None:
-        """The next item; None when none came within `wait_ms`."""
+        """Return the next item; None if none arrives within `wait_ms`."""
 
 
 class Task(Protocol):
-    """Something that runs beside its maker."""
+    """A running thread."""
 
     def join(self, wait_ms: float) -> bool:
-        """Wait for its end, not longer than this; True when it has ended."""
+        """Wait up to `wait_ms`, and return whether the task has ended."""
 
 
 class Runtime(Protocol):
-    """What the relay knows of time, and how it does two things at once."""
+    """The port to time and concurrency."""
 
     def clock_ms(self) -> float:
-        """Milliseconds of a clock that never goes back."""
+        """Return the monotonic time in ms."""
 
     def wall_ms(self) -> int:
-        """Milliseconds since 1970-01-01 UTC, as the machine's clock has them."""
+        """Return the Unix time in ms."""
 
     def pause(self, ms: float) -> None:
-        """Do nothing for a while."""
+        """Sleep for `ms`."""
 
     def inbox(self) -> Inbox[Any]:
-        """A new inbox."""
+        """Create an inbox."""
 
     def spawn(self, name: str, run: Callable[[], None]) -> Task:
-        """Run something beside the caller; it must not keep the process from ending."""
+        """Start a task that does not prevent the process from exiting."""
 
 
 class ThreadRuntime:
     """The real clock, and threads."""
 
     def clock_ms(self) -> float:
-        """See :class:`Runtime`."""
         return time.monotonic() * 1000
 
     def wall_ms(self) -> int:
-        """See :class:`Runtime`."""
         return time.time_ns() // 1_000_000
 
     def pause(self, ms: float) -> None:
-        """See :class:`Runtime`."""
         time.sleep(ms / 1000)
 
     def inbox(self) -> Inbox[Any]:
-        """See :class:`Runtime`."""
         return _QueueInbox()
 
     def spawn(self, name: str, run: Callable[[], None]) -> Task:
-        """See :class:`Runtime`."""
         thread = threading.Thread(target=run, name=name, daemon=True)
         thread.start()
         return _ThreadTask(thread)
@@ -75,7 +70,7 @@ class ThreadRuntime:
 
 class _QueueInbox:
     def __init__(self) -> None:
-        # Its `put` may interrupt its `get` in the same thread: a signal handler puts.
+        # SimpleQueue is reentrant: a signal handler may call `put` during a `get`.
         self._items: queue.SimpleQueue[Any] = queue.SimpleQueue()
 
     def put(self, item: Any) -> None:

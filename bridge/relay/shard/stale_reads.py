@@ -1,9 +1,9 @@
-"""Detect that a shard's state was read from a broker that no longer leads the partition.
+"""Detects that a shard's state was read from a broker that no longer leads the partition.
 
-A broker that is cut off from the controller goes on answering as the leader, with the end offset
-that it had then. Whatever was committed since stays unread: an old cursor, or old heads, would
-publish events again. Such a broker cannot acknowledge a write. So the offset that the producer's
-first record gets is the partition's true end, and it is compared before the commit.
+A broker that is cut off from the controller keeps responding as the leader, with an old end offset.
+Later commits stay unread, and an old cursor or old heads would publish events again. Such a broker
+cannot acknowledge a write. So the offset of the producer's first record is the partition's true
+end, and it is compared with the read before the commit.
 """
 
 from collections.abc import Mapping
@@ -19,11 +19,13 @@ from bridge.relay.shard.ports import PartitionTails
 __all__ = ["StaleReadGuard"]
 
 _MAX_GAP = 1_000
-"""Offsets that are read to tell the relay's own records from markers and others' records."""
+"""Most offsets to read in order to distinguish the relay's records from markers and foreign
+ones.
+"""
 
 
 class StaleReadGuard:
-    """Remembers up to where partitions were read, until a write to them has confirmed it."""
+    """Remembers the end offset of each read until a write to the partition confirms it."""
 
     def __init__(self, tails: PartitionTails) -> None:
         self._tails = tails
@@ -31,7 +33,7 @@ class StaleReadGuard:
         self._state: set[PartitionId] = set()
 
     def clear(self) -> None:
-        """Forget all reads; they belong to a producer that is gone."""
+        """Forget all reads, because their producer is closed."""
         self._ends.clear()
 
     def note(self, ends: Mapping[PartitionId, int], *, state: bool) -> None:
@@ -40,14 +42,14 @@ class StaleReadGuard:
         Args:
             state: they hold cursors, heads or parked entities, which commands write as well.
         """
-        for place, end in ends.items():
-            self._ends[place] = min(end, self._ends.get(place, end))
+        for tp, end in ends.items():
+            self._ends[tp] = min(end, self._ends.get(tp, end))
         if state:
             self._state.update(ends)
 
-    def is_unconfirmed(self, place: PartitionId) -> bool:
-        """Whether the partition was read, and has not been written to since."""
-        return place in self._ends
+    def is_unconfirmed(self, tp: PartitionId) -> bool:
+        """Return whether the partition was read and has not been written to since."""
+        return tp in self._ends
 
     def check(self, first_offsets: Mapping[PartitionId, int]) -> Failed | None:
         """Fail a transaction if a relay's record lies between a read and its first record there.
@@ -55,19 +57,19 @@ class StaleReadGuard:
         Args:
             first_offsets: of the transaction's records, by partition; negative if not known.
         """
-        for place, offset in first_offsets.items():
-            end = self._ends.pop(place, offset)
+        for tp, offset in first_offsets.items():
+            end = self._ends.pop(tp, offset)
             try:
-                if end != offset and (offset < 0 or self._was_missed(place, end, offset)):
-                    return Failed(Verdict.NEW_PRODUCER, _stale(place, end, offset))
+                if end != offset and (offset < 0 or self._was_missed(tp, end, offset)):
+                    return Failed(Verdict.NEW_PRODUCER, _stale(tp, end, offset))
             except BridgeError as e:
                 return Failed(Verdict.NEW_PRODUCER, e)
         return None
 
-    def _was_missed(self, place: PartitionId, end: int, offset: int) -> bool:
+    def _was_missed(self, tp: PartitionId, end: int, offset: int) -> bool:
         span = (end, min(offset, end + _MAX_GAP))
-        records = [one.record for one in self._tails.read({place: span}, committed=False)[place]]
-        if place not in self._state:
+        records = [one.record for one in self._tails.read({tp: span}, committed=False)[tp]]
+        if tp not in self._state:
             return any(transaction_of(record.headers) for record in records)
         return offset > span[1] or not all(map(_is_request, records))
 
@@ -76,9 +78,9 @@ def _is_request(record: OutboundRecord) -> bool:
     return is_request(record.key, record.value)
 
 
-def _stale(place: PartitionId, end: int, offset: int) -> UnavailableError:
+def _stale(tp: PartitionId, end: int, offset: int) -> UnavailableError:
     return UnavailableError(
-        f"Kafka: {place[0]}[{place[1]}] was read up to offset {end}, but the next record got "
+        f"Kafka: {tp[0]}[{tp[1]}] was read up to offset {end}, but the next record got "
         f"offset {offset}: a former leader has answered; the transaction was aborted",
         "nothing is lost or duplicated; if this repeats, look for a broker that is cut off from "
         "the controller",

@@ -1,4 +1,4 @@
-"""What the relay knows of its tag topics: created when first needed, compared ever after."""
+"""The relay's cache of tag topics: creates them on first use, and detects later changes."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
@@ -20,31 +20,30 @@ _CONNECTION_REFUSED = ("kafka-login", "kafka-tls", "kafka-host", "kafka-protocol
 
 
 class TopicAdmin(Protocol):
-    """The port to the brokers' topics; raises errors of :mod:`bridge.errors`."""
+    """The port to topic administration; raises errors of :mod:`bridge.errors`."""
 
     def ensure(self, names: Iterable[str]) -> Mapping[str, TopicFacts]:
-        """Facts of the topics; missing ones are created first."""
+        """Create the missing topics, and return the facts of all."""
 
     def facts(self, names: Iterable[str]) -> Mapping[str, TopicFacts]:
-        """Facts of those topics that exist."""
+        """Return the facts of the topics that exist."""
 
     def existing(self) -> Sequence[str]:
-        """Names of all topics."""
+        """Return the names of all topics."""
 
     def first_with_records(self, names: Iterable[str]) -> str | None:
-        """A topic among these that holds, or once held, a record."""
+        """Return one of these topics that holds, or once held, a record."""
 
 
 class TopicCatalog:
-    """Facts of the tag topics of one journal.
+    """The facts of one journal's tag topics.
 
     Args:
-        names: which topics the journal's tags go to.
-        internal_prefix: what names of internal topics begin with.
-        shards: of the journal; they have to divide the partitions of every topic, or two of them
-            would write to one partition.
-        max_topics: how many tag topics there may be; events of a tag beyond it cannot be sent.
-        compacted: internal topics whose cleanup policy is watched.
+        names: maps tags to topics.
+        internal_prefix: the name prefix of internal topics.
+        shards: must divide every topic's partition count, or two shards would share a partition.
+        max_topics: the most tag topics; events for further topics cannot be sent.
+        compacted: the internal topics whose cleanup policy is checked.
     """
 
     def __init__(
@@ -83,7 +82,7 @@ class TopicCatalog:
         return f"topic {name} would exceed topics.max_topics={self._max_topics}"
 
     def usable(self, wanted: Iterable[str]) -> Mapping[str, TopicFacts | str]:
-        """Facts of each topic, or why it cannot be used; a compacted one is a `SetupError`."""
+        """Return each topic's facts, or why it is unusable; raise `SetupError` if compacted."""
         missing = sorted(set(wanted) - self._facts.keys())
         if not missing:
             return self._facts
@@ -97,8 +96,8 @@ class TopicCatalog:
                 facts = self._admin.ensure([name])[name]
             except (SetupError, OperatorError) as e:
                 if e.code in _CONNECTION_REFUSED:
-                    raise  # no fault of this topic, so its entities must not be parked
-                refused[name] = f"topic {name} cannot be made: {e.what}"
+                    raise  # not this topic's fault, so its entities must not be parked
+                refused[name] = f"topic {name} cannot be created: {e.what}"
             else:
                 require_not_compacted(facts)
                 if problem := uneven_partitions(facts, self._shards):
@@ -108,22 +107,23 @@ class TopicCatalog:
         return {**self._facts, **refused} if refused else self._facts
 
     def forget(self) -> None:
-        """Learn all facts anew: a topic may have vanished before a cursor ever named it."""
+        """Clear the cache: a topic may have been deleted before any cursor named it."""
         self._facts.clear()
 
     def identities(self, names: Iterable[str]) -> list[TopicIdentity]:
-        """Identities of known topics."""
+        """Return the identities of the cached topics among `names`."""
         found = (self._facts.get(name) for name in names)
         return [TopicIdentity(f.name, f.topic_id, f.partitions) for f in found if f is not None]
 
     def check(self, stored: Sequence[TopicIdentity], *, fresh: bool) -> Mapping[str, TopicFacts]:
-        """Compare topics with what they were at first use, and learn their limits anew.
+        """Check that topics are unchanged since first use, and refresh their limits.
 
-        The result holds the facts of those topics, internal ones included.
+        Returns:
+            The facts of these topics, internal ones included.
 
         Raises:
-            OperatorError: a topic was deleted, made anew or got partitions; or, for a relay without
-                a cursor, a tag topic holds records already.
+            OperatorError: a topic was deleted, recreated or given more partitions; or there is no
+                cursor (`fresh`) and a tag topic already holds records.
             SetupError: a topic's cleanup policy would lose records.
         """
         found = self._admin.facts(dict.fromkeys([*(t.name for t in stored), *self._compacted]))

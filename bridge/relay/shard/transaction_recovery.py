@@ -1,9 +1,9 @@
-"""Puts right what an earlier producer of the shard left behind in partitions without a mark.
+"""Recovers the transactions that an earlier producer of the shard left without a marker.
 
-Kafka can end a transaction without saying so in a partition that has no leader at that moment. Its
-records stay open there, readers wait before them, and the shard's next transaction in that
-partition decides them by its own outcome. See `bridge.core.relay.missing_markers` for how that is
-prevented.
+Kafka can end a transaction without writing the marker to a partition that has no leader at that
+moment. The records there stay open and block ``read_committed`` consumers, and the shard's next
+transaction in that partition would decide their outcome. `bridge.core.relay.missing_markers`
+describes the algorithm that prevents this.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -43,20 +43,21 @@ __all__ = ["RecoveredState", "TransactionRecovery"]
 _log = structlog.get_logger("bridge.relay")
 
 _SETTLE_MS = 1_000.0
-"""How long records may need to become visible before they are taken for open; it only saves work:
-to end what has ended does nothing."""
+"""How long to wait for markers before a transaction counts as hanging. The wait only saves work:
+aborting a transaction that has ended has no effect.
+"""
 
 _SETTLE_PAUSE_MS = 5.0
 _FIRST_REACH = 2
-"""Offsets looked at first: a record and the mark behind it; each further look reaches further."""
+"""Offsets to read first: one record and its marker. Each further read goes back further."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveredState:
-    """Where the shard stands.
+    """A shard's state after recovery.
 
     Attributes:
-        cursor: committed last; None: there never was one.
+        cursor: the last committed cursor, if any.
         transaction: the id of the next transaction.
     """
 
@@ -65,11 +66,11 @@ class RecoveredState:
 
 
 class TransactionRecovery:
-    """Used by the one producer that is alone: nobody else writes to the shard's partitions.
+    """Runs with a producer that has fenced all others, the only writer of the shard's partitions.
 
     Args:
-        internal: the shard's partitions of the topics of cursors and of parked entities.
-        heads: the topic of published heads, if there is one.
+        internal: the shard's partitions of the cursor topic and of the parked topic.
+        heads: the heads topic, if there is one.
 
     Attributes:
         guard: knows every end offset that the producer relies on.
@@ -92,45 +93,47 @@ class TransactionRecovery:
         self._internal = internal
         self._shard = shard
         self._runtime = runtime
-        self._clear: Sequence[TopicIdentity] = ()
+        self._checked_topics: Sequence[TopicIdentity] = ()
         self.guard = StaleReadGuard(tails)
 
     def recall(self) -> RecoveredState | Failed:
-        """What was committed last, all of it visible to readers; raises errors of the ports.
+        """Make all committed records visible, and return the committed state.
 
-        After a failure a new producer has to begin anew.
+        After a failure, or a `BridgeError` from a port, start again with a new producer.
         """
         self.guard.clear()
         ends = self._ends(self._internal)
         if isinstance(ends, Failed):
             return ends
-        cursor, (place, _) = self._cursors.latest(), self._internal
+        cursor, (tp, _) = self._cursors.latest(), self._internal
         self.guard.note(self._cursors.read_ends, state=True)
-        seen, unseen = self._tail({place: ends[place]})[place] if place in ends else (None, [])
-        doubtful = [
+        seen, unseen = self._tail({tp: ends[tp]})[tp] if tp in ends else (None, [])
+        invisible_cursors = [
             InvisibleRecord(id_, decode_cursor(record.value))
             for record in unseen
             if record.value is not None and (id_ := transaction_of(record.headers)) is not None
         ]
-        known = [cursor, *(entry.record for entry in doubtful)]
+        known = [cursor, *(entry.record for entry in invisible_cursors)]
         topics = {topic.name: topic for c in known if c is not None for topic in c.topics}
         ends = self._ends(self._shard.places(topics.values()))
         if isinstance(ends, Failed):
             return ends
-        self._clear = tuple(topics.values())
-        # Heads are read to their end before a cursor names their topic.
+        self._checked_topics = tuple(topics.values())
+        # The heads are read to their end even before a cursor names their topic.
         if self._heads is not None and (
-            failure := self.ensure_no_open_transaction(_with(self._clear, self._heads))
+            failure := self.ensure_no_open_transaction(_with(self._checked_topics, self._heads))
         ):
             return failure
         last = None if seen is None else transaction_of(seen.headers)
         restored = (
-            last_committed_cursor(doubtful, self._transactions_seen(ends)) if doubtful else None
+            last_committed_cursor(invisible_cursors, self._transactions_seen(ends))
+            if invisible_cursors
+            else None
         )
         if restored is not None:
             last, cursor = restored
-        # Their producers may have written records, too: their numbers are not used again.
-        used = [entry.transaction for entry in doubtful if entry.transaction is not None]
+        # These producers may have written records too, so their numbers are not reused.
+        used = [entry.transaction for entry in invisible_cursors if entry.transaction is not None]
         if last is None or cursor is None:
             now = TransactionId(self._runtime.wall_ms() // 1000, 0)
             return RecoveredState(cursor, max([now, *(id_.successor for id_ in used)]))
@@ -142,23 +145,23 @@ class TransactionRecovery:
         return self._restore(cursor, lost, following)
 
     def probes(self) -> list[OutboundRecord]:
-        """Return a record that changes nothing for the parked entities, if their read is in doubt.
+        """Return a no-op record for the parked topic if its last read is still unconfirmed.
 
-        A stale read of them would otherwise go unnoticed: most transactions do not write there.
+        A stale read of it would otherwise go unnoticed: most transactions do not write there.
         """
-        place = self._internal[1]
-        record = OutboundRecord(*place, request_key(STAND_IN_PREFIX), None, 0, [])
-        return [record] if self.guard.is_unconfirmed(place) else []
+        tp = self._internal[1]
+        record = OutboundRecord(*tp, request_key(STAND_IN_PREFIX), None, 0, [])
+        return [record] if self.guard.is_unconfirmed(tp) else []
 
     def confirm_cursor(self) -> Failed | None:
-        """Check, with an aborted record, a cursor that no commit has confirmed; drops the producer.
+        """Check an unconfirmed cursor with an aborted record, which closes the producer.
 
-        To a stale cursor a sound database looks restored, and sound topics look foreign.
+        With a stale cursor, an intact database looks restored and intact topics look foreign.
         """
-        place = self._internal[0]
-        if not self.guard.is_unconfirmed(place):
+        tp = self._internal[0]
+        if not self.guard.is_unconfirmed(tp):
             return None
-        record = OutboundRecord(*place, b"", None, 0, [transaction_header(ABORT_ONLY_ID)])
+        record = OutboundRecord(*tp, b"", None, 0, [transaction_header(ABORT_ONLY_ID)])
         failure = self._publisher.abort_with([record], self.guard.check)
         self.guard.clear()
         if failure is None or failure.verdict is Verdict.STOP:
@@ -167,46 +170,48 @@ class TransactionRecovery:
         return failure if fenced else Failed(Verdict.NEW_PRODUCER, failure.error)
 
     def confirm(self) -> Failed | None:
-        """See to it that readers get the shard's first cursor before there is any record.
+        """Ensure that the shard's first cursor is visible before any record is published.
 
-        Records without a cursor look as if it had been lost.
+        Records without a cursor would look like a lost cursor.
         """
         ends = self._ends(self._internal[:1])
         return ends if isinstance(ends, Failed) else None
 
     def ensure_no_open_transaction(self, topics: Sequence[TopicIdentity]) -> Failed | None:
-        """See to it that nothing is open in topics that are written to next."""
-        if topics == self._clear:
+        """Ensure that no transaction is open in the topics that are written to next."""
+        if topics == self._checked_topics:
             return None
-        added = [topic for topic in topics if topic not in self._clear]
+        added = [topic for topic in topics if topic not in self._checked_topics]
         ends = self._ends(self._shard.places(added))
         if isinstance(ends, Failed):
             return ends
-        self._clear = topics
+        self._checked_topics = topics
         return None
 
     def _ends(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogEnd] | Failed:
-        """The ends of partitions in which nothing is open."""
+        """Return the partitions' offsets once no transaction is open; abort hanging ones and
+        fail.
+        """
         ends = dict(self._tails.ends(places))
         deadline_ms = self._runtime.clock_ms() + _SETTLE_MS
-        while open_ := [place for place, end in ends.items() if end.stable < end.end]:
+        while open_ := [tp for tp, end in ends.items() if end.stable < end.end]:
             if self._runtime.clock_ms() >= deadline_ms:
-                return self._end(open_)
+                return self._abort_hanging(open_)
             self._runtime.pause(_SETTLE_PAUSE_MS)
             ends.update(self._tails.ends(open_))
-        self.guard.note({place: end.end for place, end in ends.items()}, state=False)
+        self.guard.note({tp: end.end for tp, end in ends.items()}, state=False)
         return ends
 
-    def _end(self, places: Sequence[PartitionId]) -> Failed:
-        """End as aborted whatever is open there; what was committed of it is restored later."""
+    def _abort_hanging(self, places: Sequence[PartitionId]) -> Failed:
+        """Abort the hanging transactions. Their committed records are republished later."""
         header = transaction_header(ABORT_ONLY_ID)
-        records = [OutboundRecord(*place, b"", None, 0, [header]) for place in places]
+        records = [OutboundRecord(*tp, b"", None, 0, [header]) for tp in places]
         if failure := self._publisher.abort_with(records):
             return failure
         topic, partition = places[0]
         error = UnavailableError(
             f"Kafka had left a transaction open in {len(places)} partitions, {topic}[{partition}] "
-            "among them; it was ended",
+            "among them; it was aborted",
             "nothing is lost; if this repeats, another producer's "
             "transaction is open there: `kafka-transactions.sh find-hanging` names it",
             code="kafka-open-transaction",
@@ -228,49 +233,49 @@ class TransactionRecovery:
             return failure
         return RecoveredState(cursor, transaction.next)
 
-    # --- the ends of partitions ---------------------------------------------------------------
-
     def _tail(
         self, ends: Mapping[PartitionId, LogEnd]
     ) -> dict[PartitionId, tuple[OutboundRecord | None, list[OutboundRecord]]]:
-        """Of the shard's records the last that readers get, and those behind it: they do not."""
-        read = self._look_back(ends, lambda records: any(map(self._is_own, records)))
-        seen = {place: list(filter(self._is_own, records))[-1:] for place, records in read.items()}
-        behind = {p: seen[p][0].offset + 1 if seen[p] else end.begin for p, end in ends.items()}
-        # The last offset of a transaction is its mark.
-        spans = {p: (behind[p], end.end) for p, end in ends.items() if behind[p] < end.end - 1}
+        """Return for each partition the shard's last visible record and the invisible ones after
+        it.
+        """
+        read = self._read_backwards(ends, lambda records: any(map(self._is_own, records)))
+        seen = {tp: list(filter(self._is_own, records))[-1:] for tp, records in read.items()}
+        starts = {p: seen[p][0].offset + 1 if seen[p] else end.begin for p, end in ends.items()}
+        # The last offset of a transaction is its marker.
+        spans = {p: (starts[p], end.end) for p, end in ends.items() if starts[p] < end.end - 1}
         unseen = self._tails.read(spans, committed=False)
         return {
-            place: (
-                seen[place][0].record if seen[place] else None,
-                [written.record for written in unseen.get(place, ()) if self._is_own(written)],
+            tp: (
+                seen[tp][0].record if seen[tp] else None,
+                [written.record for written in unseen.get(tp, ()) if self._is_own(written)],
             )
-            for place in ends
+            for tp in ends
         }
 
     def _is_own(self, written: WrittenRecord) -> bool:
-        """Operators write to the topic of parked entities, too."""
+        """Return whether the relay wrote the record; operators also write to the parked topic."""
         record = written.record
         return record.topic != self._internal[1][0] or not is_request(record.key, record.value)
 
     def _transactions_seen(self, ends: Mapping[PartitionId, LogEnd]) -> Collection[TransactionId]:
-        """The last transaction of each partition of which readers get anything."""
-        found = self._look_back(ends, lambda records: any(map(_begins, records)))
+        """Return the last transaction with visible records in each partition."""
+        found = self._read_backwards(ends, lambda records: any(map(_begins, records)))
         last = [next(filter(None, map(_begins, reversed(read))), None) for read in found.values()]
         return {transaction for transaction in last if transaction is not None}
 
-    def _look_back(
+    def _read_backwards(
         self, ends: Mapping[PartitionId, LogEnd], enough: Callable[[Sequence[WrittenRecord]], bool]
     ) -> dict[PartitionId, Sequence[WrittenRecord]]:
-        """What readers get, from the end of each partition as far back as is enough."""
+        """Read committed records backwards from each partition's end until `enough` holds."""
         found: dict[PartitionId, Sequence[WrittenRecord]] = {}
         left, reach = dict(ends), _FIRST_REACH
         while left:
             spans = {p: (max(end.begin, end.end - reach), end.end) for p, end in left.items()}
-            for place, records in self._tails.read(spans, committed=True).items():
-                if enough(records) or spans[place][0] == left[place].begin:
-                    found[place] = records
-                    del left[place]
+            for tp, records in self._tails.read(spans, committed=True).items():
+                if enough(records) or spans[tp][0] == left[tp].begin:
+                    found[tp] = records
+                    del left[tp]
             reach *= 16
         return found
 

@@ -1,4 +1,4 @@
-"""Which transactions of a binary log were taken."""
+"""GTID sets of MariaDB and MySQL."""
 
 import pytest
 
@@ -9,7 +9,7 @@ def _state(text: str) -> GtidState:
     return GtidState.parse(text)
 
 
-def test_a_state_is_written_as_the_server_does() -> None:
+def test_a_mariadb_state_is_formatted_as_by_the_server() -> None:
     assert str(_state("1-2-9,0-1-17")) == "0-1-17,1-2-9"
     assert str(NO_GTIDS) == ""
     assert _state("") == NO_GTIDS
@@ -34,18 +34,18 @@ def test_a_state_is_written_as_the_server_does() -> None:
         ("0-1-9", "a:1", False),
     ],
 )
-def test_a_state_covers_what_it_has_of_each_domain(state: str, other: str, covers: bool) -> None:
+def test_covers_compares_each_domain(state: str, other: str, covers: bool) -> None:
     assert _state(state).covers(_state(other)) is covers
 
 
-def test_a_further_transaction_takes_the_place_of_the_last_one_of_its_domain() -> None:
+def test_a_new_gtid_replaces_the_last_of_its_domain() -> None:
     state = _state("0-1-17,2-1-4")
     assert str(state.having(Gtid(0, 3, 18))) == "0-3-18,2-1-4"
     assert str(state.having(Gtid(1, 1, 1))) == "0-1-17,1-1-1,2-1-4"
     assert state.size == 21
 
 
-def test_a_set_is_written_as_mysql_does() -> None:
+def test_a_mysql_set_is_formatted_as_by_the_server() -> None:
     state = _state("b:1-3:7,\na:5")
     assert (str(state), state.size) == ("a:5,b:1-3:7", 5)
     assert str(state.having(SourceGtid("b", 4)).having(SourceGtid("c", 2))) == "a:5,b:1-4:7,c:2"
@@ -63,5 +63,5 @@ def test_a_set_is_written_as_mysql_does() -> None:
         ("a:1-17,b:1-40", "a:1-2,b:1-40", "a:1-7,b:1-40"),
     ],
 )
-def test_going_back_ends_at_the_floor_of_each_origin(state: str, floor: str, earlier: str) -> None:
+def test_rewinding_stops_at_the_floor_of_each_source(state: str, floor: str, earlier: str) -> None:
     assert _state(state).earlier(10, _state(floor)) == _state(earlier)

@@ -1,4 +1,4 @@
-"""Sets of ids as ranges do what sets do."""
+"""`IdRanges` behaves like a set of integers."""
 
 import pytest
 from hypothesis import given
@@ -33,11 +33,11 @@ def test_ranges_are_sets(left: frozenset[int], right: frozenset[int], id_: int) 
     [((3, 2),), ((1, 2), (3, 4)), ((1, 5), (4, 9)), ((7, 8), (1, 2))],
     ids=["backwards", "touching", "overlapping", "falling"],
 )
-def test_what_is_no_set_is_refused(ranges: tuple[IdRange, ...]) -> None:
+def test_invalid_ranges_are_rejected(ranges: tuple[IdRange, ...]) -> None:
     with pytest.raises(ValueError, match="not a set of ids"):
         IdRanges(ranges)
 
 
-def test_a_million_ids_side_by_side_are_one_range() -> None:
+def test_a_million_adjacent_ids_are_one_range() -> None:
     assert IdRanges.between(1, 30_000_000).ranges == ((1, 30_000_000),)
     assert not IdRanges.between(2, 1)

@@ -1,4 +1,4 @@
-"""Measuring how soon events can be seen."""
+"""Measuring the delay until events are visible."""
 
 from dataclasses import replace
 
@@ -51,7 +51,7 @@ def test_lateness_is_measured_on_both_sides_of_the_delay(
     assert visible_ms <= tally.lateness.within_ms(999) <= most_ms
 
 
-def test_neither_the_absence_of_the_relay_nor_the_wait_behind_a_hole_is_lateness() -> None:
+def test_relay_downtime_and_waiting_for_a_hole_do_not_count_as_lateness() -> None:
     world = UnorderedWorld()
     world.write("old")
     world.show(*world.claim("unindexed", 1), indexed=False)

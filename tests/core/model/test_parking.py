@@ -1,4 +1,4 @@
-"""The numbers that wait of an entity."""
+"""The waiting sequence numbers of a parked entity."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -15,7 +15,7 @@ def _entity(*numbers: int) -> ParkedEntity:
 
 
 @given(st.lists(st.integers(1, 40), min_size=1))
-def test_numbers_are_kept_in_order_whatever_order_they_came_in(numbers: list[int]) -> None:
+def test_sequence_numbers_are_sorted_whatever_their_arrival_order(numbers: list[int]) -> None:
     entity: ParkedEntity | None = _entity(*numbers)
     wanted = sorted(set(numbers))
     assert entity is not None

@@ -12,7 +12,7 @@ from bridge.core.model.positions import WindowPosition
 
 @dataclass
 class _Server:
-    """Hands out transaction ids and snapshots as PostgreSQL does."""
+    """Allocates transaction ids and takes snapshots as PostgreSQL does."""
 
     next_xid: int = 3
     open: list[int] = field(default_factory=list)
@@ -27,7 +27,7 @@ class _Server:
             self.ended.append(self.open.pop(index % len(self.open)))
 
     def snapshot(self) -> PgSnapshot:
-        """Bounded by the last id that has ended, not by the last that was handed out."""
+        """Take a snapshot; xmax follows the last ended id, not the last allocated one."""
         xmax = max(self.ended, default=2) + 1
         xip = frozenset(xid for xid in self.open if xid < xmax)
         return PgSnapshot(min(xip, default=xmax), xmax, xip)
@@ -113,7 +113,7 @@ def test_ids_of_64_bits_are_kept() -> None:
 @pytest.mark.parametrize(
     "text", ["", "1", "1:2", "1:2:3:4", "a:2:", "1:b:", "0:1:", "5:4:", "5:9:4", "5:9:9", "5:9:x"]
 )
-def test_what_is_no_snapshot_is_refused(text: str) -> None:
+def test_an_invalid_snapshot_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"not a snapshot|invalid literal"):
         PgSnapshot.parse(text)
 
@@ -132,6 +132,6 @@ def test_a_window_never_runs_backwards(old: str, new: str) -> None:
         WindowPosition(PgSnapshot.parse(old), PgSnapshot.parse(new))
 
 
-def test_a_place_needs_a_window_in_progress() -> None:
+def test_a_sort_key_needs_an_open_window() -> None:
     with pytest.raises(ValueError, match="needs the window's end"):
         WindowPosition(GENESIS, None, (1, "a", 1))

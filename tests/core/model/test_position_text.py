@@ -1,4 +1,4 @@
-"""Positions as people read them."""
+"""The display form of positions."""
 
 import pytest
 
@@ -20,9 +20,9 @@ _MANY = PgSnapshot(5, 5_000, frozenset(range(5, 4_000)))
 @pytest.mark.parametrize(
     ("position", "text"),
     [
-        (SequencePosition(17), "behind number 17"),
-        (GapsPosition(17), "behind id 17"),
-        (GapsPosition(17, IdRanges(((3, 5), (9, 9)))), "behind id 17, 4 ids from 3 on missing"),
+        (SequencePosition(17), "after id 17"),
+        (GapsPosition(17), "after id 17"),
+        (GapsPosition(17, IdRanges(((3, 5), (9, 9)))), "after id 17, 4 ids from 3 on missing"),
         (BinlogPosition(GtidState()), "binary log, behind transaction none"),
         (
             BinlogPosition(GtidState.parse("1-2-9,0-1-17"), 3),

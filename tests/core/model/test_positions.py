@@ -1,4 +1,4 @@
-"""Positions, cursors and pauses: the small values everything else rests on."""
+"""Positions, cursors and backoff."""
 
 import pytest
 
@@ -20,7 +20,7 @@ _PAGE = GapsPosition(5, IdRanges(((2, 3),)), page_end=GapsPosition(8, IdRanges((
 
 
 @pytest.mark.parametrize(
-    ("position", "place", "behind"),
+    ("position", "place", "expected"),
     [
         (BackfillPosition(True), (5, "a", 1), BackfillPosition(True, (5, "a", 1))),
         (BackfillPosition(False, (1,)), (5,), BackfillPosition(False, (5,))),
@@ -32,10 +32,10 @@ _PAGE = GapsPosition(5, IdRanges(((2, 3),)), page_end=GapsPosition(8, IdRanges((
         (_PAGE, (8,), GapsPosition(8, IdRanges(((3, 3), (7, 7))))),
     ],
 )
-def test_behind_a_row_only_the_place_changes(
-    position: Position, place: SortKey, behind: Position
+def test_advancing_past_a_row_changes_only_the_sort_key(
+    position: Position, place: SortKey, expected: Position
 ) -> None:
-    assert position.behind(place) == behind
+    assert position.behind(place) == expected
 
 
 @pytest.mark.parametrize(

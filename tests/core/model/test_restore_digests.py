@@ -1,4 +1,4 @@
-"""The digests in a cursor tell a restore from what applications ordinarily do."""
+"""The digests in a cursor distinguish a restore from normal application behaviour."""
 
 from dataclasses import replace
 
@@ -45,7 +45,7 @@ def test_another_event_under_a_published_key_is_a_restore():
     assert "'p'/40" in _sign(_CURSOR, [*map(_row, range(1, 40)), _row(40, b"new")])
 
 
-def test_an_unknown_event_in_the_place_of_published_ones_is_a_restore():
+def test_an_unknown_event_instead_of_published_ones_is_a_restore():
     assert "'q'/1" in _sign(_CURSOR, map(_row, range(1, 39)), newest=RowKey("q", 1))
 
 
@@ -57,7 +57,7 @@ def test_deleting_events_or_changing_older_ones_is_no_restore():
     assert _sign(_after([_step(40)]), map(_row, range(1, 40))) is None
 
 
-def test_a_later_witness_vouches_for_all_of_them():
+def test_a_later_witness_makes_the_digests_unnecessary():
     renewed = replace(_CURSOR, identity=replace(_CURSOR.identity, witness="later"))
     assert _sign(renewed, [_row(40, b"redacted")]) is None
 

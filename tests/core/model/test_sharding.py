@@ -25,7 +25,7 @@ def test_an_entity_has_exactly_one_shard(persistence_id: str, shards: int) -> No
 
 
 @given(ids=st.lists(_IDS, max_size=30))
-def test_what_was_answered_once_is_answered_the_same_again(ids: list[str]) -> None:
+def test_the_cached_result_is_the_same(ids: list[str]) -> None:
     shard = Shard(1, 3)
     first = [shard.owns(one) for one in ids]
     assert [shard.owns(one) for one in ids] == first

@@ -1,4 +1,4 @@
-"""What a projection knows of its entities, how often it tries, how large its batches are."""
+"""A projection's duplicate detection, retries and batch size."""
 
 import pytest
 
@@ -27,14 +27,12 @@ ANNA, BERT = EntityKey("/shop", b"anna"), EntityKey("/shop", b"bert")
         ([(5, True), (5, False), (6, False)], [True, False, True]),
     ],
 )
-def test_a_repeated_event_is_told_from_a_new_one(
-    events: list[tuple[int, bool]], new: list[bool]
-) -> None:
+def test_duplicates_are_detected(events: list[tuple[int, bool]], new: list[bool]) -> None:
     known = AppliedEvents({}, [])
     assert [known.is_new(IncomingEvent(ANNA, number, late, 0)) for number, late in events] == new
 
 
-def test_what_was_stored_counts() -> None:
+def test_stored_sequence_numbers_count() -> None:
     known = AppliedEvents({ANNA: 3}, [(ANNA, 2)])
     assert not known.is_new(IncomingEvent(ANNA, 3, False, 0))
     assert not known.is_new(IncomingEvent(ANNA, 2, True, 0))
@@ -55,26 +53,26 @@ def test_what_was_stored_counts() -> None:
         (DEDUPE_WINDOW_OFFSETS + 19_800, DEDUPE_WINDOW_OFFSETS + 20_300, 20_300),
     ],
 )
-def test_entities_are_forgotten_now_and_then(start: int, end: int, below: int | None) -> None:
+def test_entities_are_evicted_periodically(start: int, end: int, below: int | None) -> None:
     assert eviction_offset(start, end) == below
 
 
-def test_tries_are_counted_at_one_place() -> None:
+def test_attempts_are_counted_per_offset() -> None:
     attempts = RetryPolicy(3, Backoff(first_ms=10, max_ms=1_000))
     assert [attempts.failed("t", 0, 7) for _ in range(3)] == [10, 20, None]
     assert [attempts.failed("t", 0, 8), attempts.failed("t", 1, 8)] == [10, 10]
 
 
 def test_batches_grow_while_they_are_quick() -> None:
-    pace = BatchSizer(max_events=6)
+    sizer = BatchSizer(max_events=6)
     sizes = []
     for _ in range(4):
-        sizes.append(pace.events)
-        pace.took(pace.events, TARGET_S / 10)
+        sizes.append(sizer.events)
+        sizer.took(sizer.events, TARGET_S / 10)
     assert sizes == [1, 2, 4, 6]
-    pace.took(1, TARGET_S / 10)  # a small batch says nothing about large ones
-    assert pace.events == 6
-    pace.took(6, TARGET_S * 2)
-    assert pace.events == 3
-    pace.took(3, TARGET_S * 100)
-    assert pace.events == 1
+    sizer.took(1, TARGET_S / 10)  # a small batch says nothing about large ones
+    assert sizer.events == 6
+    sizer.took(6, TARGET_S * 2)
+    assert sizer.events == 3
+    sizer.took(3, TARGET_S * 100)
+    assert sizer.events == 1

@@ -1,4 +1,4 @@
-"""The driver's part, played by hand: a machine, its clock, and outcomes fed one by one."""
+"""A test harness that replaces the driver: it feeds outcomes to a machine one by one."""
 
 from collections.abc import Mapping, Sequence
 from typing import TypeVar
@@ -59,7 +59,7 @@ E = TypeVar("E")
 
 
 def row(number: int, pid: str = "e", nr: int | None = None, problem: str | None = None) -> "Row":
-    """Row at place `number`; its event is `pid`/`nr`, by default the place."""
+    """Return the row with sort key `number`; its event is `pid`/`nr`, by default `number`."""
     nr = number if nr is None else nr
     records = () if problem else (f"{pid}/{nr}",)
     return EncodedRow(pid, nr, (number,), records, 10, (("shop.a", 0),), problem)
@@ -68,14 +68,14 @@ def row(number: int, pid: str = "e", nr: int | None = None, problem: str | None 
 def page(
     *rows: "Row", end: int | None = None, drained: bool = False, batch_bytes: int = 1000
 ) -> PageRead[str]:
-    """A page of rows that ends at `end`, by default behind the last row."""
+    """Return a page that ends at `end`, by default after the last row."""
     end = rows[-1].place[0] if end is None else end  # type: ignore[assignment]
     topics = (TOPIC,) if rows else ()
     return PageRead(rows, at(0), at(end or 0), drained, topics, batch_bytes)
 
 
 def at(number: int) -> SequencePosition:
-    """Position behind place `number`."""
+    """Return the position after sort key `number`."""
     return SequencePosition(number)
 
 
@@ -98,14 +98,14 @@ def failed(verdict: Verdict) -> Failed:
 
 
 def published(effect: Publish[str], now_ms: float, steps: int | None = None) -> Published:
-    """What a publisher reports after the first `steps` steps, by default all, are committed."""
+    """Return the outcome of committing the first `steps` steps, by default all."""
     sent = effect.batch.steps[:steps]
     cursor = effect.cursor.moved(sent[-1].position, rows_taken(sent), int(now_ms))
     return Published(len(sent), cursor)
 
 
-class _Marker:
-    """Records that say what became of a row."""
+class _Encoder:
+    """Encodes late, parked and released rows as readable strings."""
 
     def mark_late(self, row: "Row") -> "Row":
         return row._replace(records=tuple(f"{x} late" for x in row.records))
@@ -148,16 +148,15 @@ class Harness:
         self.sent: list[str] = []
         self.machine: RelayMachine[str] = machine or RelayMachine(
             RelaySettings(**settings),  # type: ignore[arg-type]
-            _Marker(),
+            _Encoder(),
             1000,
             self.now,
         )
 
     def expect(self, kind: type[E]) -> E:
-        """The next effect, which has to be of this kind.
+        """Return the next effect, which must be of this kind.
 
-        Before a transaction the machine may begin to read ahead: that read is kept for whoever
-        expects it next.
+        Before a transaction the machine may start a prefetch, which is kept for the next call.
         """
         ahead, self._ahead = self._ahead, None
         if kind is ReadPage and isinstance(ahead, kind):
@@ -170,9 +169,9 @@ class Harness:
         assert isinstance(effect, kind), effect
         return effect
 
-    def beside(self) -> ReaderEffect | None:
-        """What is begun while a transaction is published."""
-        return self.machine.beside(self.now)
+    def prefetch(self) -> ReaderEffect | None:
+        """Return the reader effect that starts during a transaction."""
+        return self.machine.prefetch(self.now)
 
     def answer(self, effect: Effect[str], outcome: Outcome[str]) -> None:
         """Report an outcome."""
@@ -198,7 +197,7 @@ class Harness:
         self.answer(effect, outcome)
         return effect
 
-    def recall(
+    def load_cursor(
         self,
         cursor: Cursor | None,
         parked: Sequence[ParkedEntity] = (),
@@ -219,8 +218,8 @@ class Harness:
         parked: Sequence[ParkedEntity] = (),
         lost: Mapping[str, int] | None = None,
     ) -> "Harness":
-        """From the beginning to the claim committed."""
-        self.recall(cursor, parked, lost)
+        """Run the startup until the claim is committed."""
+        self.load_cursor(cursor, parked, lost)
         position = 0 if cursor is None else cursor.rows
         self.attach(position, recent=recent)
         self.do(CheckTopics, TopicsMatch())
@@ -230,7 +229,7 @@ class Harness:
         return self
 
     def read(self, answer: PageRead[str]) -> ReadPage:
-        """Read a page, whatever waits for the publisher."""
+        """Read a page, even if a batch is ready."""
         effect = self.expect(ReadPage)
         self.answer(effect, answer)
         return effect
@@ -240,8 +239,8 @@ class Harness:
         return self.expect(Stop)
 
 
-def go_to(desk: Harness, reached: type[Effect[str]]) -> None:
-    """Everything before the first effect of kind `reached`, from a cursor at 5."""
+def go_to(harness: Harness, reached: type[Effect[str]]) -> None:
+    """Run the startup, from a cursor at 5, until the first effect of kind `reached`."""
     answers: list[tuple[type[Effect[str]], Outcome[str]]] = [
         (OpenPublisher, Opened()),
         (ReadCursor, CursorRead(committed(5))),
@@ -251,15 +250,15 @@ def go_to(desk: Harness, reached: type[Effect[str]]) -> None:
     for kind, outcome in answers:
         if kind is reached:
             return
-        desk.do(kind, outcome)
+        harness.do(kind, outcome)
 
 
-def publish_one(desk: Harness, number: int) -> Publish[str]:
+def publish_one(harness: Harness, number: int) -> Publish[str]:
     """Read and commit one row, then find the journal drained."""
-    desk.read(page(row(number)))
-    ahead = desk.expect(ReadPage)
-    transaction = desk.publish()
-    desk.answer(ahead, page(end=number, drained=True))
+    harness.read(page(row(number)))
+    ahead = harness.expect(ReadPage)
+    transaction = harness.publish()
+    harness.answer(ahead, page(end=number, drained=True))
     return transaction
 
 

@@ -1,4 +1,4 @@
-"""A journal, a broker and a clumsy world around the relay's machine; every step is checked."""
+"""A random environment for the relay's machine: journal, broker and faults; checks every step."""
 
 from random import Random
 from typing import assert_never
@@ -38,25 +38,25 @@ from bridge.core.relay.effects import (
 from bridge.core.relay.machine import RelayMachine
 from bridge.core.relay.settings import RelaySettings
 from bridge.errors import UnavailableError
-from tests.core.relay.world_parts import Broker, Journal, Marker, number_of
+from tests.core.relay.world_parts import Broker, Encoder, Journal, number_of
 
 __all__ = ["World"]
 
-Lane = AttachJournal | CheckTopics | ReadPage | ReadParked | RenewWitness
+Read = AttachJournal | CheckTopics | ReadPage | ReadParked | RenewWitness
 
 
 class World:
-    """Drives machines through failures, lost answers and crashes.
+    """Drives machines through failures, lost responses and crashes.
 
     Args:
         rng: decides everything that happens.
-        trouble: probability of each mishap.
-        poison: probability that an event cannot be sent until something is mended.
+        fault_rate: the probability of each fault.
+        poison: the probability that an event cannot be sent until it is fixed.
     """
 
-    def __init__(self, rng: Random, trouble: float, poison: float = 0.0) -> None:
+    def __init__(self, rng: Random, fault_rate: float, poison: float = 0.0) -> None:
         self._rng = rng
-        self._trouble = trouble
+        self._trouble = fault_rate
         self._poison = poison
         self._asked = 0
         self._checked: Cursor | None = None
@@ -84,11 +84,11 @@ class World:
             idle_commit_ms=100,
             retry=Backoff(10, 80),
         )
-        self._lanes: list[Lane] = []
-        self.machine: RelayMachine[int] = RelayMachine(settings, Marker(), 1_000, self.now)
+        self._reads: list[Read] = []
+        self.machine: RelayMachine[int] = RelayMachine(settings, Encoder(), 1_000, self.now)
 
     def heal(self) -> None:
-        """From here on nothing goes wrong; what was wrong is mended, all releases are asked for."""
+        """Stop all faults, fix the unsendable events, and request all releases."""
         self._trouble = 0.0
         self.journal.poison.clear()
         for pid in self.broker.parked:
@@ -97,7 +97,7 @@ class World:
         self.crash(until_caught_up=True)
 
     def step(self) -> Stop | None:
-        """One thing happens; the end of the relay if that was it."""
+        """Perform one random step; return the `Stop` effect if the relay stops."""
         if self._hits():
             self.crash(until_caught_up=False)
         if self._trouble and self._rng.random() < 0.3:
@@ -107,8 +107,8 @@ class World:
         if self._trouble and self._batch_bytes > 100 and self._rng.random() < 0.02:
             self._batch_bytes -= 300
         self.now += self._rng.randrange(5)
-        if self._lanes and self._rng.random() < 0.5:
-            self._finish_lane()
+        if self._reads and self._rng.random() < 0.5:
+            self._finish_read()
         end = self._perform(self.machine.next_effect(self.now))
         self._check()
         return end
@@ -134,10 +134,10 @@ class World:
     def _perform(self, effect: Effect[int]) -> Stop | None:
         match effect:
             case AttachJournal() | CheckTopics() | ReadPage() | ReadParked() | RenewWitness():
-                self._lanes.append(effect)
+                self._reads.append(effect)
             case WaitUntil(at_ms):
                 assert at_ms > self.now, "a wait that is over is a busy loop"
-                self.now = self.now if self._lanes else at_ms
+                self.now = self.now if self._reads else at_ms
             case Stop():
                 return effect
             case Publish():
@@ -160,17 +160,17 @@ class World:
 
     def _publish(self, effect: Publish[int]) -> None:
         while self._rng.random() < 0.5:
-            if (beside := self.machine.beside(self.now)) is not None:
-                self._perform(beside)
-            if self._lanes and self._rng.random() < 0.7:
-                self._finish_lane()
+            if (prefetch := self.machine.prefetch(self.now)) is not None:
+                self._perform(prefetch)
+            if self._reads and self._rng.random() < 0.7:
+                self._finish_read()
         steps = len(effect.batch.steps)
         if self._hits():
             steps = self._rng.randint(1, steps)
         if not self._hits():
             outcome: Published | Failed = Published(steps, self.broker.commit(effect, steps))
         else:
-            if self._rng.random() < 0.5:  # committed, and the answer was lost
+            if self._rng.random() < 0.5:  # committed, and the response was lost
                 self.broker.commit(effect, steps)
             outcome = self._failure()
         if self._hits():
@@ -178,9 +178,9 @@ class World:
         else:
             self.machine.receive(effect, outcome, self.now)
 
-    def _finish_lane(self) -> None:
-        """The journal's thread ends an effect, possibly one of a producer that is gone."""
-        effect = self._lanes.pop(0)
+    def _finish_read(self) -> None:
+        """Complete a reader effect, possibly one from before a restart."""
+        effect = self._reads.pop(0)
         outcome: Outcome[int]
         match effect:
             case AttachJournal(_, cursor):
@@ -214,8 +214,8 @@ class World:
         end = min(visible, start + self._rng.randrange(7))
         rows = [self._encode(self.journal.rows[n - 1], n) for n in range(start + 1, end + 1)]
         topic = TopicIdentity("shop.a", "id", 6)
-        here, behind = SequencePosition(start), SequencePosition(end)
-        return PageRead(rows, here, behind, end == visible, [topic], self._batch_bytes)
+        here, following = SequencePosition(start), SequencePosition(end)
+        return PageRead(rows, here, following, end == visible, [topic], self._batch_bytes)
 
     def _read_parked(self, entity: ParkedEntity) -> ParkedRead[int]:
         found = self.journal.of_entity(entity)
@@ -225,13 +225,13 @@ class World:
         return ParkedRead(rows, len(taken) < len(found), None, [topic], self._batch_bytes)
 
     def _requests(self) -> tuple[ReleaseRequest, ...]:
-        """Open requests; now and then a commit is not visible yet."""
+        """Return the open requests; sometimes a commit is not visible yet."""
         if not self._hits():
             self._seen = tuple(self.broker.requests.values())
         return self._seen
 
     def _encode(self, key: RowKey, place: int) -> EncodedRow[int]:
-        """The record is the most bytes that its topic takes in a batch."""
+        """Encode a row; its record is the batch limit of its topic."""
         if key in self.journal.untagged:
             return EncodedRow(*key, (place,), (), 0, (), None)
         if key in self.journal.poison:

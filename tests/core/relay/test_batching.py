@@ -67,7 +67,7 @@ def test_batches_keep_the_order_within_limits_and_are_as_large_as_they_can_be(
 
 
 @given(steps=_steps(), limits=_LIMITS, data=st.data())
-def test_what_is_put_back_comes_again_in_its_place(
+def test_requeued_steps_keep_their_order(
     steps: list[BatchStep[str]], limits: BatchLimits, data: st.DataObject
 ) -> None:
     batcher: Batcher[str] = Batcher(limits)
@@ -101,7 +101,7 @@ def test_clearing_leaves_an_empty_queue(steps: list[BatchStep[str]], limits: Bat
     assert (len(batcher), batcher.full, batcher.take()) == (0, False, None)
 
 
-def test_a_step_stands_behind_its_row_its_page_or_at_its_own_position() -> None:
+def test_a_step_ends_after_its_row_after_its_page_or_at_its_own_position() -> None:
     row = EncodedRow("e", 1, (7,), ("r",), 1, (("a", 0),), None)
     window, end = SequencePosition(3), SequencePosition(9)
     assert BatchStep(row, window, None).position == SequencePosition(7)
@@ -110,9 +110,7 @@ def test_a_step_stands_behind_its_row_its_page_or_at_its_own_position() -> None:
 
 
 @given(limits=_LIMITS, failures=st.integers(0, 20))
-def test_what_fails_is_tried_in_halves_and_grows_back_to_the_full_size(
-    limits: BatchLimits, failures: int
-) -> None:
+def test_limits_halve_after_a_failure_and_grow_back(limits: BatchLimits, failures: int) -> None:
     batcher: Batcher[str] = Batcher(limits)
     for number in range(failures):
         _take_one(batcher)
@@ -126,7 +124,7 @@ def test_what_fails_is_tried_in_halves_and_grows_back_to_the_full_size(
     assert batcher.limits == limits
 
 
-def test_dropping_what_was_not_tried_changes_no_limit() -> None:
+def test_clearing_an_untaken_queue_changes_no_limit() -> None:
     limits = BatchLimits(8, 100, 2)
     batcher: Batcher[str] = Batcher(limits)
     _take_one(batcher)

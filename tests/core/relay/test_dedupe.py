@@ -1,4 +1,4 @@
-"""The inversion guard against a memory of every number seen."""
+"""The dedupe window, compared with an unbounded set of all sequence numbers."""
 
 from collections import OrderedDict
 
@@ -13,7 +13,7 @@ _SIGHTINGS = st.lists(st.tuples(_ENTITIES, _NUMBERS), max_size=150)
 
 
 @given(sightings=_SIGHTINGS, max_entities=st.integers(1, 8))
-def test_verdicts_agree_with_all_numbers_seen_since_the_entity_was_last_forgotten(
+def test_results_agree_with_all_numbers_seen_since_the_last_eviction(
     sightings: list[tuple[str, int]], max_entities: int
 ) -> None:
     heads, seen = DedupeWindow(max_entities), dict[str, set[int]]()
@@ -37,7 +37,7 @@ def test_verdicts_agree_with_all_numbers_seen_since_the_entity_was_last_forgotte
 
 
 @given(numbers=st.lists(st.integers(1, MAX_HOLES), min_size=1, max_size=100))
-def test_verdicts_are_exact_where_the_memory_reaches(numbers: list[int]) -> None:
+def test_results_are_exact_within_the_window(numbers: list[int]) -> None:
     heads, seen = DedupeWindow(1), {0}
     heads.observe("e", 0)
     for number in numbers:
@@ -61,7 +61,7 @@ def test_memory_is_bounded_by_twice_the_entities(entities: list[int], max_entiti
     assert min(len(set(entities)), max_entities) <= len(known) <= 2 * max_entities
 
 
-def test_what_lies_below_too_many_holes_is_unknown_not_a_duplicate() -> None:
+def test_a_number_below_too_many_holes_is_unknown_not_a_duplicate() -> None:
     heads = DedupeWindow(1)
     heads.observe("e", 1)
     heads.observe("e", MAX_HOLES + 3)
@@ -70,14 +70,14 @@ def test_what_lies_below_too_many_holes_is_unknown_not_a_duplicate() -> None:
     assert heads.observe("e", MAX_HOLES + 3) is DedupeResult.DUPLICATE
 
 
-def test_what_came_below_the_first_known_number_is_a_duplicate_when_it_comes_again() -> None:
+def test_a_repeated_number_below_the_first_known_one_is_a_duplicate() -> None:
     heads = DedupeWindow(1)
     verdicts = [heads.observe("e", number) for number in (5, 3, 3, 2, 3, 5)]
     unknown, duplicate = DedupeResult.UNKNOWN, DedupeResult.DUPLICATE
     assert verdicts == [DedupeResult.NEXT, unknown, duplicate, unknown, duplicate, duplicate]
 
 
-def test_an_inversion_is_one_only_once() -> None:
+def test_a_repeated_out_of_order_event_is_a_duplicate() -> None:
     heads = DedupeWindow(1)
     verdicts = [heads.observe("e", number) for number in (5, 7, 6, 6, 8)]
     expected = [

@@ -1,4 +1,4 @@
-"""Outcomes that the machine does not wait for raise and change nothing."""
+"""Unexpected outcomes raise and change nothing."""
 
 import pytest
 
@@ -34,79 +34,79 @@ _BAD: list[tuple[type[Effect[str]], Outcome[str]]] = [
 def test_an_outcome_of_another_effect_raises_and_changes_nothing(
     reached: type[Effect[str]], outcome: Outcome[str]
 ) -> None:
-    desk = Harness()
-    go_to(desk, reached)
-    effect: Effect[str] = desk.expect(reached)
-    phase, cursor = desk.machine.phase, desk.machine.cursor
+    harness = Harness()
+    go_to(harness, reached)
+    effect: Effect[str] = harness.expect(reached)
+    phase, cursor = harness.machine.phase, harness.machine.cursor
     with pytest.raises(IllegalOutcomeError):
-        desk.answer(effect, outcome)
-    assert (desk.machine.phase, desk.machine.cursor) == (phase, cursor)
-    desk.answer(effect, failed(Verdict.RETRY))  # it is still waited for
-    assert desk.machine.stats.failures == 1
+        harness.answer(effect, outcome)
+    assert (harness.machine.phase, harness.machine.cursor) == (phase, cursor)
+    harness.answer(effect, failed(Verdict.RETRY))  # the effect is still in progress
+    assert harness.machine.stats.failures == 1
 
 
-def test_an_outcome_reported_twice_or_unasked_raises() -> None:
-    desk = Harness()
-    opened = desk.do(OpenPublisher, Opened())
-    with pytest.raises(IllegalOutcomeError, match="nobody waits"):
-        desk.answer(opened, Opened())
-    desk.do(ReadCursor, CursorRead(None))
-    attach = desk.expect(AttachJournal)
-    with pytest.raises(IllegalOutcomeError, match="nobody waits"):
-        desk.answer(AttachJournal(attach.generation, None), failed(Verdict.RETRY))
-    assert desk.machine.phase is Phase.ATTACHING
-    assert desk.machine.stats.failures == 0
+def test_a_repeated_or_unrequested_outcome_raises() -> None:
+    harness = Harness()
+    opened = harness.do(OpenPublisher, Opened())
+    with pytest.raises(IllegalOutcomeError, match="not in progress"):
+        harness.answer(opened, Opened())
+    harness.do(ReadCursor, CursorRead(None))
+    attach = harness.expect(AttachJournal)
+    with pytest.raises(IllegalOutcomeError, match="not in progress"):
+        harness.answer(AttachJournal(attach.generation, None), failed(Verdict.RETRY))
+    assert harness.machine.phase is Phase.ATTACHING
+    assert harness.machine.stats.failures == 0
 
 
-def test_only_the_journal_lane_goes_on_while_a_transaction_is_published() -> None:
-    desk = Harness().start()
-    desk.read(page(row(1)))
-    lane, transaction = desk.expect(ReadPage), desk.expect(Publish)
+def test_only_the_reader_continues_during_a_transaction() -> None:
+    harness = Harness().start()
+    harness.read(page(row(1)))
+    reading, transaction = harness.expect(ReadPage), harness.expect(Publish)
     with pytest.raises(IllegalOutcomeError, match="no outcome was reported"):
-        desk.machine.next_effect(desk.now)
-    assert desk.machine.beside(desk.now) is None, "one effect at a time"
-    desk.answer(lane, page(row(2)))
-    behind = desk.beside()
-    assert isinstance(behind, ReadPage)
-    assert behind.position == at(2)
-    desk.answer(transaction, published(transaction, desk.now))
-    desk.answer(behind, page(row(3)))
-    assert [step.row for step in desk.publish().batch.steps] == [row(2), row(3)]
+        harness.machine.next_effect(harness.now)
+    assert harness.machine.prefetch(harness.now) is None, "one effect at a time"
+    harness.answer(reading, page(row(2)))
+    following = harness.prefetch()
+    assert isinstance(following, ReadPage)
+    assert following.position == at(2)
+    harness.answer(transaction, published(transaction, harness.now))
+    harness.answer(following, page(row(3)))
+    assert [step.row for step in harness.publish().batch.steps] == [row(2), row(3)]
 
 
-def test_a_failure_beside_a_transaction_counts_once_its_outcome_is_known() -> None:
-    desk = Harness().start()
-    desk.read(page(row(1), row(2), row(3)))
-    lane, transaction = desk.expect(ReadPage), desk.expect(Publish)
-    desk.answer(lane, failed(Verdict.RETRY))
-    assert desk.machine.stats.failures == 0
-    desk.answer(transaction, published(transaction, desk.now, steps=1))
-    assert desk.machine.stats.failures == 1
-    desk.rest()
-    attach = desk.expect(AttachJournal)
+def test_a_reader_failure_is_deferred_until_the_transaction_ends() -> None:
+    harness = Harness().start()
+    harness.read(page(row(1), row(2), row(3)))
+    reading, transaction = harness.expect(ReadPage), harness.expect(Publish)
+    harness.answer(reading, failed(Verdict.RETRY))
+    assert harness.machine.stats.failures == 0
+    harness.answer(transaction, published(transaction, harness.now, steps=1))
+    assert harness.machine.stats.failures == 1
+    harness.rest()
+    attach = harness.expect(AttachJournal)
     assert attach.cursor is not None
     assert attach.cursor.position == at(1), "the rest is read again, not queued as well"
 
 
-def test_a_failure_beside_a_transaction_that_fails_as_well_is_forgotten() -> None:
-    desk = Harness().start()
-    desk.read(page(row(1)))
-    lane, transaction = desk.expect(ReadPage), desk.expect(Publish)
-    desk.answer(lane, failed(Verdict.STOP))
-    desk.answer(transaction, failed(Verdict.NEW_PRODUCER))
-    desk.rest()
-    desk.expect(OpenPublisher)
+def test_a_reader_failure_is_dropped_if_the_transaction_fails_too() -> None:
+    harness = Harness().start()
+    harness.read(page(row(1)))
+    reading, transaction = harness.expect(ReadPage), harness.expect(Publish)
+    harness.answer(reading, failed(Verdict.STOP))
+    harness.answer(transaction, failed(Verdict.NEW_PRODUCER))
+    harness.rest()
+    harness.expect(OpenPublisher)
 
 
 @pytest.mark.parametrize("steps", [0, 3, -1])
 def test_more_or_fewer_steps_than_there_were_are_illegal(steps: int) -> None:
-    desk = Harness().start()
-    desk.read(page(row(1), row(2)))
-    desk.expect(ReadPage)
-    transaction = desk.expect(Publish)
-    good = published(transaction, desk.now)
+    harness = Harness().start()
+    harness.read(page(row(1), row(2)))
+    harness.expect(ReadPage)
+    transaction = harness.expect(Publish)
+    good = published(transaction, harness.now)
     with pytest.raises(IllegalOutcomeError, match="steps"):
-        desk.answer(transaction, type(good)(steps, good.cursor))
-    desk.answer(transaction, good)
-    assert desk.machine.cursor is not None
-    assert desk.machine.cursor.position == at(2)
+        harness.answer(transaction, type(good)(steps, good.cursor))
+    harness.answer(transaction, good)
+    assert harness.machine.cursor is not None
+    assert harness.machine.cursor.position == at(2)

@@ -1,4 +1,4 @@
-"""Random walks of the relay's machine through failures, lost answers and crashes."""
+"""Random walks of the relay's machine through failures, lost responses and crashes."""
 
 from random import Random
 
@@ -16,8 +16,8 @@ def _seeds(everyday: int, count: int) -> list[object]:
     return [n if n < everyday else pytest.param(n, marks=pytest.mark.slow) for n in range(count)]
 
 
-def _walk(rng: Random, trouble: float, steps: int, poison: float = 0.0) -> World:
-    world = World(rng, trouble, poison)
+def _walk(rng: Random, fault_rate: float, steps: int, poison: float = 0.0) -> World:
+    world = World(rng, fault_rate, poison)
     for _ in range(steps):
         assert world.step() is None
     world.heal()
@@ -30,18 +30,18 @@ def _walk(rng: Random, trouble: float, steps: int, poison: float = 0.0) -> World
 
 @given(
     seed=st.integers(0, 2**32),
-    trouble=st.sampled_from([0.01, 0.05, 0.1, 0.3]),
+    fault_rate=st.sampled_from([0.01, 0.05, 0.1, 0.3]),
     steps=st.integers(0, _STEPS),
 )
 def test_each_event_is_published_exactly_once_and_in_order(
-    seed: int, trouble: float, steps: int
+    seed: int, fault_rate: float, steps: int
 ) -> None:
-    world = _walk(Random(seed), trouble, steps)
+    world = _walk(Random(seed), fault_rate, steps)
     assert world.broker.published == world.journal.events(len(world.journal.rows))
 
 
 @pytest.mark.parametrize("seed", _seeds(1, 10))
-def test_a_long_walk_meets_everything_that_it_is_meant_to(seed: int) -> None:
+def test_a_long_walk_exercises_every_fault(seed: int) -> None:
     world = _walk(Random(seed), 0.03, 3_000)
     events = world.journal.events(len(world.journal.rows))
     assert world.broker.published == events
@@ -52,14 +52,14 @@ def test_a_long_walk_meets_everything_that_it_is_meant_to(seed: int) -> None:
 
 @given(
     seed=st.integers(0, 2**32),
-    trouble=st.sampled_from([0.01, 0.05, 0.1, 0.3]),
+    fault_rate=st.sampled_from([0.01, 0.05, 0.1, 0.3]),
     poison=st.sampled_from([0.02, 0.1, 0.3]),
     steps=st.integers(0, _STEPS),
 )
 def test_parked_events_wait_in_order_and_are_released_exactly_once(
-    seed: int, trouble: float, poison: float, steps: int
+    seed: int, fault_rate: float, poison: float, steps: int
 ) -> None:
-    world = _walk(Random(seed), trouble, steps, poison)
+    world = _walk(Random(seed), fault_rate, steps, poison)
     assert world.broker.parked == {}
     assert world.broker.requests == {}
 

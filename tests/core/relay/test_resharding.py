@@ -1,4 +1,4 @@
-"""What a change of the number of shards finds, and what it means; the rest is on real servers."""
+"""The plan and cursors of a resharding; integration tests cover the rest."""
 
 from dataclasses import replace
 
@@ -43,11 +43,11 @@ def _cursor(shard: int, shards: int, position: Position | None = None, **changes
 _CHANGE = Resharding(2, 4)
 
 
-def test_nothing_is_to_be_done_when_the_number_is_right() -> None:
+def test_nothing_is_to_do_when_the_shard_count_matches() -> None:
     assert plan_reshard("orders", [_cursor(0, 2), _cursor(1, 2)], 2).is_done
 
 
-def test_a_change_that_was_not_begun() -> None:
+def test_a_change_that_has_not_started() -> None:
     plan = plan_reshard("orders", [_cursor(0, 2), _cursor(1, 2)], 4)
     assert plan.change == _CHANGE
     assert sorted(plan.old) == [0, 1]
@@ -60,13 +60,13 @@ def test_a_shard_that_never_began_is_one_of_the_old_ones() -> None:
     assert (plan.change, sorted(plan.old)) == (_CHANGE, [0])
 
 
-def test_a_change_of_which_a_part_is_marked() -> None:
+def test_a_partly_marked_change() -> None:
     plan = plan_reshard("orders", [_cursor(0, 2, resharding=_CHANGE), _cursor(1, 2)], 4)
     assert sorted(plan.old) == [0, 1]
     assert (set(plan.marked), set(plan.finished)) == ({0}, set())
 
 
-def test_a_change_of_which_a_part_is_finished() -> None:
+def test_a_partly_finished_change() -> None:
     found = [_cursor(0, 2, resharding=_CHANGE), _cursor(1, 4), _cursor(2, 4), _cursor(3, 4)]
     plan = plan_reshard("orders", found, 4)
     assert sorted(plan.old) == [0]
@@ -74,7 +74,7 @@ def test_a_change_of_which_a_part_is_finished() -> None:
     assert plan.unfinished == [0]
 
 
-def test_shards_that_are_no_more_do_not_count() -> None:
+def test_removed_shards_do_not_count() -> None:
     found = [_cursor(0, 2), _cursor(1, 2), _cursor(2, 2), _cursor(3, 2)]
     plan = plan_reshard("orders", found, 4)
     assert plan.change == _CHANGE
@@ -86,12 +86,12 @@ def test_another_change_has_to_be_finished_first() -> None:
         plan_reshard("orders", [_cursor(0, 2, resharding=_CHANGE), _cursor(1, 2)], 8)
 
 
-def test_the_history_has_to_be_published_first() -> None:
-    with pytest.raises(OperatorError, match="history"):
+def test_the_backfill_must_be_published_first() -> None:
+    with pytest.raises(OperatorError, match="backfill"):
         plan_reshard("orders", [_cursor(0, 1, BackfillPosition(by_entity=False))], 2)
 
 
-def test_all_meet_at_the_end_of_the_window_that_is_furthest_ahead() -> None:
+def test_shards_align_on_the_end_of_the_latest_window() -> None:
     early, late = PgSnapshot(5, 10, frozenset({5})), PgSnapshot(12, 20, frozenset({12}))
     cursors = [
         _cursor(0, 2, WindowPosition(early, late, (3,))),
@@ -107,7 +107,7 @@ def test_of_two_snapshots_with_one_end_the_later_has_fewer_open() -> None:
     assert alignment_position(cursors) == WindowPosition(late)
 
 
-def test_a_final_cursor_stands_at_the_place_and_knows_all_topics() -> None:
+def test_a_final_cursor_is_at_the_aligned_position_and_has_all_topics() -> None:
     plan = plan_reshard("orders", [_cursor(0, 2, resharding=_CHANGE), _cursor(1, 2)], 4)
     identity = JournalIdentity("system", 1, "own")
     final = final_cursor(plan, 3, SequencePosition(11), identity, "tool")
@@ -118,7 +118,7 @@ def test_a_final_cursor_stands_at_the_place_and_knows_all_topics() -> None:
     assert final_cursor(plan, 1, SequencePosition(11), identity, "tool").rows == 101
 
 
-def test_shards_without_an_order_meet_behind_all_of_them_and_count_anew() -> None:
+def test_unordered_shards_align_on_the_earliest_position_and_reset_their_statistics() -> None:
     first = WatermarkPosition((5, "", 0), "=p", "8209", DiscoveryStats(given_up=1))
     second = WatermarkPosition((7, "", 0), feed="8203")
     place = alignment_position([_cursor(0, 2, first), _cursor(1, 2, second)])

@@ -1,4 +1,4 @@
-"""Journal, broker and operator of `relay_world`: what is true, whatever the relay says."""
+"""The journal and broker of `relay_world`, which hold the ground truth."""
 
 from collections import Counter
 from dataclasses import dataclass, field
@@ -11,7 +11,7 @@ from bridge.core.model.rows import RowKey
 from bridge.core.relay.batching import EncodedRow, rows_taken
 from bridge.core.relay.effects import Publish
 
-__all__ = ["Broker", "Journal", "Marker", "number_of"]
+__all__ = ["Broker", "Encoder", "Journal", "number_of"]
 
 _ENTITIES = 4
 _SMALLEST_BATCH = 1_000_000
@@ -58,7 +58,7 @@ class Journal:
         return list(dict.fromkeys(self.rows[:end]))
 
     def of_entity(self, entity: ParkedEntity) -> list[RowKey]:
-        """What a read of the entity's waiting events finds, in the order of their numbers."""
+        """Return the journal's rows for the entity's waiting events, by sequence number."""
         found = {key for key in self.rows if key.persistence_id == entity.persistence_id}
         return sorted(key for key in found if entity.first <= key.sequence_nr <= entity.last)
 
@@ -91,7 +91,7 @@ class Broker:
         self.requests[pid] = ReleaseRequest(pid, f"request-{number}", discard, "me", "", 0)
 
     def check(self, journal: Journal) -> None:
-        """Everything behind the cursor is in exactly one place, and in order."""
+        """Check that every event before the cursor is stored exactly once, and in order."""
         end = 0 if self.cursor is None else number_of(self.cursor.position)
         events = journal.events(end)
         waiting = [
@@ -114,7 +114,7 @@ class Broker:
         assert all(entity.first > heads.get(pid, 0) for pid, entity in self.parked.items())
         harmless = [key for key in events if key.persistence_id not in journal.ever_poison]
         passed = [key for key in self.published if key.persistence_id not in journal.ever_poison]
-        assert passed == harmless, "somebody else's order has changed"
+        assert passed == harmless, "another entity's order has changed"
 
     def _take(self, row: EncodedRow[int], change: ParkingChange | None) -> None:
         key = RowKey(row.persistence_id, row.sequence_nr)
@@ -137,8 +137,8 @@ class Broker:
             self.parked[change.persistence_id] = change.after
 
 
-class Marker:
-    """Rows keep their records: what they become is told by the change."""
+class Encoder:
+    """Leaves records unchanged; the `ParkingChange` describes what happened."""
 
     def mark_late(self, row: EncodedRow[int]) -> EncodedRow[int]:
         raise AssertionError(f"{row}: nothing is out of order in this world")
@@ -150,14 +150,14 @@ class Marker:
         return row._replace(records=records, problem=None)
 
     def release(self, row: EncodedRow[int] | None, change: ParkingChange) -> EncodedRow[int]:
-        nobody: EncodedRow[int] = EncodedRow(change.persistence_id, 0, (0,), (), 1, (), None)
-        return nobody if row is None else row
+        state_only: EncodedRow[int] = EncodedRow(change.persistence_id, 0, (0,), (), 1, (), None)
+        return state_only if row is None else row
 
     def topics(self) -> list[TopicIdentity]:
         return []
 
 
 def number_of(position: Position) -> int:
-    """The number that a position stands behind."""
+    """Return the row number of a position."""
     assert isinstance(position, SequencePosition)
     return position.after

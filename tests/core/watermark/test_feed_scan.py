@@ -1,4 +1,4 @@
-"""The ordering `change_stream` against a model: the order of commits, and a place that is lost."""
+"""The ordering `change_stream` against a model: commit order, and a lost resume token."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -35,7 +35,7 @@ def test_no_sweep_overtakes_the_feed(steps: list[tuple[str, int, int] | str]) ->
     assert world.position.tally.found[FoundBy.FEED] == len(world.feed)
 
 
-def test_the_place_of_an_idle_reader_is_committed_now_and_then() -> None:
+def test_an_idle_reader_commits_its_resume_token_periodically() -> None:
     world, committed = _following(), set()
     for _ in range(25):
         world.feed.append(None)
@@ -44,7 +44,7 @@ def test_the_place_of_an_idle_reader_is_committed_now_and_then() -> None:
     assert len(committed) == 3
 
 
-def test_what_a_lost_feed_did_not_tell_is_found_and_then_it_is_followed_again() -> None:
+def test_events_of_a_lost_feed_are_found_and_the_feed_is_followed_again() -> None:
     world = _following()
     world.write("p", skew_ms=-60_000)
     world.write("fast clock", skew_ms=SETTINGS.delay_ms * 3)
@@ -56,7 +56,7 @@ def test_what_a_lost_feed_did_not_tell_is_found_and_then_it_is_followed_again() 
     assert (len(world.published), tally.found[FoundBy.FEED], tally.feeds_lost) == (3, 1, 1)
 
 
-def test_a_store_that_has_its_feed_no_more_is_read_by_its_index() -> None:
+def test_a_store_without_its_feed_falls_back_to_the_index() -> None:
     world = _following()
     world.has_feed = False
     world.restart()

@@ -1,4 +1,4 @@
-"""What the `watermark` ordering bounds: holes, waiting entities, and the time of its sweeps."""
+"""Limits of the `watermark` ordering: holes, waiting entities, and time spent sweeping."""
 
 from dataclasses import replace
 
@@ -33,14 +33,14 @@ def test_an_application_may_delete_ahead_of_the_relay_any_number_of_times() -> N
     assert world.heads["p"] == PublishedHead(2 * MAX_HOLES + 2), "nothing is looked for again"
 
 
-def test_entities_beyond_those_that_are_waited_for_get_their_turn() -> None:
-    doubts, over_ms = PendingHoles(SETTINGS.hole_timeout_ms), SETTINGS.hole_timeout_ms
+def test_entities_beyond_the_pending_hole_limit_get_their_turn() -> None:
+    pending_holes, over_ms = PendingHoles(SETTINGS.hole_timeout_ms), SETTINGS.hole_timeout_ms
     for number in range(MAX_PENDING_HOLES + 1):
-        doubts.missing(str(number), (1, 1), 1, 2, 0)
-    assert not doubts.outlasts(str(MAX_PENDING_HOLES), (1, 1), over_ms)
-    doubts.settled("0")
-    doubts.missing(str(MAX_PENDING_HOLES), (1, 1), 1, 2, over_ms)
-    assert doubts.outlasts(str(MAX_PENDING_HOLES), (1, 1), 2 * over_ms)
+        pending_holes.missing(str(number), (1, 1), 1, 2, 0)
+    assert not pending_holes.has_timed_out(str(MAX_PENDING_HOLES), (1, 1), over_ms)
+    pending_holes.settled("0")
+    pending_holes.missing(str(MAX_PENDING_HOLES), (1, 1), 1, 2, over_ms)
+    assert pending_holes.has_timed_out(str(MAX_PENDING_HOLES), (1, 1), 2 * over_ms)
 
 
 @pytest.mark.parametrize("share", [0.05, 0.2, 0.5])
@@ -77,7 +77,7 @@ def test_it_is_not_caught_up_while_events_wait_for_deleted_ones(waited_for, monk
     assert sorted(key for key, _ in world.published) == [(p, n) for p in "abcde" for n in (4, 5)]
 
 
-def test_an_entity_that_no_time_out_releases_is_named_when_all_else_is_caught_up() -> None:
+def test_a_blocked_entity_is_reported_when_all_others_are_caught_up() -> None:
     world = UnorderedWorld()
     for _ in range(MAX_HOLES + 1):
         world.claim("p", 1)

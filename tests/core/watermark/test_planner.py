@@ -16,7 +16,7 @@ _LONG_MS = 3 * (SETTINGS.hole_timeout_ms + SETTINGS.reconcile_period_ms)
 
 
 class UnorderedStore(RuleBasedStateMachine):
-    """Writers, a store that shows what it likes, and a relay that is torn down at any time."""
+    """Writers, a store with arbitrary visibility, and a relay that can crash at any time."""
 
     @initialize(has_index=st.booleans(), has_feed=st.booleans(), caught_up=st.booleans())
     def begin(self, has_index: bool, has_feed: bool, caught_up: bool) -> None:
@@ -88,19 +88,19 @@ class UnorderedStore(RuleBasedStateMachine):
             last = self._last.get(pid, 0)
             assert late == (number < last), "late events are marked, and no others"
             if number > last + 1:
-                since_ms = min(  # any event behind the hole has revealed it
+                since_ms = min(  # any event after the hole has revealed it
                     event.seen_at_ms
                     for (known, later), event in self.world.events.items()
                     if known == pid and later >= number and event.seen_at_ms is not None
                 )
                 waited_ms = self.world.now_ms - since_ms
-                assert waited_ms >= SETTINGS.hole_timeout_ms, "given up too early"
+                assert waited_ms >= SETTINGS.hole_timeout_ms, "expired too early"
             self._seen.add((pid, number))
             self._last[pid] = max(last, number)
         self._checked = len(self.world.published)
 
     def teardown(self) -> None:
-        """Whatever can be read is published in the end, without a further write."""
+        """Check that every readable event is eventually published, without a further write."""
         if not hasattr(self, "world"):
             return
         there = {key for key, event in self.world.events.items() if event.seen_at_ms is not None}
@@ -141,7 +141,7 @@ def test_the_last_event_of_an_entity_comes_late_and_nothing_follows_it() -> None
     assert world.position.tally.found[FoundBy.SWEEP] == 1
 
 
-def test_a_number_that_was_given_up_and_comes_after_all_is_marked_late() -> None:
+def test_an_event_whose_sequence_number_expired_is_marked_late() -> None:
     world = UnorderedWorld()
     (first,) = world.claim("p", 1)
     world.write("p")
@@ -150,7 +150,7 @@ def test_a_number_that_was_given_up_and_comes_after_all_is_marked_late() -> None
     world.settle(2 * SETTINGS.hole_timeout_ms)
     assert world.published == [(("p", 2), False)]
     assert world.position.tally.given_up == 1
-    assert world.thorough > 0, "nothing is given up by a look that may have missed it"
+    assert world.thorough > 0, "only a thorough read lets a hole expire"
     first.seen_at_ms = world.now_ms
     world.settle(2 * SETTINGS.reconcile_period_ms)
     assert world.published == [(("p", 2), False), (("p", 1), True)]
@@ -165,7 +165,7 @@ def test_an_entity_with_several_missing_numbers_waits_for_them_together() -> Non
     assert [key for key, _ in world.published] == [("p", 2 * n) for n in range(1, 5)]
 
 
-def test_an_entity_that_goes_on_writing_does_not_wait_longer_for_that() -> None:
+def test_further_writes_do_not_prolong_the_wait_for_a_hole() -> None:
     world = UnorderedWorld()
     world.claim("p", 1)
     while world.now_ms < 1_000_000 + 3 * SETTINGS.hole_timeout_ms:
@@ -194,19 +194,19 @@ def test_an_event_with_a_time_far_ahead_drags_nothing_along() -> None:
     assert world.position.tally.ahead_ms > 3_500_000
 
 
-def test_numbers_that_turn_out_to_be_missing_later_do_not_hold_an_entity_for_good() -> None:
-    doubts = PendingHoles(SETTINGS.hole_timeout_ms)
-    doubts.missing("p", (2, 3), 3, 3, 0)  # the index tells of the third event
-    doubts.missing("p", (2, 5), 5, 6, SETTINGS.hole_timeout_ms)  # the sixth one is there
-    assert doubts.outlasts("p", (2, 5), 2 * SETTINGS.hole_timeout_ms)
+def test_a_hole_discovered_later_does_not_block_an_entity_forever() -> None:
+    pending_holes = PendingHoles(SETTINGS.hole_timeout_ms)
+    pending_holes.missing("p", (2, 3), 3, 3, 0)  # the index lists the third event
+    pending_holes.missing("p", (2, 5), 5, 6, SETTINGS.hole_timeout_ms)  # the sixth one is there
+    assert pending_holes.has_timed_out("p", (2, 5), 2 * SETTINGS.hole_timeout_ms)
 
 
-def test_coming_upon_a_hole_again_neither_prolongs_the_wait_nor_puts_off_the_look() -> None:
-    doubts, over_ms = PendingHoles(SETTINGS.hole_timeout_ms), SETTINGS.hole_timeout_ms
-    doubts.missing("p", (2, 2), 2, 3, 0)
-    doubts.missing("p", (2, 2), 8, 9, over_ms)  # the entity has gone on writing
-    assert [pid for pid, _ in doubts.due(over_ms, 1)] == ["p"]
-    assert doubts.outlasts("p", (2, 2), over_ms)
+def test_finding_a_hole_again_neither_prolongs_the_wait_nor_delays_the_recheck() -> None:
+    pending_holes, over_ms = PendingHoles(SETTINGS.hole_timeout_ms), SETTINGS.hole_timeout_ms
+    pending_holes.missing("p", (2, 2), 2, 3, 0)
+    pending_holes.missing("p", (2, 2), 8, 9, over_ms)  # the entity has kept writing
+    assert [pid for pid, _ in pending_holes.due(over_ms, 1)] == ["p"]
+    assert pending_holes.has_timed_out("p", (2, 2), over_ms)
 
 
 def test_a_slow_read_does_not_count_as_waiting() -> None:
@@ -228,7 +228,7 @@ def test_an_event_is_found_in_a_hole_of_any_size() -> None:
     assert world.published == [(("p", 1_501), False), (("p", 701), True)]
 
 
-def test_busy_entities_do_not_keep_the_sweep_from_those_behind_them() -> None:
+def test_busy_entities_do_not_keep_the_sweep_from_later_ones() -> None:
     world = UnorderedWorld(has_index=False)
     world.write("z")
     for _ in range(10):

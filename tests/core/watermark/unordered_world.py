@@ -47,11 +47,11 @@ Key = tuple[str, int]
 
 @dataclass(slots=True)
 class Event:
-    """An event that a writer has taken a number for.
+    """An event whose sequence number a writer has allocated.
 
     Attributes:
-        seen_at_ms: since when it can be read; None: not yet, perhaps never.
-        indexed: the index shows it.
+        seen_at_ms: since when it is readable; None if not yet, or never.
+        indexed: it is in the time index.
     """
 
     key: Key
@@ -62,15 +62,15 @@ class Event:
 
 @dataclass
 class UnorderedWorld:
-    """Events, what is published of them, and the relay that does it.
+    """The store's events, the published ones, and the relay.
 
     Attributes:
-        published: in order, with whether they were marked late.
-        feed: events in the order in which they were shown; None for a write to something else.
-        feed_kept_from: the oldest place of the feed that can be read on from.
-        read_ms: how long the next read of events takes.
-        list_ms, listing_ms: how long a listing of entities takes; all of them so far.
-        deleted_to: by entity, up to which number the application has noted a deletion.
+        published: the published events in order, each with its late flag.
+        feed: events in the order in which they became visible; None for an unrelated write.
+        feed_kept_from: the oldest resume token that is still valid.
+        read_ms: the duration of the next read of events.
+        list_ms, listing_ms: the duration of one listing of entities, and of all so far.
+        deleted_to: by entity, the sequence number up to which a deletion is recorded.
     """
 
     has_index: bool = True
@@ -94,16 +94,16 @@ class UnorderedWorld:
         self.restart()
 
     def claim(self, pid: str, count: int, skew_ms: int = 0) -> list[Event]:
-        """A writer takes the next numbers of an entity; nothing can be seen of them yet."""
+        """Allocate an entity's next sequence numbers; the events are not visible yet."""
         first = 1 + max((nr for known, nr in self.events if known == pid), default=0)
-        made = {
+        created = {
             (pid, first + n): Event((pid, first + n), self.now_ms + skew_ms) for n in range(count)
         }
-        self.events |= made
-        return list(made.values())
+        self.events |= created
+        return list(created.values())
 
     def write(self, pid: str, count: int = 1, skew_ms: int = 0) -> None:
-        """An append as it should be: seen, and in the index."""
+        """Append an event that is visible and indexed at once."""
         for event in self.claim(pid, count, skew_ms):
             self.show(event)
 
@@ -113,17 +113,17 @@ class UnorderedWorld:
         self.feed.append(event.key)
 
     def trim_feed(self) -> None:
-        """No place that anybody knows can be read on from."""
+        """Invalidate all resume tokens."""
         self.feed.append(None)
         self.feed_kept_from = len(self.feed)
 
     def restart(self) -> None:
-        """A new process: it knows what is committed."""
+        """Start a new process, which knows only the committed state."""
         self._pending_holes = PendingHoles(self.settings.hole_timeout_ms)
         self.fail()
 
     def fail(self) -> None:
-        """What was read is lost; the process lives on."""
+        """Drop the uncommitted rows, but keep the process."""
         self._watermark = WatermarkPlanner(
             self.settings,
             _LIMITS,
@@ -140,13 +140,13 @@ class UnorderedWorld:
         answer: Any = None
         while True:
             try:
-                question = finding.send(answer)
+                request = finding.send(answer)
             except StopIteration as end:
                 page: Page = end.value
                 assert isinstance(page.end, WatermarkPosition)
                 self._read_to = page.end
                 return page
-            answer = self._answer(question)
+            answer = self._answer(request)
 
     def commit(self, page: Page, count: int | None = None) -> None:
         """Commit the first rows of a page, or all, each with its entity's head."""
@@ -170,12 +170,12 @@ class UnorderedWorld:
             if not page.rows:
                 self.now_ms += pause_ms if page.rests else 1
 
-    def _answer(self, question: StoreRequest) -> object:
-        match question:
+    def _answer(self, request: StoreRequest) -> object:
+        match request:
             case GetTime() | GetStoreTime():
                 return self.now_ms
             case GetFeedEnd() | ReadFeed():
-                return self._ask_feed(question)
+                return self._ask_feed(request)
             case ReadHeads(persistence_ids):
                 return {pid: self.heads[pid] for pid in persistence_ids if pid in self.heads}
             case ListEntities(after):
@@ -193,14 +193,16 @@ class UnorderedWorld:
                 found = [k for k in keys if k[0] <= until_ms and (after is None or k > after)]
                 return IndexRead(found[:limit], found[limit - 1] if len(found) > limit else None)
 
-    def _ask_feed(self, question: GetFeedEnd | ReadFeed) -> object:
-        if isinstance(question, GetFeedEnd):
+    def _ask_feed(self, request: GetFeedEnd | ReadFeed) -> object:
+        if isinstance(request, GetFeedEnd):
             return f"{len(self.feed):06}"
-        if int(question.after) < self.feed_kept_from:
+        if int(request.after) < self.feed_kept_from:
             return FeedLost("trimmed")
-        told = self.feed[int(question.after) :][: _LIMITS.max_rows + 2]  # more than a page
-        end = int(question.after) + len(told)
-        return FeedRead([self._row(key) for key in told if key], f"{end:06}", end == len(self.feed))
+        delivered = self.feed[int(request.after) :][: _LIMITS.max_rows + 2]  # more than a page
+        end = int(request.after) + len(delivered)
+        return FeedRead(
+            [self._row(key) for key in delivered if key], f"{end:06}", end == len(self.feed)
+        )
 
     def _row(self, key: Key) -> JournalRow:
         return JournalRow(*key, b"{}", (), self.events[key].time_ms, None, None, (), ())

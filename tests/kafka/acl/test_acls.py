@@ -1,4 +1,4 @@
-"""What `bridge acls` prints. That it is enough is tested on a real broker, in `integration`."""
+"""The output of `bridge acls`. Integration tests show on a real broker that it suffices."""
 
 import json
 

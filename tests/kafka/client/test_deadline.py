@@ -18,7 +18,7 @@ def test_a_stop_request_ends_a_long_wait(monkeypatch):
     try:
         StopRequest()(15, None)
         assert running.expired
-        with pytest.raises(KafkaException, match="did not come in time"):
+        with pytest.raises(KafkaException, match="no response in time"):
             await_result(Future(), 3_600)
     finally:
         restore_waits()

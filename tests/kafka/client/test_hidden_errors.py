@@ -1,4 +1,4 @@
-"""A fatal error that the client hides behind one of its own."""
+"""A fatal error that the client masks with an unrelated exception."""
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
@@ -9,7 +9,7 @@ from bridge.kafka.produce.publisher import KafkaPublisher
 
 
 class _HidingClient:
-    """Fenced, with lines to log: what `flush` raises is not the reason."""
+    """A fenced client with lines to log: `flush` raises the wrong exception."""
 
     def __init__(self, reason: int | None) -> None:
         self._reason = reason
@@ -52,7 +52,7 @@ def test_a_fence_noticed_while_the_queue_is_full_is_a_fence() -> None:
 @pytest.mark.parametrize(
     ("reason", "verdict"), [(KafkaError._FENCED, Verdict.FENCED), (None, Verdict.NEW_PRODUCER)]
 )
-def test_the_reason_is_asked_for_again(reason: int | None, verdict: Verdict) -> None:
+def test_the_masked_error_is_recovered(reason: int | None, verdict: Verdict) -> None:
     publisher = KafkaPublisher(KafkaSettings("localhost:1", {}), "id", "cursors", 0, b"id")
     publisher._producer = _HidingClient(reason)  # type: ignore[assignment]
     failure = publisher.commit(b"cursor")

@@ -17,7 +17,7 @@ from tests.services.ports import reserve_port
 from tests.waiting import wait_until
 
 
-def test_an_outage_leaves_no_client_behind(monkeypatch):
+def test_an_outage_leaks_no_client(monkeypatch):
     monkeypatch.setattr(diagnosis, "_LIMIT_S", 0.5)
     monkeypatch.setattr(topics, "CALL_TIMEOUT_S", 3.0)
     port = reserve_port()
@@ -43,7 +43,7 @@ def test_an_outage_leaves_no_client_behind(monkeypatch):
         (socket.EAI_AGAIN, False, False),
     ],
 )
-def test_a_wrong_host_name_is_told_from_a_dns_outage(monkeypatch, errno, reached, unknown):
+def test_a_wrong_host_name_is_distinguished_from_a_dns_outage(monkeypatch, errno, reached, unknown):
     def fail(*_, **__):
         raise socket.gaierror(errno, "no address")
 

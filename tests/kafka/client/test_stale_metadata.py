@@ -1,4 +1,4 @@
-"""Brokers that have not caught up with the controller are asked again."""
+"""Requests are retried on brokers whose metadata lags the controller's."""
 
 import gc
 import time
@@ -12,11 +12,11 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
+from bridge import retry
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.admin.topics import TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
-from bridge.kafka.client import offsets
-from bridge.kafka.client import stale_metadata as hearsay
+from bridge.kafka.client import offsets, stale_metadata
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
@@ -69,17 +69,17 @@ def test_a_refusal_is_final() -> None:
 @pytest.mark.parametrize(
     "error", ["_TIMED_OUT_QUEUE", "_DESTROY_BROKER", "UNKNOWN", "BROKER_NOT_AVAILABLE"]
 )
-def test_a_question_that_the_controller_has_not_answered_deletes_no_topic(error: str) -> None:
+def test_a_silent_controller_does_not_make_a_topic_look_deleted(error: str) -> None:
     request: Future[None] = Future()
     request.set_exception(KafkaException(KafkaError(getattr(KafkaError, error))))
     admin = SimpleNamespace(create_topics=lambda *_, **__: {"orders": request})
-    with pytest.raises(UnavailableError, match="asking the controller"):
+    with pytest.raises(UnavailableError, match="querying the controller"):
         existing_on_controller(cast("AdminClient", admin), ["orders"])
 
 
 @pytest.mark.parametrize("denied", ["topic", "partition"])
 @pytest.mark.parametrize("asker", _ASKERS)
-def test_what_a_broker_has_denied_is_found_once_it_knows_it(
+def test_a_topic_is_found_once_the_broker_knows_it(
     asker: str,
     denied: str,
     settings: KafkaSettings,
@@ -87,7 +87,7 @@ def test_what_a_broker_has_denied_is_found_once_it_knows_it(
     app: str,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """To a client, a broker that lags is one at which it is made only after the first question."""
+    """Creating the topic after the first request looks to the client like a lagging broker."""
 
     def catch_up(_pause_s: float) -> None:
         monkeypatch.undo()
@@ -98,11 +98,11 @@ def test_what_a_broker_has_denied_is_found_once_it_knows_it(
 
     if denied == "partition":
         topics.create([app], 1, TAG_TOPIC_CONFIG)
-    monkeypatch.setattr(hearsay, "time", SimpleNamespace(monotonic=time.monotonic, sleep=catch_up))
+    monkeypatch.setattr(retry, "time", SimpleNamespace(monotonic=time.monotonic, sleep=catch_up))
     assert _ASKERS[asker](settings, app) == (0, 0)
 
 
-def test_who_cannot_wait_gets_the_partitions_that_exist(
+def test_without_waiting_only_existing_partitions_are_returned(
     settings: KafkaSettings, topics: KafkaTopics, app: str
 ) -> None:
     topics.create([app], 1, TAG_TOPIC_CONFIG)
@@ -115,15 +115,15 @@ def test_a_partition_that_never_appears_is_named(
     settings: KafkaSettings, topics: KafkaTopics, app: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     topics.create([app], 1, TAG_TOPIC_CONFIG)
-    monkeypatch.setattr(hearsay, "_LIMIT_S", 0)
+    monkeypatch.setattr(stale_metadata, "_LIMIT_S", 0)
     with pytest.raises(KafkaException, match=rf"{app}\[1\]"):
         KafkaOffsets(settings).of([(app, 0), (app, 1)], OffsetKind.END)
 
 
-def test_clients_that_have_failed_are_let_go_at_once(
+def test_failed_clients_are_freed_at_once(
     settings: KafkaSettings, app: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each has threads and sockets, and a relay seldom collects garbage."""
+    """Each has threads and sockets, and a relay rarely collects garbage."""
     clients: list[weakref.ref[AdminClient]] = []
 
     def noted(properties: dict[str, Any]) -> AdminClient:
@@ -132,7 +132,7 @@ def test_clients_that_have_failed_are_let_go_at_once(
         return client
 
     monkeypatch.setattr(offsets, "AdminClient", noted)
-    monkeypatch.setattr(hearsay, "_LIMIT_S", 0)
+    monkeypatch.setattr(stale_metadata, "_LIMIT_S", 0)
     gc.disable()
     try:
         with pytest.raises(KafkaException):

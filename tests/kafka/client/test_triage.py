@@ -1,4 +1,4 @@
-"""What each Kafka error asks of the relay."""
+"""The verdict for each Kafka error."""
 
 import pytest
 from confluent_kafka import KafkaError
@@ -58,7 +58,7 @@ _NEW_PRODUCER = [
     + [(name, Verdict.STOP) for name in _STOP]
     + [(name, Verdict.NEW_PRODUCER) for name in _NEW_PRODUCER],
 )
-def test_each_error_asks_for_one_thing(name: str, verdict: Verdict) -> None:
+def test_each_error_has_one_verdict(name: str, verdict: Verdict) -> None:
     assert triage(name) is verdict
 
 
@@ -68,7 +68,7 @@ def test_the_names_are_those_of_the_client() -> None:
     assert set(_FENCED + _STOP + _NEW_PRODUCER[:-1]) <= known
 
 
-def test_no_error_is_ever_answered_by_going_on_with_the_same_producer() -> None:
+def test_no_error_allows_reusing_the_producer() -> None:
     codes = [code for code in vars(KafkaError).values() if isinstance(code, int)]
     verdicts = {triage(KafkaError(code).name()) for code in codes}
     assert verdicts == {Verdict.FENCED, Verdict.STOP, Verdict.NEW_PRODUCER}

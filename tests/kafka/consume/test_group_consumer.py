@@ -14,7 +14,7 @@ from bridge.kafka.consume.group_consumer import GroupConsumer, client_options
 from tests.services.certificates import Identity
 
 
-def test_properties_about_who_we_are_are_translated() -> None:
+def test_identity_properties_are_translated() -> None:
     options = client_options(
         {
             "security.protocol": "sasl_ssl",
@@ -43,7 +43,7 @@ def test_properties_about_who_we_are_are_translated() -> None:
         {"security.protocol": "ssl", "ssl.ca.location": "/nowhere/ca.pem"},
     ],
 )
-def test_what_cannot_be_followed_is_refused(properties: dict[str, str]) -> None:
+def test_unsupported_properties_are_rejected(properties: dict[str, str]) -> None:
     with pytest.raises(ConfigError):
         GroupConsumer(KafkaSettings("localhost:9092", properties), "group")
 

@@ -1,4 +1,4 @@
-"""What a relay makes of its group when that has moved on, or does not answer."""
+"""A relay's handling of outdated assignments and of an unresponsive group coordinator."""
 
 import sys
 import weakref
@@ -23,7 +23,7 @@ _CURSORS = "shop--orders--cursors"
 
 
 class _LateClient:
-    """A client whose group has gone on without it: it refuses every answer to a rebalance."""
+    """A client with an outdated assignment: it rejects every response to a rebalance."""
 
     def __init__(self, _properties: object) -> None:
         self.callbacks: dict[str, Callable[[Any, list[TopicPartition]], None]] = {}
@@ -45,7 +45,7 @@ class _LateClient:
     incremental_unassign = pause = incremental_assign
 
 
-def test_a_group_that_has_moved_on_is_no_reason_to_fail(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_outdated_assignment_is_not_a_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     clients: list[_LateClient] = []
 
     def make(_kind: object, properties: object) -> _LateClient:
@@ -67,7 +67,7 @@ def test_a_group_that_has_moved_on_is_no_reason_to_fail(monkeypatch: pytest.Monk
 
 
 def test_a_coordinator_that_has_moved_is_looked_for_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A client goes on asking the broker that it knows, as long as that one is up."""
+    """A client keeps querying the broker that it knows, as long as that broker is up."""
     moved: Future[object] = Future()
     moved.set_exception(KafkaException(KafkaError(KafkaError.NOT_COORDINATOR)))
     found: Future[object] = Future()
@@ -83,10 +83,10 @@ def test_a_coordinator_that_has_moved_is_looked_for_again(monkeypatch: pytest.Mo
     assert [group.members(), group.members()] == [None, []]
 
 
-def test_a_client_whose_question_found_no_coordinator_does_not_live_to_find_it(
+def test_a_client_that_found_no_coordinator_is_dropped(
     kafka: KafkaBroker, app: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It would abort the process; and a relay keeps its last error, with all that that holds."""
+    """It would abort the process, and a relay keeps its last error with all its references."""
     clients: list[weakref.ref[AdminClient]] = []
 
     def noted(_kind: object, properties: dict[str, Any]) -> AdminClient:
@@ -101,7 +101,7 @@ def test_a_client_whose_question_found_no_coordinator_does_not_live_to_find_it(
         monkeypatch.setattr(membership, "CALL_TIMEOUT_S", 1.0)
         with pytest.raises(UnavailableError) as kept:
             group.members()
-        assert "did not come in time" in kept.value.what, "the client's own time has not run out"
+        assert "no response in time" in kept.value.what, "the client's own time has not run out"
         assert [client() for client in clients] == [None]
         monkeypatch.undo()
         proxy.lose_answers(Api.FIND_COORDINATOR, 0)

@@ -1,4 +1,4 @@
-"""The publisher and cursor store suites on the broker in memory, and what only it can stage."""
+"""The contract suites on the in-memory broker, and faults that only it can inject."""
 
 import uuid
 from collections.abc import Iterator
@@ -131,7 +131,7 @@ def _commit_with_lost_answer(subject: MemorySubject, happened: LostResponse) -> 
     assert failure.verdict is Verdict.NEW_PRODUCER
 
 
-def test_a_commit_whose_answer_is_lost_may_have_happened(subject: MemorySubject) -> None:
+def test_a_commit_whose_response_is_lost_may_have_happened(subject: MemorySubject) -> None:
     _commit_with_lost_answer(subject, LostResponse.COMMITTED)
     assert subject.store().latest() == a_cursor(1)
 
@@ -174,7 +174,7 @@ def test_a_broker_that_is_down_fails_everything_and_comes_back(subject: MemorySu
     assert subject.store().latest() is None
 
 
-def test_a_topic_made_anew_has_another_id_and_nothing_of_the_old_one(
+def test_a_recreated_topic_has_a_new_id_and_no_old_records(
     subject: MemorySubject,
 ) -> None:
     topics: TopicAdmin = MemoryTopics(subject.broker, 3)

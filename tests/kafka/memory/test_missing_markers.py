@@ -1,4 +1,4 @@
-"""Transactions without a mark, on the broker in memory."""
+"""Missing transaction markers, on the in-memory broker."""
 
 from collections.abc import Callable, Sequence
 

@@ -19,7 +19,7 @@ _CURSOR = ("cursors", 0)
 
 
 class _Client:
-    """Takes the place of the client and notes what it is told."""
+    """A fake client that records its calls."""
 
     def __init__(self, _: object) -> None:
         self.calls: list[object] = []
@@ -45,11 +45,11 @@ class _Client:
 
 @pytest.fixture
 def publisher(monkeypatch: pytest.MonkeyPatch) -> KafkaPublisher:
-    """Opened on a client that only takes notes."""
+    """Return a publisher opened on the fake client."""
     monkeypatch.setattr(module, "Producer", _Client)
-    made = KafkaPublisher(KafkaSettings("nowhere:1", {}), "id", *_CURSOR, b"key")
-    made.open(1_000_000)
-    return made
+    created = KafkaPublisher(KafkaSettings("nowhere:1", {}), "id", *_CURSOR, b"key")
+    created.open(1_000_000)
+    return created
 
 
 def _calls(publisher: KafkaPublisher) -> list[object]:
@@ -59,7 +59,7 @@ def _calls(publisher: KafkaPublisher) -> list[object]:
 
 
 def _send(publisher: KafkaPublisher, *where: tuple[str, int]) -> list[object]:
-    """What the client is told by one transaction."""
+    """Return the client calls of one transaction."""
     publisher.begin()
     publisher.send([OutboundRecord(topic, number, b"", b"", 1, []) for topic, number in where])
     publisher.commit(b"cursor")
@@ -77,7 +77,7 @@ def test_one_record_for_each_partition_needs_no_other_round_trip(publisher: Kafk
     assert _send(publisher, ("t", 0), ("t", 1)) == ["begin", ("t", 0), ("t", 1), _CURSOR, "flush"]
 
 
-def test_another_producer_settles_anew(publisher: KafkaPublisher) -> None:
+def test_a_new_producer_settles_again(publisher: KafkaPublisher) -> None:
     a = ("t", 0)
     _send(publisher, a)
     publisher.open(1_000_000)

@@ -1,4 +1,4 @@
-"""A publisher whose brokers are gone gives up by itself: the relay can stop, or try again."""
+"""A publisher without brokers times out, so that the relay can stop or retry."""
 
 import pytest
 

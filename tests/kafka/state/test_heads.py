@@ -1,4 +1,4 @@
-"""Published heads on a real broker, and what becomes of their local cache."""
+"""Published heads on a real broker, and their local cache."""
 
 import sqlite3
 from collections.abc import Iterator
@@ -73,7 +73,7 @@ class TestKafkaHeads(HeadsContract):
     pass
 
 
-def _recalled(subject: RealHeads, *entities: str) -> dict[str, int]:
+def _loaded(subject: RealHeads, *entities: str) -> dict[str, int]:
     view = subject.view()
     view.recall()
     found = view.of(entities)
@@ -83,21 +83,19 @@ def _recalled(subject: RealHeads, *entities: str) -> dict[str, int]:
 
 def test_a_cache_is_used_as_far_as_it_reaches(subject: RealHeads) -> None:
     subject.commit({"a": PublishedHead(1), "b": PublishedHead(1)})
-    assert _recalled(subject, "a", "b") == {"a": 1, "b": 1}
+    assert _loaded(subject, "a", "b") == {"a": 1, "b": 1}
     cache = HeadsCache(subject.cache)
     for partition, up_to in cache.read_up_to().items():
         cache.store(partition, up_to, [(b"from the cache", encode_head(PublishedHead(5)))])
     cache.close()
     subject.commit({"a": PublishedHead(2)})
-    assert _recalled(subject, "a", "b", "from the cache") == {"a": 2, "b": 1, "from the cache": 5}
+    assert _loaded(subject, "a", "b", "from the cache") == {"a": 2, "b": 1, "from the cache": 5}
 
 
 @pytest.mark.parametrize("harm", ["lost", "garbage", "other topic", "too far", "other partitions"])
-def test_a_cache_that_stands_for_something_else_is_built_anew(
-    subject: RealHeads, harm: str
-) -> None:
+def test_a_cache_that_does_not_match_the_topic_is_rebuilt(subject: RealHeads, harm: str) -> None:
     subject.commit({"a": PublishedHead(3)})
-    assert _recalled(subject, "a") == {"a": 3}
+    assert _loaded(subject, "a") == {"a": 3}
     if harm == "lost":
         subject.cache.unlink()
     elif harm == "garbage":
@@ -110,20 +108,20 @@ def test_a_cache_that_stands_for_something_else_is_built_anew(
         partition = 5 if harm == "other partitions" else 0
         cache.store(partition, CachedOffset(topic_id, offset, None), [(b"a", b"wrong")])
         cache.close()
-    assert _recalled(subject, "a") == {"a": 3}
+    assert _loaded(subject, "a") == {"a": 3}
 
 
-def test_a_cache_of_records_that_a_new_leader_has_replaced_is_built_anew(
+def test_a_cache_is_rebuilt_after_log_truncation(
     subject: RealHeads, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     subject.commit({"a": PublishedHead(3)})
-    assert _recalled(subject, "a") == {"a": 3}
+    assert _loaded(subject, "a") == {"a": 3}
     with closing(HeadsCache(subject.cache)) as cache:
         for partition, up_to in cache.read_up_to().items():
             earlier = replace(up_to, leader_epoch=-2)
             cache.store(partition, earlier, [(b"a", encode_head(PublishedHead(9)))])
     monkeypatch.setattr(LogRangeReader, "was_truncated", lambda *_: True)
-    assert _recalled(subject, "a") == {"a": 3}
+    assert _loaded(subject, "a") == {"a": 3}
 
 
 def test_heads_that_were_deleted_are_not_taken_for_unpublished(
@@ -150,21 +148,19 @@ def test_heads_outlive_the_compaction_of_their_topic(
         return last if len(list(reader.read())) < last - 3 else None
 
     last = wait_until(compacted, 120, "the first records are compacted away")
-    assert _recalled(subject, "a") == {"a": last}
+    assert _loaded(subject, "a") == {"a": last}
 
 
 def test_a_cache_that_another_relay_holds_is_left_to_it(subject: RealHeads) -> None:
     subject.commit({"a": PublishedHead(3)})
     other = subject.view()
     other.recall()
-    assert _recalled(subject, "a") == {"a": 3}
+    assert _loaded(subject, "a") == {"a": 3}
     assert other.of(["a"]) == {"a": PublishedHead(3)}
     other.close()
 
 
-def test_a_full_disk_is_no_reason_to_stop_for_good(
-    subject: RealHeads, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_full_disk_is_retriable(subject: RealHeads, monkeypatch: pytest.MonkeyPatch) -> None:
     subject.commit({"a": PublishedHead(3)})
     real, failures = HeadsCache.store, iter([True])
 
@@ -174,12 +170,14 @@ def test_a_full_disk_is_no_reason_to_stop_for_good(
         real(self, *args)  # type: ignore[arg-type]
 
     monkeypatch.setattr(HeadsCache, "store", full)
-    assert _recalled(subject, "a") == {"a": 3}
+    assert _loaded(subject, "a") == {"a": 3}
 
 
-def test_a_standby_tails_without_waiting_and_recalls_only_the_rest(subject: RealHeads) -> None:
+def test_a_standby_tails_without_waiting_and_a_takeover_reads_only_the_rest(
+    subject: RealHeads,
+) -> None:
     subject.commit({"a": PublishedHead(1), "b": PublishedHead(1)})
-    assert _recalled(subject, "a") == {"a": 1}  # they are visible by now
+    assert _loaded(subject, "a") == {"a": 1}  # they are visible by now
     subject.cache.unlink()
     with closing(subject.view()) as view:
         with subject.open_transaction():

@@ -1,4 +1,4 @@
-"""One relay process: what it runs, what it gives up, and when it ends."""
+"""One relay process: assigned and revoked shards, failures and exits."""
 
 import threading
 from collections.abc import Callable, Collection
@@ -59,12 +59,12 @@ class _Driver:
         self.released = True
 
 
-class _Maker:
-    """Makes drivers; those of shards in `broken` fail."""
+class _Factory:
+    """Creates drivers; those of shards in `broken` fail."""
 
     def __init__(self, runtime: _Runtime, *, finishes: bool = False) -> None:
         self.broken: dict[int, BaseException] = {}
-        self.made: dict[int, list[_Driver]] = {}
+        self.created: dict[int, list[_Driver]] = {}
         self.warmed: set[int] = set()
         self.before_prepared: Callable[[], None] = lambda: None
         self._runtime, self._finishes = runtime, finishes
@@ -83,15 +83,19 @@ class _Maker:
 
     def driver(self, shard: int) -> RelayDriver:
         driver = _Driver(self.broken.get(shard), self._runtime, self._finishes)
-        self.made.setdefault(shard, []).append(driver)
+        self.created.setdefault(shard, []).append(driver)
         return cast(RelayDriver, driver)
 
     def running(self) -> set[int]:
-        return {n for n, made in self.made.copy().items() if made and made[-1].started.is_set()}
+        return {
+            n
+            for n, created in self.created.copy().items()
+            if created and created[-1].started.is_set()
+        }
 
 
 class _Group:
-    """Does at each poll what the test has asked for."""
+    """A group that applies the test's assignments at each poll."""
 
     def __init__(self) -> None:
         self.assigned: frozenset[int] = frozenset()
@@ -129,7 +133,7 @@ class _Scene:
 
     def __init__(self, shards: int, *, until_caught_up: bool = False) -> None:
         self.runtime, self.group = _Runtime(), _Group()
-        self.maker = _Maker(self.runtime, finishes=until_caught_up)
+        self.factory = _Factory(self.runtime, finishes=until_caught_up)
         settings = InstanceSettings(
             "orders",
             shards,
@@ -137,7 +141,7 @@ class _Scene:
             until_caught_up=until_caught_up,
             release_limit_ms=10_000,
         )
-        self.instance = RelayInstance(settings, self.group, self.maker, self.runtime)
+        self.instance = RelayInstance(settings, self.group, self.factory, self.runtime)
         self.error: BaseException | None = None
         self._thread = threading.Thread(target=self._run, daemon=True)
 
@@ -162,34 +166,34 @@ def scene() -> _Scene:
     return _Scene(2)
 
 
-def test_it_runs_what_it_is_given_and_warms_the_rest(scene: _Scene) -> None:
+def test_it_runs_assigned_shards_and_warms_the_rest(scene: _Scene) -> None:
     scene.start()
     scene.group.give(0)
-    wait_until(lambda: scene.maker.running() == {0})
-    wait_until(lambda: 1 in scene.maker.warmed)
+    wait_until(lambda: scene.factory.running() == {0})
+    wait_until(lambda: 1 in scene.factory.warmed)
     scene.instance.stop()
     assert scene.end() is None
     assert scene.instance.topics == ["shop.a"]
 
 
-def test_brokers_in_trouble_at_the_start_get_time_to_recover(scene: _Scene) -> None:
+def test_unavailable_brokers_at_the_start_get_time_to_recover(scene: _Scene) -> None:
     def unavailable_for_a_while() -> None:
         if scene.runtime.now_ms < 20_000:
             raise UnavailableError("no controller")
 
-    scene.maker.before_prepared = unavailable_for_a_while
+    scene.factory.before_prepared = unavailable_for_a_while
     scene.start()
     scene.group.give(0)
-    wait_until(lambda: scene.maker.running() == {0})
+    wait_until(lambda: scene.factory.running() == {0})
     scene.instance.stop()
     assert scene.end() is None
 
 
-def test_brokers_unavailable_for_good_end_the_start(scene: _Scene) -> None:
+def test_brokers_that_stay_unavailable_fail_the_start(scene: _Scene) -> None:
     def unavailable() -> None:
         raise UnavailableError("no controller")
 
-    scene.maker.before_prepared = unavailable
+    scene.factory.before_prepared = unavailable
     scene.start()
     assert isinstance(scene.end(joined=False), UnavailableError)
     assert 20_000 < scene.runtime.now_ms <= 30_000
@@ -200,43 +204,43 @@ def test_a_stop_before_the_start_has_succeeded_is_a_clean_end(scene: _Scene) -> 
         scene.instance.stop()
         raise UnavailableError("no controller")
 
-    scene.maker.before_prepared = stopped_meanwhile
+    scene.factory.before_prepared = stopped_meanwhile
     scene.start()
     assert scene.end() is None
 
 
-def test_what_it_has_to_give_up_is_released_before_others_get_it(scene: _Scene) -> None:
+def test_a_revoked_shard_is_released_before_it_is_reassigned(scene: _Scene) -> None:
     scene.start()
     scene.group.give(0, 1)
-    wait_until(lambda: scene.maker.running() == {0, 1})
+    wait_until(lambda: scene.factory.running() == {0, 1})
     scene.group.take(0)
     scene.group.give(7)  # of a larger number of shards, long ago
-    wait_until(lambda: scene.maker.made[0][0].released)
-    assert not scene.maker.made[1][0].released
+    wait_until(lambda: scene.factory.created[0][0].released)
+    assert not scene.factory.created[1][0].released
     scene.group.give(0)
-    wait_until(lambda: len(scene.maker.made[0]) == 2)
+    wait_until(lambda: len(scene.factory.created[0]) == 2)
     scene.instance.stop()
     assert scene.end() is None
-    assert set(scene.maker.made) == {0, 1}
+    assert set(scene.factory.created) == {0, 1}
 
 
 def test_a_shard_that_fails_stops_no_other_and_is_started_again(scene: _Scene) -> None:
-    scene.maker.broken[0] = OperatorError("stuck")
+    scene.factory.broken[0] = OperatorError("stuck")
     scene.start()
     scene.group.give(0, 1)
-    wait_until(lambda: scene.maker.running() == {0, 1})
+    wait_until(lambda: scene.factory.running() == {0, 1})
     wait_until(lambda: set(scene.instance.failures) == {0})
-    del scene.maker.broken[0]
-    assert len(scene.maker.made[0]) == 1
+    del scene.factory.broken[0]
+    assert len(scene.factory.created[0]) == 1
     scene.runtime.now_ms += 1_000
-    wait_until(lambda: len(scene.maker.made[0]) == 2)
-    assert len(scene.maker.made[1]) == 1
+    wait_until(lambda: len(scene.factory.created[0]) == 2)
+    assert len(scene.factory.created[1]) == 1
     scene.instance.stop()
     assert scene.end() is None
 
 
 def test_it_ends_when_it_has_all_shards_and_none_can_run(scene: _Scene) -> None:
-    scene.maker.broken = {0: OperatorError("stuck"), 1: UnavailableError("away")}
+    scene.factory.broken = {0: OperatorError("stuck"), 1: UnavailableError("away")}
     scene.start()
     scene.group.give(0, 1)
     assert isinstance(scene.end(), OperatorError | UnavailableError)
@@ -244,35 +248,35 @@ def test_it_ends_when_it_has_all_shards_and_none_can_run(scene: _Scene) -> None:
 
 def test_it_stays_while_others_have_shards(scene: _Scene) -> None:
     errors = [OperatorError(f"stuck {times}") for times in range(4)]
-    scene.maker.broken[0] = errors[0]
+    scene.factory.broken[0] = errors[0]
     scene.start()
     scene.group.give(0)
     for error, following in pairwise(errors):
         wait_until(lambda error=error: scene.instance.failures == {0: error})  # type: ignore[misc]
-        scene.maker.broken[0] = following
+        scene.factory.broken[0] = following
         scene.runtime.now_ms += 60_000
     scene.instance.stop()
     assert scene.end() is None
 
 
-def test_a_relay_that_gave_way_is_no_failure(scene: _Scene) -> None:
-    scene.maker.broken = {0: FencedError("taken over"), 1: OperatorError("stuck")}
+def test_being_fenced_on_a_revoked_shard_is_no_failure(scene: _Scene) -> None:
+    scene.factory.broken = {0: FencedError("taken over"), 1: OperatorError("stuck")}
     scene.start()
     scene.group.give(0)
-    wait_until(lambda: 0 in scene.maker.running())
+    wait_until(lambda: 0 in scene.factory.running())
     scene.group.take(0)
     scene.group.give(1)
-    wait_until(lambda: 1 in scene.maker.running())
-    del scene.maker.broken[0]
+    wait_until(lambda: 1 in scene.factory.running())
+    del scene.factory.broken[0]
     scene.group.give(0)
-    wait_until(lambda: len(scene.maker.made[0]) > 1)
+    wait_until(lambda: len(scene.factory.created[0]) > 1)
     scene.instance.stop()
     assert scene.end() is None
 
 
-def test_overtaken_before_the_group_says_so_it_stays_and_stands_by() -> None:
+def test_fenced_before_the_rebalance_it_stays_and_stands_by() -> None:
     scene = _Scene(1)
-    scene.maker.broken[0] = FencedError("taken over")
+    scene.factory.broken[0] = FencedError("taken over")
     scene.start()
     scene.group.give(0)
     wait_until(lambda: bool(scene.instance.failures))
@@ -282,9 +286,9 @@ def test_overtaken_before_the_group_says_so_it_stays_and_stands_by() -> None:
     assert scene.end() is None
 
 
-def test_overtaken_where_nobody_shares_out_shards_it_ends() -> None:
+def test_fenced_without_a_group_it_exits() -> None:
     scene = _Scene(1, until_caught_up=True)
-    scene.maker.broken[0] = FencedError("taken over")
+    scene.factory.broken[0] = FencedError("taken over")
     scene.group.assigned = frozenset({0})
     scene.start()
     assert isinstance(scene.end(), FencedError)
@@ -297,8 +301,8 @@ def test_a_shard_whose_thread_is_frozen_ends_the_process(scene: _Scene) -> None:
 
     scene.start()
     scene.group.give(0)
-    wait_until(lambda: scene.maker.running() == {0})
-    scene.maker.made[0][0].frozen = True
+    wait_until(lambda: scene.factory.running() == {0})
+    scene.factory.created[0][0].frozen = True
     scene.runtime.now_ms += 130_000
     wait_until(left_as_time_passes)
     error = scene.end()
@@ -311,22 +315,22 @@ def test_a_shard_whose_journal_is_out_of_reach_is_left_to_others_if_there_are_an
 ) -> None:
     scene.start()
     scene.group.give(0)
-    wait_until(lambda: scene.maker.running() == {0})
-    driver = scene.maker.made[0][-1]
+    wait_until(lambda: scene.factory.running() == {0})
+    driver = scene.factory.created[0][-1]
     driver.detached_at_ms = scene.runtime.now_ms
     driver.progress_ms = scene.runtime.now_ms = scene.runtime.now_ms + 40_000
     scene.group.give(1)
-    wait_until(lambda: scene.maker.running() == {0, 1})
+    wait_until(lambda: scene.factory.running() == {0, 1})
     scene.group.others = True
     driver.progress_ms = scene.runtime.now_ms = scene.runtime.now_ms + 10_000
-    scene.maker.made[1][-1].progress_ms = scene.runtime.now_ms
+    scene.factory.created[1][-1].progress_ms = scene.runtime.now_ms
     error = scene.end()
     assert isinstance(error, UnavailableError)
     assert "shard 0 has not reached the database for 50 s" in error.what
 
 
 def test_a_defect_ends_the_process(scene: _Scene) -> None:
-    scene.maker.broken[0] = ZeroDivisionError()
+    scene.factory.broken[0] = ZeroDivisionError()
     scene.start()
     scene.group.give(0)
     assert isinstance(scene.end(), ZeroDivisionError)
@@ -337,12 +341,12 @@ def test_until_caught_up_it_ends_when_all_shards_are() -> None:
     scene.group.assigned = frozenset({0, 1})
     scene.start()
     assert scene.end() is None
-    assert sorted(scene.maker.made) == [0, 1]
+    assert sorted(scene.factory.created) == [0, 1]
 
 
 def test_until_caught_up_a_shard_that_fails_is_the_result() -> None:
     scene = _Scene(2, until_caught_up=True)
-    scene.maker.broken[1] = OperatorError("stuck")
+    scene.factory.broken[1] = OperatorError("stuck")
     scene.group.assigned = frozenset({0, 1})
     scene.start()
     assert isinstance(scene.end(), OperatorError)

@@ -1,4 +1,4 @@
-"""When the outbox is purged, and that its troubles stay its own."""
+"""When the outbox is purged, and that its failures do not affect the relay."""
 
 import threading
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ _CURSOR = Cursor(
 
 
 class _Outbox:
-    """Has so many batches to purge; each call waits until it may go on."""
+    """Has a number of batches to purge; each call blocks until the test allows it."""
 
     def __init__(self, batches: int) -> None:
         self.batches = batches
@@ -58,14 +58,14 @@ class _Outbox:
 @pytest.fixture(autouse=True)
 def _often(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PERIOD_MS", 1.0)
-    monkeypatch.setattr(module, "STOP_TIMEOUT_MS", 60_000.0)
+    monkeypatch.setattr(module, "_CLOSE_WAIT_MS", 60_000.0)
 
 
 def _purger(outbox: _Outbox, published: JournalProgress | None = None) -> OutboxPurger:
     return OutboxPurger(lambda: outbox, lambda: published, ThreadRuntime())
 
 
-def test_whoever_leads_purges_until_it_does_not() -> None:
+def test_it_purges_only_while_it_leads() -> None:
     outbox = _Outbox(3)
     purger = _purger(outbox, JournalProgress(_CURSOR, []))
     purger.lead(False)
@@ -83,7 +83,7 @@ def test_whoever_leads_purges_until_it_does_not() -> None:
     assert outbox.batches == 999_999, "the batch in progress is the last one"
 
 
-def test_a_database_that_is_away_is_asked_again() -> None:
+def test_an_unavailable_database_is_retried() -> None:
     outbox = _Outbox(1)
     outbox.failing = True
     purger = _purger(outbox, JournalProgress(_CURSOR, []))

@@ -1,4 +1,4 @@
-"""What a fatal error does to a relay process."""
+"""The effect of a fatal error on a relay process."""
 
 from types import SimpleNamespace
 

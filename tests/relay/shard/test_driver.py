@@ -1,4 +1,4 @@
-"""What counts as a shard's progress: a relay without any ends, so no long step may seem so."""
+"""A shard's progress: a stall exits the process, so no legitimate long step may count as one."""
 
 import threading
 from collections.abc import Iterator
@@ -26,7 +26,7 @@ class _Runtime(ThreadRuntime):
 
 @contextmanager
 def _driver(first: ReaderEffect | WaitUntil) -> Iterator[RelayDriver]:
-    """One whose journal has not answered the first effect when `_LATER_MS` have come."""
+    """Return a driver whose journal is still performing the first effect at `_LATER_MS`."""
     runtime, effects, turns = _Runtime(), [first], set[float]()
     asked, ended = threading.Event(), threading.Event()
 
@@ -69,7 +69,7 @@ def test_a_page_that_does_not_come_is_no_progress() -> None:
     ],
     ids=["attaching", "history", "binary log"],
 )
-def test_what_grows_with_the_journal_may_take_its_time(effect: ReaderEffect) -> None:
+def test_effects_that_grow_with_the_journal_have_no_time_limit(effect: ReaderEffect) -> None:
     with _driver(effect) as driver:
         assert driver.progress_ms >= _LATER_MS
 

@@ -1,4 +1,4 @@
-"""What a shard has to notice of others when it compares its topics."""
+"""A shard's topic check notices other shards and release requests."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -30,7 +30,7 @@ _NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
 
 
 class _Siblings:
-    """Shards whose cursor the lane finds when it looks."""
+    """Other shards, whose cursor the reader finds."""
 
     def __init__(self, cursor: Cursor | None) -> None:
         self._cursor = cursor
@@ -39,7 +39,7 @@ class _Siblings:
         return self._cursor
 
 
-def _lane(
+def _reader(
     broker: MemoryBroker, catalog: TopicCatalog, parked: ParkedStore, sibling: Cursor | None
 ) -> ShardReader:
     facts = MemoryTopics(broker, 2).ensure([_LETTERS, _PARKED])
@@ -58,29 +58,29 @@ def _lane(
 
 
 def _compared(sibling: Cursor | None, *, fresh: bool) -> Outcome[OutboundRecord]:
-    """What comes of comparing topics, none of which holds a record."""
+    """Return the outcome of a check of empty topics."""
     broker = MemoryBroker()
     catalog = TopicCatalog(MemoryTopics(broker, 2), _NAMES, "shop--", 50, 2)
-    lane = _lane(broker, catalog, MemoryParkedStore(broker, _PARKED, 1), sibling)
-    return lane.perform(CheckTopics(0, (), fresh))
+    reader = _reader(broker, catalog, MemoryParkedStore(broker, _PARKED, 1), sibling)
+    return reader.perform(CheckTopics(0, (), fresh))
 
 
-def test_a_shard_that_was_overtaken_while_it_began_begins_anew_with_the_other() -> None:
-    """Else it would leave out what became visible since, with `start: now`."""
+def test_a_shard_restarts_with_the_origin_of_one_that_started_meanwhile() -> None:
+    """Otherwise, with `start: now`, it would skip the rows committed in between."""
     outcome = _compared(committed(0), fresh=True)
     assert isinstance(outcome, Failed)
     assert outcome.verdict is Verdict.NEW_PRODUCER
 
 
 @pytest.mark.parametrize(("sibling", "fresh"), [(None, True), (committed(0), False)])
-def test_who_is_first_or_begins_with_the_others_goes_on(
+def test_the_first_shard_and_one_with_the_shared_origin_continue(
     sibling: Cursor | None, fresh: bool
 ) -> None:
     assert isinstance(_compared(sibling, fresh=fresh), TopicsMatch)
 
 
-class _MendedMeanwhile(MemoryTopics):
-    """Just before what is parked is read, an operator raises a limit and asks for a release."""
+class _FixedMeanwhile(MemoryTopics):
+    """An operator raises a limit and requests a release just before the parked topic is read."""
 
     limit = 2_000
 
@@ -93,13 +93,13 @@ class _MendedMeanwhile(MemoryTopics):
         return ParkedLedger(requests={"p": ReleaseRequest("p", "request", None, "me", "", 1)})
 
 
-def test_a_release_is_judged_by_the_limits_that_were_set_before_it_was_asked_for() -> None:
+def test_a_release_uses_the_limits_that_were_set_before_its_request() -> None:
     broker = MemoryBroker()
-    mended = _MendedMeanwhile(broker, 2)
-    topic = mended.ensure(["shop.red"])["shop.red"]
-    catalog = TopicCatalog(mended, _NAMES, "shop--", 50, 2)
-    lane = _lane(broker, catalog, cast(ParkedStore, mended), None)
-    outcome = lane.perform(CheckTopics(0, (TopicIdentity(topic.name, topic.topic_id, 2),), False))
+    fixed = _FixedMeanwhile(broker, 2)
+    topic = fixed.ensure(["shop.red"])["shop.red"]
+    catalog = TopicCatalog(fixed, _NAMES, "shop--", 50, 2)
+    reader = _reader(broker, catalog, cast(ParkedStore, fixed), None)
+    outcome = reader.perform(CheckTopics(0, (TopicIdentity(topic.name, topic.topic_id, 2),), False))
     assert isinstance(outcome, TopicsMatch)
     assert len(outcome.requests) == 1
     assert catalog.usable([topic.name])[topic.name] == replace(topic, max_message_bytes=20_000)

@@ -1,4 +1,4 @@
-"""The journal lane's thread: effects in order, and an end whatever the database does."""
+"""The reader thread: effects in order, and a bounded stop whatever the database does."""
 
 import threading
 from collections.abc import Callable
@@ -32,7 +32,7 @@ def test_outcomes_come_in_the_order_of_the_effects() -> None:
     assert worker.end()
 
 
-def test_an_exception_is_delivered_and_the_thread_goes_on() -> None:
+def test_an_exception_is_delivered_and_the_thread_continues() -> None:
     worker, outcomes = _worker(lambda effect: 6 // effect, lambda: None)
     worker.submit(0)
     worker.submit(2)

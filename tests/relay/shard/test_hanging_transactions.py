@@ -1,4 +1,4 @@
-"""Records that a quiet partition would hide for ever, on the broker in memory."""
+"""Hanging transactions in an idle partition, on the in-memory broker."""
 
 from types import SimpleNamespace
 from typing import cast
@@ -17,7 +17,7 @@ _TOPICS = [TopicIdentity("shop.a", "", 2)]
 _LIMIT_MS = 30_000
 
 
-class _Desk:
+class _Harness:
     """A broker with one topic, of whose partitions shard 1 has the second, and a clock."""
 
     def __init__(self) -> None:
@@ -25,7 +25,7 @@ class _Desk:
         self.broker.create_topic("shop.a", 2, {})
         self.now_ms = 0.0
         runtime = cast(Runtime, SimpleNamespace(clock_ms=lambda: self.now_ms))
-        self.left_open = HangingTransactionDetector(
+        self.hanging = HangingTransactionDetector(
             MemoryTails(self.broker), Shard(1, 2), runtime, _LIMIT_MS
         )
 
@@ -39,23 +39,23 @@ class _Desk:
         self.broker.lead("shop.a", partition, led=True)
 
     def finds(self, within_ms: int) -> bool:
-        """Whether a partition is found that was left open, looking every 3 s."""
+        """Return whether a hanging transaction is detected, checking every 3 s."""
         until_ms = self.now_ms + within_ms
         while self.now_ms < until_ms:
             self.now_ms += 3_000
-            if self.left_open.found(_TOPICS) is not None:
+            if self.hanging.found(_TOPICS) is not None:
                 return True
         return False
 
 
-def test_a_commit_that_its_partition_did_not_learn_of_is_found_though_nothing_follows() -> None:
-    desk = _Desk()
-    desk.publish(1, marked=False)
-    assert not desk.finds(_LIMIT_MS)
-    assert desk.finds(_LIMIT_MS)
+def test_a_missing_commit_marker_is_detected_in_an_idle_partition() -> None:
+    harness = _Harness()
+    harness.publish(1, marked=False)
+    assert not harness.finds(_LIMIT_MS)
+    assert harness.finds(_LIMIT_MS)
 
 
-def test_brokers_that_do_not_answer_do_not_hold_up_the_relay() -> None:
+def test_unresponsive_brokers_do_not_delay_the_relay() -> None:
     class Silent:
         def ends(self, _: object) -> None:
             raise UnavailableError("no leader", "wait")
@@ -70,9 +70,9 @@ def test_brokers_that_do_not_answer_do_not_hold_up_the_relay() -> None:
 
 
 def test_partitions_of_others_and_transactions_one_after_the_other_are_left_alone() -> None:
-    desk = _Desk()
-    desk.publish(0, marked=False)
+    harness = _Harness()
+    harness.publish(0, marked=False)
     for _ in range(20):
-        desk.publish(1, marked=False)  # shown by the next one, as that is marked
-        assert not desk.finds(6_000)
-        desk.publish(1, marked=True)
+        harness.publish(1, marked=False)  # the next transaction's marker makes it visible
+        assert not harness.finds(6_000)
+        harness.publish(1, marked=True)
