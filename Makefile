@@ -2,7 +2,7 @@
 # works from nothing on a fresh Debian machine as root.
 VENV := .venv
 BIN := $(VENV)/bin
-# The first interpreter that is new enough and can make environments; asked anew at each use, because
+# The first interpreter that is new enough and can create environments. Evaluated at each use, because
 # `packages` may just have installed it. The system's comes first: it is built with optimisations.
 PYTHON ?= $(shell for python in /usr/bin/python3 python3 python3.13 python3.12 python3.11; do \
   $$python -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
@@ -16,7 +16,7 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
 .PHONY: setup python packages upgrade demo quickstart lint compiled prepared \
   test-fast test test-stores test-full test-versions test-mysqlclient simulate chaos benchmark
 
-# Side by side: each keeps one core busy.
+# In parallel: each keeps one core busy.
 setup: python
 	@$(MAKE) --no-print-directory -j2 packages $(VENV)/.ready
 
@@ -42,7 +42,7 @@ $(VENV)/.made: | python
 
 WANTED := -e '.[cassandra,dynamodb,mongodb,mysql,postgres,s3]' --group dev
 
-# The releases are fixed: warnings fail tests and new rules fail `lint`, so anybody's next release
+# Versions are pinned: warnings fail tests and new rules fail `lint`, so a dependency's next release
 # could fail a commit that has passed.
 $(VENV)/.ready: $(VENV)/.made pyproject.toml constraints.txt
 	$(BIN)/python -m pip install -q $(WANTED) --constraint constraints.txt
@@ -54,11 +54,16 @@ upgrade: $(VENV)/.made
 	pins=$$($(BIN)/python -m pip freeze --exclude-editable) \
 	  && printf '%s\n' '# What the tests run with; written by `make upgrade`.' "$$pins" > constraints.txt
 
-# What is lost the usual way, and what is not: no server is needed.
-demo: $(VENV)/.ready
+# The package alone: no extras and no test tools.
+$(VENV)/.runnable: $(VENV)/.made pyproject.toml constraints.txt
+	$(BIN)/python -m pip install -q -e . --constraint constraints.txt
+	touch $@
+
+# Compares a timestamp poller with bridge; needs no server.
+demo: $(VENV)/.runnable
 	$(BIN)/bridge demo
 
-# The whole path once, every command: a broker started here, a SQLite journal.
+# Runs the main commands once, on a SQLite journal and a temporary broker.
 quickstart: setup
 	$(BIN)/python -m examples.quickstart
 
@@ -75,11 +80,11 @@ PYTEST = $(BIN)/pytest -raR -n $(WORKERS) --dist loadgroup --no-loadscope-reorde
   --reruns 1 --only-rerun ServerStartError \
   --ignore tests/chart --ignore tests/monitoring --ignore tests/cluster --ignore tests/versions
 
-# Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would compile it anew.
+# Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would recompile it.
 compiled: $(VENV)/.ready
 	$(BIN)/python -m compileall -q bridge
 
-# Side by side: installing and checking keep only one core busy.
+# In parallel: installing and checking keep only one core busy.
 prepared: python
 	@$(MAKE) --no-print-directory -j3 packages lint compiled
 
@@ -106,22 +111,22 @@ test-full: prepared
 test-versions: setup
 	$(BIN)/python -m tests.versions
 
-# The tests of MariaDB with the other driver, which needs a compiler and is taken when it is there.
+# The tests of MariaDB with the other driver, which needs a compiler and is used if it is installed.
 test-mysqlclient: setup
 	@$(MAKE) --no-print-directory compiled
 	@pkg-config --exists libmariadb || { set -- gcc libmariadb-dev pkg-config python3-dev; $(INSTALL); }
 	$(BIN)/python -m pip install -q --upgrade --target $(VENV)/mysqlclient mysqlclient
 	PYTHONPATH=$(abspath $(VENV))/mysqlclient $(PYTEST) -m 'not slow' tests/journals/mysql tests/ops/test_mysql.py
 
-# Worlds from SEEDS seeds, on all cores; a failing one prints the command that replays it.
+# Simulates SEEDS seeds, on all cores; a failing one prints the command that replays it.
 # `make simulate SEED=17` runs one; STEPS, RELAYS, SHARDS, ORDERING, WRITERS … narrow it down.
 SEEDS ?= 10000
 simulate: $(VENV)/.ready
 	SEED='$(SEED)' STEPS='$(STEPS)' RELAYS='$(RELAYS)' SHARDS='$(SHARDS)' PROJECTIONS='$(PROJECTIONS)' \
 	ORDERING='$(ORDERING)' WRITERS='$(WRITERS)' ENTITIES='$(ENTITIES)' FAULTS='$(FAULTS)' SEEDS='$(SEEDS)' FIRST='$(FIRST)' $(BIN)/python -m tests.simulation
 
-# Blows to real servers and processes while rows flow, for MINUTES, then a rolling restart.
-# `python -m tests.chaos --help` tells what else can be asked for.
+# Injects faults into real servers and processes for MINUTES, then does a rolling restart.
+# `python -m tests.chaos --help` lists further options.
 MINUTES ?= 10
 chaos: setup
 	$(BIN)/python -m tests.chaos --minutes '$(MINUTES)'

@@ -1,1 +1,1 @@
-"""Programs to try bridge with."""
+"""Example programs."""

@@ -1,6 +1,6 @@
-"""The whole path on this machine: a SQLite journal, a Kafka broker, and every command once.
+"""Run the main commands once, on a SQLite journal and a temporary Kafka broker.
 
-``make quickstart`` runs it. The broker is a real one, started here and thrown away at the end.
+``make quickstart`` runs it. The broker is real; it is started here and removed at the end.
 """
 
 import subprocess

@@ -1,6 +1,6 @@
 # docs/operations/deploy.md explains these values, with examples.
 
-# bridge's configuration file, verbatim (docs/configuration.md). It is stored in a ConfigMap, so
+# bridge's configuration file, verbatim (docs/reference/configuration.md). It is stored in a ConfigMap, so
 # refer to secrets with url_file, kafka.property_files or ${VAR}. Unless it sets them, the pods run
 # with service.port 8080, service.host 0.0.0.0 and relay.on_fatal hold.
 config: {}

@@ -1,4 +1,4 @@
-"""docs/configuration.md names every key, default, bound and refused property."""
+"""The configuration reference names every key, default, bound and refused property."""
 
 from pathlib import Path
 
@@ -6,11 +6,11 @@ import annotated_types
 import pytest
 
 from bridge.config import Journal, Kafka, Relay, Topics
-from bridge.config.models import Section
+from bridge.config.models import Section, Service
 from bridge.config.paths import known_paths
 from bridge.config.properties import REFUSED
 
-TEXT = (Path(__file__).parents[2] / "docs" / "configuration.md").read_text(encoding="utf-8")
+TEXT = (Path(__file__).parents[2] / "docs/reference/configuration.md").read_text(encoding="utf-8")
 
 
 def row_of(section: str, key: str) -> str:
@@ -27,7 +27,15 @@ def test_every_key_has_a_row() -> None:
             row_of(titles[len(path)].format(*path), path[-1])
 
 
-@pytest.mark.parametrize(("title", "section"), [("relay", Relay), ("topics", Topics)])
+def test_every_nested_key_is_named() -> None:
+    assert [
+        path for path in known_paths(("NAME",)) if f"{path[-1]}`" not in TEXT.replace(": N}", "")
+    ] == []
+
+
+@pytest.mark.parametrize(
+    ("title", "section"), [("relay", Relay), ("topics", Topics), ("service", Service)]
+)
 def test_defaults_and_bounds_are_those_of_the_model(title: str, section: type[Section]) -> None:
     for name, field in section.model_fields.items():
         row = row_of(title, name)
@@ -41,7 +49,7 @@ def test_defaults_and_bounds_are_those_of_the_model(title: str, section: type[Se
 
 
 @pytest.mark.parametrize(("title", "section"), [("kafka", Kafka), ("journals.NAME", Journal)])
-def test_required_keys_are_said_to_be(title: str, section: type[Section]) -> None:
+def test_required_keys_are_marked(title: str, section: type[Section]) -> None:
     derived = {"table", "source"}
     for name, field in section.model_fields.items():
         required = field.is_required() and name not in derived

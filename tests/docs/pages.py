@@ -1,4 +1,4 @@
-"""What the pages of the documentation say that can be checked: links, commands, headings."""
+"""Extract the checkable parts of Markdown pages: links, commands, headings and code blocks."""
 
 import re
 import shlex
@@ -13,6 +13,7 @@ __all__ = [
     "headings",
     "markdown_files",
     "numbered_headings",
+    "sections",
     "unknown_commands",
 ]
 
@@ -24,7 +25,7 @@ _COMMAND = re.compile(r"(?:^|[`/ ])bridge ((?:[^`\n#])*)", re.MULTILINE)
 
 
 def markdown_files(root: Path) -> list[Path]:
-    """All pages, those of tools and environments in hidden folders left out."""
+    """Return all pages, except those in hidden directories."""
     found = (path for path in root.rglob("*.md") if not _hidden(path.relative_to(root)))
     return sorted(found)
 
@@ -34,17 +35,23 @@ def _hidden(path: Path) -> bool:
 
 
 def headings(text: str) -> set[str]:
-    """Anchors of a page, as GitHub makes them."""
+    """Return a page's anchors, as GitHub generates them."""
     return {_anchor(found) for found in _HEADING.findall(_FENCE.sub("", text))}
 
 
 def numbered_headings(text: str) -> list[str]:
-    """Numbers of the second-level headings, in order."""
+    """Return the numbers of the second-level headings, in order."""
     return re.findall(r"^## (\d+)\.", text, re.MULTILINE)
 
 
+def sections(text: str, level: int) -> dict[str, str]:
+    """Return the text of each section of a heading level, by title."""
+    pattern = rf"^#{{{level}}} (.+?)$(.*?)(?=^#{{1,{level}}} |\Z)"
+    return dict(re.findall(pattern, text, re.MULTILINE | re.DOTALL))
+
+
 def broken_links(page: Path, text: str) -> list[str]:
-    """Relative links of a page that lead to no file, or to no heading of it."""
+    """Return a page's relative links whose file or heading does not exist."""
     prose = _CODE.sub("", _FENCE.sub("", text))
     targets = (link for link in _LINK.findall(prose) if "://" not in link)
     return [target for target in targets if not _resolves(page, text, target)]
@@ -66,12 +73,12 @@ def _anchor(heading: str) -> str:
 
 
 def code_blocks(text: str, language: str) -> list[str]:
-    """Contents of the fenced blocks of a language."""
+    """Return the contents of the fenced blocks of a language."""
     return re.findall(rf"^```{language}\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
 
 
 def unknown_commands(root: click.Group, text: str) -> list[str]:
-    """Invocations in code spans and shell blocks whose command or option does not exist."""
+    """Return the invocations in code spans and shell blocks with an unknown command or option."""
     shell = code_blocks(text, "sh")
     prose = _FENCE.sub("", text)
     spans = [span.strip("`") for span in _CODE.findall(prose)]

@@ -1,5 +1,6 @@
-"""The documentation leads where it says, and names only what there is."""
+"""Links resolve, and the commands and pages that are mentioned exist."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -8,15 +9,16 @@ from bridge.cli.group import bridge
 from bridge.config import load_config
 from tests.docs.pages import (
     broken_links,
-    code_blocks,
     headings,
     markdown_files,
     numbered_headings,
+    sections,
     unknown_commands,
 )
 
 _ROOT = Path(__file__).parents[2]
 _PAGES = markdown_files(_ROOT)
+_TEXT = (".py", ".sql", ".yaml", ".json", ".tpl", ".txt", ".html")
 
 
 def _read(path: Path) -> str:
@@ -47,16 +49,25 @@ def test_commands_and_options_exist(page: Path) -> None:
     assert unknown_commands(bridge, _read(page)) == []
 
 
-def test_every_command_is_in_the_documentation() -> None:
-    text = "\n".join(_read(page) for page in _PAGES)
-    assert [name for name in bridge.commands if f"bridge {name}" not in text] == []
+def test_pages_named_outside_the_manual_exist() -> None:
+    folders = ("bridge", "benchmarks", "examples", "helm", "tests")
+    files = [path for name in folders for path in (_ROOT / name).rglob("*") if path.suffix in _TEXT]
+    files += [_ROOT / "Makefile", _ROOT / "helm.mk"]
+    links = " ".join(
+        f"[{_name(path)}]({link})"
+        for path in files
+        for link in re.findall(r"(?<![\w/.])docs/[\w/.-]+\.md(?:#[\w-]+)?", _read(path))
+    )
+    assert broken_links(_ROOT / "README.md", links) == []
 
 
-def test_the_configuration_of_the_readme_is_accepted(tmp_path: Path) -> None:
-    (block,) = code_blocks(_read(_ROOT / "README.md"), "yaml")
-    file = tmp_path / "bridge.yaml"
-    file.write_text(block)
-    assert load_config(file, {}).journals["orders"].layout == "bridge"
+def test_every_page_is_linked_from_another() -> None:
+    linked = {
+        (page.parent / target).resolve()
+        for page in _PAGES
+        for target in re.findall(r"\]\(([^)#]+\.md)", _read(page))
+    }
+    assert [_name(page) for page in _PAGES if page.resolve() not in linked] in ([], ["README.md"])
 
 
 @pytest.mark.parametrize("file", sorted((_ROOT / "examples").glob("*.yaml")), ids=_name)
@@ -64,17 +75,24 @@ def test_the_configurations_of_the_examples_are_accepted(file: Path) -> None:
     assert load_config(file, {}).journals
 
 
-def test_the_python_of_the_readme_is_syntactically_right() -> None:
-    blocks = code_blocks(_read(_ROOT / "README.md"), "python")
-    assert {compile(block, "README.md", "exec").co_filename for block in blocks} == {"README.md"}
-
-
-def test_both_languages_have_the_same_numbered_headings() -> None:
+def test_both_languages_have_the_same_sections_code_and_numbers() -> None:
     english, german = (_read(_ROOT / "docs" / f"guarantees{end}.md") for end in ("", ".de"))
     numbers = numbered_headings(english)
     assert numbers == [str(i) for i in range(1, len(numbers) + 1)]
     assert len(numbers) > 10
     assert numbered_headings(german) == numbers
+    assert _facts(german) == _facts(english)
+
+
+def _facts(text: str) -> list[tuple[int, set[str]]]:
+    """Return each section's count of items and rows, and its code spans and numbers."""
+    return [
+        (
+            len(re.findall(r"^[-|] ", body, re.MULTILINE)),
+            set(re.findall(r"`[^`]+`|\d+", re.sub(r"(?<=\d)[.,](?=\d{3})", "", body))),
+        )
+        for body in sections(text, 2).values()
+    ]
 
 
 def test_every_decision_is_listed() -> None:
@@ -93,7 +111,7 @@ def test_every_decision_is_listed() -> None:
         ("`[a](nowhere.md)`\n```\n[b](nowhere.md)\n```", []),
     ],
 )
-def test_broken_links_are_seen(tmp_path: Path, text: str, broken: list[str]) -> None:
+def test_broken_links_are_detected(tmp_path: Path, text: str, broken: list[str]) -> None:
     (tmp_path / "page.md").write_text("## 1. First thing\n")
     here = tmp_path / "here.md"
     here.write_text(text)
@@ -111,10 +129,10 @@ def test_broken_links_are_seen(tmp_path: Path, text: str, broken: list[str]) -> 
         ("`bridge.writer`, the bridge explodes", []),
     ],
 )
-def test_unknown_commands_are_seen(text: str, unknown: list[str]) -> None:
+def test_unknown_commands_are_detected(text: str, unknown: list[str]) -> None:
     assert unknown_commands(bridge, text) == unknown
 
 
-def test_anchors_are_made_as_on_github() -> None:
+def test_anchors_are_generated_as_on_github() -> None:
     text = "# A, b & `c` (d)\n```\n# not one\n```\n## 1. Größe\n"
     assert headings(text) == {"a-b--c-d", "1-größe"}

@@ -1,4 +1,4 @@
-"""The README's quick start, on each SQL database and with each ordering."""
+"""The steps of docs/getting-started.md, on each SQL database and with each ordering."""
 
 import os
 import re
@@ -28,7 +28,7 @@ totals = Projection("totals", tags=["orders"], handler=apply, store=SqlStore({ur
 
 @pytest.fixture
 def quick_start(tmp_path, app, database_url, kafka, capsys):
-    """Runs it on a journal; the read model is always in PostgreSQL."""
+    """Return a function that runs the steps on a journal; the read model is in PostgreSQL."""
 
     def run(url, ordering):
         shop = Shop(tmp_path, app, url, kafka.bootstrap_servers, capsys)

@@ -50,10 +50,10 @@ def test_the_privileges_listed_for_mysql_are_enough(
         connection.execute(text(grant.replace("shop", f"`{user}`")))
     writer = create_engine(journal.engine.url.set(username=user))
     try:
-        with writer.begin() as old, journal.engine.begin() as rival:
-            old.execute(text("SELECT * FROM bridge_events")).all()  # its snapshot is of this moment
-            append(rival, "x", [Event(type="t", payload={})], expected_sequence_nr=0)
-            rival.commit()
+        with writer.begin() as old, journal.engine.begin() as other:
+            old.execute(text("SELECT * FROM bridge_events")).all()  # takes its snapshot
+            append(other, "x", [Event(type="t", payload={})], expected_sequence_nr=0)
+            other.commit()
             with pytest.raises(SequenceConflictError):
                 append(old, "x", [Event(type="t", payload={})], expected_sequence_nr=0)
             append(old, "y", [Event(type="t", payload={})], expected_sequence_nr=0)

@@ -1,0 +1,97 @@
+"""The shell blocks of the README and of docs/getting-started.md run as printed.
+
+tests/cluster runs the README's Helm block.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.docs.pages import code_blocks
+
+_ROOT = Path(__file__).parents[2]
+_README = (_ROOT / "README.md").read_text(encoding="utf-8")
+_GUIDE = (_ROOT / "docs" / "getting-started.md").read_text(encoding="utf-8")
+
+
+def _run(script, folder, **variables):
+    """Run a script with this environment's programs, and return its standard output."""
+    inherited = {k: v for k, v in os.environ.items() if not k.startswith(("BRIDGE_", "MAKE"))}
+    path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
+    done = subprocess.run(
+        ["bash", "-e", "-c", script],
+        cwd=folder,
+        env={**inherited, "PATH": path, **variables},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def _replaced(text, old, new):
+    assert text.count(old) == 1
+    return text.replace(old, new)
+
+
+def _guide(database_url, kafka, app):
+    """Return the guide's installation block, and all later blocks set to the test's servers."""
+    install, *blocks = code_blocks(_GUIDE, "sh")
+    script = _replaced(
+        "".join(blocks), "://shop@localhost/shop", "://" + database_url.split("://")[1]
+    )
+    script = _replaced(script, "localhost:9092", kafka.bootstrap_servers)
+    return install, _replaced(script, "app: shop", f"app: {app}")
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    """A copy of the files that an installation needs, without an environment."""
+    for name in ("bridge", "schemas"):
+        shutil.copytree(_ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
+    files = ("Makefile", "helm.mk", "pyproject.toml", "constraints.txt", "README.md", "LICENSE")
+    for name in files:
+        shutil.copy(_ROOT / name, tmp_path)
+    return tmp_path
+
+
+def test_no_block_escapes_these_tests():
+    assert re.findall(r"^```(\w+)", _README, re.MULTILINE) == ["sh", "sh"]
+    assert set(re.findall(r"^```(\w+)", _GUIDE, re.MULTILINE)) == {"sh", "text"}
+
+
+def test_getting_started_ends_with_the_printed_read_model(database_url, kafka, app, tmp_path):
+    _, script = _guide(database_url, kafka, app)
+    (expected,) = code_blocks(_GUIDE, "text")
+    assert _run(script, tmp_path).endswith(expected)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_getting_started_works_with_its_own_installation(database_url, kafka, app, checkout):
+    install, script = _guide(database_url, kafka, app)
+    (expected,) = code_blocks(_GUIDE, "text")
+    assert _run(install + script, checkout, PYTHONPATH="").endswith(expected)
+
+
+def test_the_readmes_first_block_runs_the_demo_and_the_tests(checkout):
+    demo, test = code_blocks(_README, "sh")[0].splitlines()
+    # The demo runs in this environment; `-o` skips the installation.
+    as_installed = f"VENV='{sys.prefix}' -o '{sys.prefix}/.runnable'"
+    assert "delivered" in _run(demo.partition("#")[0] + as_installed, checkout)
+    assert "pytest" in _run(test.partition("#")[0] + "--dry-run", checkout)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_make_demo_installs_no_extras_and_no_test_tools(checkout):
+    demo, _ = code_blocks(_README, "sh")[0].splitlines()
+    _run(demo, checkout, PYTHONPATH="")
+    installed = _run(".venv/bin/python -m pip freeze", checkout, PYTHONPATH="")
+    assert re.findall(r"^(?:pytest|ruff|psycopg|boto3)==", installed, re.MULTILINE) == []
