@@ -79,7 +79,7 @@ def test_every_key_that_a_json_function_builds_is_documented():
 
 @pytest.mark.parametrize("page", [_JSON, _TABLES], ids=["json", "tables"])
 def test_documented_names_occur_in_the_code(page):
-    computed = {"not_published_yet", "before_start", "repeated_key", "binlog_began_0"}
+    computed = {"binlog_began_0", "witness_previous"}
     assert _names(_first_cells(page)) - set(re.findall(r"\w+", _SOURCE)) - computed == set()
 
 
