@@ -31,7 +31,7 @@ def test_a_rollback_leaves_an_id_that_is_awaited_until_an_operator_forgets_it(
         slow.commit()
     assert bare_shop.status()["lag"]["rows"] == 1
     refused = bare_shop.bridge("cursors", "forget-missing", "--yes")
-    assert (refused.code, "rows wait" in refused.err) == (6, True)
+    assert (refused.code, "unpublished rows" in refused.err) == (6, True)
     bare_shop.relay()
     found = bare_shop.status()
     assert (found["missing"]["ids"], found["lag"]["rows"], found["identity_ok"]) == (1, 0, True)

@@ -170,7 +170,9 @@ def test_topics_not_created_by_bridge(shop: Shop) -> None:
     assert any("has 1 partitions, expected 2" in e for e in errors)
     assert any("small has max.message.bytes=5000" in w for w in warnings)
     limit = "squeezed has message.timestamp.after.max.ms=1000"
-    assert any(limit in what for what in warnings) or any("squeezed: an event" in e for e in errors)
+    assert any(limit in what for what in warnings) or any(
+        "squeezed: it would reject" in e for e in errors
+    )
 
 
 def test_partitions_that_were_added(shop: Shop) -> None:
