@@ -19,9 +19,8 @@ from bridge.kafka.consume.membership import (
     RelayGroup,
     relay_group_name,
 )
-from bridge.relay.process.instance import InstanceSettings, RelayInstance
+from bridge.relay.process.instance import InstanceSettings, RelayInstance, StandaloneMembership
 from bridge.relay.process.outbox_purger import OutboxPurger, published_by_all
-from bridge.relay.process.standalone import StandaloneMembership
 from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory

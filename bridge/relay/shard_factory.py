@@ -48,9 +48,7 @@ BATCH_BYTES = 1_048_588
 _PROBE_WAIT_MS = 1_000.0
 
 _LOG_COMMIT_MS = 10_000.0
-"""How often an idle WAL or binlog reader commits its position, because the server purges its
-log.
-"""
+"""How often an idle WAL or binlog reader commits its position, as the log gets purged."""
 
 
 @dataclass(frozen=True, slots=True)

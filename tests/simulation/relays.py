@@ -7,8 +7,12 @@ from itertools import count
 
 from bridge.errors import BridgeError
 from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
-from bridge.relay.process.instance import InstanceSettings, Membership, RelayInstance
-from bridge.relay.process.standalone import StandaloneMembership
+from bridge.relay.process.instance import (
+    InstanceSettings,
+    Membership,
+    RelayInstance,
+    StandaloneMembership,
+)
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimBroker, SimDatabase
 from tests.simulation.coordinator import Coordinator
 from tests.simulation.membership import SimMembership

@@ -169,11 +169,7 @@ class RelayMachine(Generic[R]):
     """
 
     def __init__(
-        self,
-        settings: RelaySettings,
-        encoder: ParkingEncoder[R],
-        batch_bytes: int,
-        now_ms: float,
+        self, settings: RelaySettings, encoder: ParkingEncoder[R], batch_bytes: int, now_ms: float
     ) -> None:
         self._settings = settings
         self._encoder = encoder
@@ -290,9 +286,7 @@ class RelayMachine(Generic[R]):
         if self._has_read_enough():
             self._stop_with(self.accumulator.halt or self._not_caught_up())
             return Stop(self._exit_error)
-        return WaitUntil(
-            self._timers.poll_at_ms if self._reading is None else now_ms + _READER_WAIT_MS
-        )
+        return WaitUntil(now_ms + _READER_WAIT_MS if self._reading else self._timers.poll_at_ms)
 
     def _reader_work(self, now_ms: float) -> ReaderEffect | None:
         cursor = self._held_cursor()
@@ -336,10 +330,8 @@ class RelayMachine(Generic[R]):
 
     def _is_idle(self, now_ms: float) -> bool:
         """Return whether to commit a cursor even without rows."""
-        return (
-            self._witness_uncommitted
-            or now_ms - self._committed_at_ms >= self._settings.idle_commit_ms
-        )
+        idle_ms = now_ms - self._committed_at_ms
+        return self._witness_uncommitted or idle_ms >= self._settings.idle_commit_ms
 
     def _begin(self, effect: ReaderEffect) -> ReaderEffect:
         if isinstance(effect, CheckTopics):
@@ -456,10 +448,9 @@ class RelayMachine(Generic[R]):
             self._use_topics(page)
         elif page.drained or page.stalled or page.rests:
             self._timers.nothing_read(now_ms)
-        late = page.passed and now_ms - self._committed_at_ms >= self._settings.pass_commit_ms
-        if self.accumulator.needs_cursor_move(page, settle=effect.settle) or (
-            late and not page.rows
-        ):
+        overdue = now_ms - self._committed_at_ms >= self._settings.pass_commit_ms
+        skipped_only = page.passed and not page.rows and overdue
+        if self.accumulator.needs_cursor_move(page, settle=effect.settle) or skipped_only:
             self.accumulator.move_cursor(page.end)
 
     def _parked_read(self, effect: ReadParked, read: ParkedRead[R]) -> None:

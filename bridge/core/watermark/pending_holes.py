@@ -87,9 +87,7 @@ class PendingHoles:
         self.missing(persistence_id, gap, gap[1], unpublished[1] + 1, now_ms)
 
     def missing_at_end(self, persistence_id: str, gap: IdRange, now_ms: float) -> None:
-        """Record that a read missed its last events. After the time-out, leave them to the sweep
-        unless later events wait.
-        """
+        """Record missing last events; the sweep takes over after the time-out if none follow."""
         if (
             self.has_timed_out(persistence_id, gap, now_ms)
             and self._known[persistence_id].last <= gap[1]

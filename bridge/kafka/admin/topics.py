@@ -367,9 +367,7 @@ class KafkaTopics:
                 )
 
     def _in_sync(self) -> dict[str, str]:
-        """Require two in-sync replicas if there are at least three; with fewer, keep the
-        default.
-        """
+        """Require two in-sync replicas if there are three or more; else keep the default."""
         replicas = self._defaults.replication_factor
         if replicas == -1:
             replicas = len(_brokers(self._metadata("counting brokers")))

@@ -6,20 +6,17 @@ from contextlib import suppress
 from typing import Any, Protocol
 
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
-from aiokafka.errors import (
-    IllegalStateError,
-    NoOffsetForPartitionError,
-)
+from aiokafka.errors import IllegalStateError, NoOffsetForPartitionError
 
 from bridge.envelope.inbound import InboundRecord
 from bridge.kafka.client.aiokafka_errors import connect, translated_errors
 from bridge.kafka.client.aiokafka_options import client_options
 from bridge.kafka.client.deadline import STOP_GRACE_S
+from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 
 __all__ = ["REBALANCE_S", "GroupConsumer", "RebalanceListener", "client_options"]
 
-PartitionId = tuple[str, int]
 
 REBALANCE_S = 20
 """The rebalance time-out: how long the group waits for its members."""

@@ -1,6 +1,7 @@
 """In-memory implementations of the relay's Kafka ports, on a `MemoryBroker`."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from math import inf
 
 from bridge.core.model.cursor import Cursor
@@ -26,6 +27,7 @@ __all__ = [
     "MemoryPublisher",
     "MemorySiblings",
     "MemoryTopics",
+    "translated_errors",
 ]
 
 
@@ -142,11 +144,9 @@ class MemoryCursorStore:
             UnavailableError: the broker is unreachable, or a transaction is open.
             OperatorError: the cursor cannot be decoded.
         """
-        try:
+        with translated_errors("reading the cursor"):
             end, stable = self._broker.end(*self._where), self._broker.stable(*self._where)
             records = self._broker.committed(*self._where)
-        except BrokerError as fault:
-            raise _error(fault, "reading the cursor") from fault
         values = [r.value for r in records if r.value is not None and r.offset < end]
         self.read_ends = {self._where: end}
         if end == 0:
@@ -191,10 +191,8 @@ class MemoryParkedStore:
             UnavailableError: the broker is unreachable, or a transaction is open.
             OperatorError: a record cannot be decoded.
         """
-        try:
+        with translated_errors("reading the parked entities"):
             end, stable = self._broker.end(*self._where), self._broker.stable(*self._where)
-        except BrokerError as fault:
-            raise _error(fault, "reading the parked entities") from fault
         if stable < end:
             raise UnavailableError(
                 f"{self._where}: an open transaction hides the later records",
@@ -210,10 +208,8 @@ class MemoryParkedStore:
 
     def _ledger(self, end: float) -> ParkedLedger:
         ledger = ParkedLedger()
-        try:
+        with translated_errors("reading the parked entities"):
             records = self._broker.committed(*self._where)
-        except BrokerError as fault:
-            raise _error(fault, "reading the parked entities") from fault
         for record in records:
             if record.offset < end:
                 ledger.apply(record.key, record.value)
@@ -234,10 +230,8 @@ class MemoryHeads:
 
     def recall(self) -> None:
         """Load all committed heads; see :class:`bridge.journals.watermark.store.HeadsView`."""
-        try:
+        with translated_errors("reading the published heads"):
             found = {p: (self._broker.stable(*p), self._broker.end(*p)) for p in self._tps}
-        except BrokerError as fault:
-            raise _error(fault, "reading the published heads") from fault
         if hidden := [tp for tp, (stable, end) in found.items() if stable < end]:
             raise UnavailableError(
                 f"{hidden}: an open transaction hides the end", code="kafka-open-transaction"
@@ -256,15 +250,13 @@ class MemoryHeads:
 
     def _read(self, ends: Mapping[PartitionId, int]) -> None:
         found: dict[str, PublishedHead] = {}
-        try:
+        with translated_errors("reading the published heads"):
             for tp in self._tps:
                 for record in self._broker.committed(*tp):
                     if record.offset >= ends.get(tp, inf):
                         break
                     key, value = record.key or b"", record.value or b""
                     found[key.decode("utf-8", "surrogatepass")] = decode_head(value)
-        except BrokerError as fault:
-            raise _error(fault, "reading the published heads") from fault
         self._heads = found
 
     def of(self, persistence_ids: Sequence[str]) -> Mapping[str, PublishedHead]:
@@ -284,7 +276,7 @@ class MemoryTopics:
     def ensure(self, names: Iterable[str]) -> dict[str, TopicFacts]:
         """Create the missing topics, and return the facts of all."""
         wanted = list(names)
-        try:
+        with translated_errors("creating topics"):
             forms = {collision_key(name): name for name in self._broker.topics()}
             for name in wanted:
                 other = forms.setdefault(collision_key(name), name)
@@ -295,37 +287,38 @@ class MemoryTopics:
                     )
                 if name not in self._broker.topics():
                     self._broker.create_topic(name, self._partitions, TAG_TOPIC_CONFIG)
-        except BrokerError as fault:
-            raise _error(fault, "creating topics") from fault
         return self.facts(wanted)
 
     def facts(self, names: Iterable[str]) -> dict[str, TopicFacts]:
         """Return the facts of the topics that exist."""
-        try:
+        with translated_errors("describing topics"):
             topics = self._broker.topics()
-        except BrokerError as fault:
-            raise _error(fault, "describing topics") from fault
         return {name: topics[name].facts for name in names if name in topics}
 
     def existing(self) -> list[str]:
         """Return the names of all topics."""
-        try:
+        with translated_errors("listing topics"):
             return sorted(self._broker.topics())
-        except BrokerError as fault:
-            raise _error(fault, "listing topics") from fault
 
     def first_with_records(self, names: Iterable[str]) -> str | None:
         """Return one of these topics that holds, or once held, a record."""
         found = self.facts(names)
-        try:
+        with translated_errors("checking for records"):
             used = (
                 name
                 for name, facts in found.items()
                 if any(self._broker.end(name, number) for number in range(facts.partitions))
             )
             return next(used, None)
-        except BrokerError as fault:
-            raise _error(fault, "checking for records") from fault
+
+
+@contextmanager
+def translated_errors(doing: str) -> Iterator[None]:
+    """Raise a `BrokerError` as the `UnavailableError` that the real adapters raise."""
+    try:
+        yield
+    except BrokerError as fault:
+        raise _error(fault, doing) from fault
 
 
 def _failed(fault: BrokerError, doing: str) -> Failed:

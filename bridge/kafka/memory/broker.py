@@ -67,9 +67,7 @@ class StoredRecord:
 
 @dataclass(slots=True)
 class _Partition:
-    """A partition's log; `undecided` lists the transactions whose marker is missing, with
-    owners.
-    """
+    """A partition's log; `undecided` holds the transactions without a marker, with owners."""
 
     log: list[tuple[_Transaction | None, StoredRecord | None]] = field(default_factory=list)
     has_leader: bool = True

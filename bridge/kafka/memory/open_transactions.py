@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping
 
 from bridge.envelope.records import OutboundRecord
-from bridge.errors import UnavailableError
 from bridge.kafka.client.offsets import PartitionId
-from bridge.kafka.memory.broker import BrokerError, MemoryBroker, StoredRecord
+from bridge.kafka.memory.adapters import translated_errors
+from bridge.kafka.memory.broker import MemoryBroker, StoredRecord
 from bridge.kafka.produce.open_transactions import LogEnd, WrittenRecord
 
 __all__ = ["MemoryTails"]
@@ -19,10 +19,8 @@ class MemoryTails:
 
     def ends(self, places: Iterable[PartitionId]) -> dict[PartitionId, LogEnd]:
         """Return the offsets of the partitions that exist."""
-        try:
+        with translated_errors("reading partitions"):
             found = self._broker.ends(places)
-        except BrokerError as fault:
-            raise _error(fault) from fault
         return {tp: LogEnd(0, stable, end) for tp, (stable, end) in found.items()}
 
     def read(
@@ -30,20 +28,13 @@ class MemoryTails:
     ) -> dict[PartitionId, list[WrittenRecord]]:
         """Return each partition's records in [start, end), optionally only the committed ones."""
         read = self._broker.committed if committed else self._broker.written
-        try:
+        with translated_errors("reading partitions"):
             return {
                 tp: [_written(tp, r) for r in read(*tp) if start <= r.offset < end]
                 for tp, (start, end) in spans.items()
             }
-        except BrokerError as fault:
-            raise _error(fault) from fault
 
 
 def _written(tp: PartitionId, r: StoredRecord) -> WrittenRecord:
     record = OutboundRecord(*tp, r.key or b"", r.value, r.timestamp_ms, list(r.headers))
     return WrittenRecord(r.offset, record)
-
-
-def _error(fault: BrokerError) -> UnavailableError:
-    what = f"memory broker: reading partitions: {fault.name}"
-    return UnavailableError(what, "check the memory broker's state", code="kafka-unavailable")

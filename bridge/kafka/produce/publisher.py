@@ -20,8 +20,7 @@ from bridge.kafka.client.errors import outage, to_bridge_error, to_failure
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
-from bridge.kafka.produce.delivery_timeout import delivery_timeout_error
-from bridge.kafka.produce.throttling import ThrottleLogger
+from bridge.kafka.produce.diagnostics import ThrottleLogger, delivery_timeout_error
 
 __all__ = ["KafkaPublisher", "OffsetCheck"]
 

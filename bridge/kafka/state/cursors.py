@@ -57,7 +57,6 @@ class KafkaCursorStore:
         self, settings: KafkaSettings, topic: str, partition: int, wait_s: float = 30.0
     ) -> None:
         self._log = StatePartition(settings, topic, partition, wait_s)
-        self._display_name = self._log.display_name
         self._tp = (topic, partition)
         self.read_ends: dict[PartitionId, int] = {}
 
@@ -76,7 +75,7 @@ class KafkaCursorStore:
         try:
             return self._latest()
         except KafkaException as e:
-            raise to_bridge_error(e, f"reading the cursor in {self._display_name}") from e
+            raise to_bridge_error(e, f"reading the cursor in {self._log.display_name}") from e
 
     def _latest(self) -> CommittedCursor | None:
         begin, end = self._log.span()
@@ -101,7 +100,7 @@ class KafkaCursorStore:
 
     def _lost(self, end: int) -> OperatorError:
         return OperatorError(
-            f"{self._display_name} ends at offset {end} but holds no cursor: the cursor is lost",
+            f"{self._log.display_name} ends at offset {end} but has no cursor: the cursor is lost",
             "starting over would publish everything twice; restore the topic, or delete it and run "
             "`bridge cursors reanchor`, which publishes what the tag topics lack",
             code="cursor-lost",

@@ -1,6 +1,6 @@
 """One relay process: runs the shards that its group assigns, and stands by for the others."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
@@ -15,7 +15,13 @@ from bridge.relay.shard.observer import InstanceReport, ShardReport
 from bridge.relay.shard.ports import Purger
 from bridge.relay.shard.runtime import Runtime
 
-__all__ = ["InstanceSettings", "Membership", "RelayInstance", "ShardFactory"]
+__all__ = [
+    "InstanceSettings",
+    "Membership",
+    "RelayInstance",
+    "ShardFactory",
+    "StandaloneMembership",
+]
 
 _log = structlog.get_logger("bridge.relay")
 
@@ -53,6 +59,30 @@ class Revoked(Protocol):
 
     def __call__(self, shards: Collection[int], /) -> None:
         """Stop the shards, and wait a limited time until their producers are closed."""
+
+
+class StandaloneMembership:
+    """The `Membership` of a relay that runs all shards itself, without a group.
+
+    Args:
+        require_alone: raises an error if a relay group is running the shards.
+    """
+
+    def __init__(self, shards: int, require_alone: Callable[[], None], runtime: Runtime) -> None:
+        self._runtime = runtime
+        self._require_alone = require_alone
+        self.assigned = frozenset(range(shards))
+
+    def join(self, revoked: Revoked) -> None:  # noqa: ARG002 - never
+        self._require_alone()
+
+    def poll(self, wait_ms: float) -> None:
+        self._runtime.pause(wait_ms)
+
+    def has_others(self) -> bool:
+        return False
+
+    def close(self) -> None: ...
 
 
 class ShardFactory(Protocol):

@@ -55,9 +55,7 @@ class Standby:
         self._task = runtime.spawn(f"bridge-standby-{shard}", self._run)
 
     def take_over(self) -> ShardClients | None:
-        """Stop without waiting, and return the clients; None if the producer is still
-        connecting.
-        """
+        """Stop without waiting; return the clients, or None if they are still connecting."""
         self._ended.put(())
         return self._clients if self._connected else None
 

@@ -289,9 +289,7 @@ class RelayDriver:
 
 
 def _is_unbounded(effect: ReaderEffect) -> bool:
-    """Return whether the effect has no time limit: sorting a backfill, loading all heads, or
-    reading a large binary log transaction.
-    """
+    """Return whether no time limit fits: loading heads, a backfill sort, a binlog transaction."""
     if isinstance(effect, ReadPage):
         return isinstance(effect.position, BackfillPosition | BinlogPosition)
     return isinstance(effect, AttachJournal)

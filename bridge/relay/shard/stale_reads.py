@@ -19,9 +19,7 @@ from bridge.relay.shard.ports import PartitionTails
 __all__ = ["StaleReadGuard"]
 
 _MAX_GAP = 1_000
-"""Most offsets to read in order to distinguish the relay's records from markers and foreign
-ones.
-"""
+"""Most offsets to read when separating the relay's records from markers and foreign ones."""
 
 
 class StaleReadGuard:

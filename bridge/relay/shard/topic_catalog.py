@@ -7,19 +7,19 @@ from bridge.core.model.cursor import TopicIdentity
 from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError, SetupError
-from bridge.kafka.admin.topic_identity import require_empty_topics, require_same_topic
+from bridge.kafka.admin.topic_identity import TopicLister, require_empty_topics, require_same_topic
 from bridge.kafka.admin.topic_requirements import (
     require_compacted,
     require_not_compacted,
     uneven_partitions,
 )
 
-__all__ = ["TopicAdmin", "TopicCatalog"]
+__all__ = ["TagTopicAdmin", "TopicCatalog"]
 
 _CONNECTION_REFUSED = ("kafka-login", "kafka-tls", "kafka-host", "kafka-protocol")
 
 
-class TopicAdmin(Protocol):
+class TagTopicAdmin(TopicLister, Protocol):
     """The port to topic administration; raises errors of :mod:`bridge.errors`."""
 
     def ensure(self, names: Iterable[str]) -> Mapping[str, TopicFacts]:
@@ -27,12 +27,6 @@ class TopicAdmin(Protocol):
 
     def facts(self, names: Iterable[str]) -> Mapping[str, TopicFacts]:
         """Return the facts of the topics that exist."""
-
-    def existing(self) -> Sequence[str]:
-        """Return the names of all topics."""
-
-    def first_with_records(self, names: Iterable[str]) -> str | None:
-        """Return one of these topics that holds, or once held, a record."""
 
 
 class TopicCatalog:
@@ -48,7 +42,7 @@ class TopicCatalog:
 
     def __init__(
         self,
-        admin: TopicAdmin,
+        admin: TagTopicAdmin,
         names: TopicNames,
         internal_prefix: str,
         max_topics: int,

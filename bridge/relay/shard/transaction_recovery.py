@@ -189,9 +189,7 @@ class TransactionRecovery:
         return None
 
     def _ends(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogEnd] | Failed:
-        """Return the partitions' offsets once no transaction is open; abort hanging ones and
-        fail.
-        """
+        """Return the offsets once no transaction is open; abort hanging ones and fail."""
         ends = dict(self._tails.ends(places))
         deadline_ms = self._runtime.clock_ms() + _SETTLE_MS
         while open_ := [tp for tp, end in ends.items() if end.stable < end.end]:
@@ -236,9 +234,7 @@ class TransactionRecovery:
     def _tail(
         self, ends: Mapping[PartitionId, LogEnd]
     ) -> dict[PartitionId, tuple[OutboundRecord | None, list[OutboundRecord]]]:
-        """Return for each partition the shard's last visible record and the invisible ones after
-        it.
-        """
+        """Return, by partition, the shard's last visible record and the invisible ones after it."""
         read = self._read_backwards(ends, lambda records: any(map(self._is_own, records)))
         seen = {tp: list(filter(self._is_own, records))[-1:] for tp, records in read.items()}
         starts = {p: seen[p][0].offset + 1 if seen[p] else end.begin for p, end in ends.items()}

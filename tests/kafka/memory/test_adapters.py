@@ -20,7 +20,7 @@ from bridge.kafka.memory.adapters import (
     MemoryTopics,
 )
 from bridge.kafka.memory.broker import LostResponse, MemoryBroker
-from bridge.relay.shard.topic_catalog import TopicAdmin
+from bridge.relay.shard.topic_catalog import TagTopicAdmin
 from tests.contracts.heads import HeadsContract, HeadsSubject
 from tests.contracts.parked_store import ParkedStoreContract
 from tests.contracts.publisher import (
@@ -177,7 +177,7 @@ def test_a_broker_that_is_down_fails_everything_and_comes_back(subject: MemorySu
 def test_a_recreated_topic_has_a_new_id_and_no_old_records(
     subject: MemorySubject,
 ) -> None:
-    topics: TopicAdmin = MemoryTopics(subject.broker, 3)
+    topics: TagTopicAdmin = MemoryTopics(subject.broker, 3)
     before = topics.ensure(["t"])["t"]
     publisher = subject.publisher()
     assert publisher.open(1_000) is None

@@ -1,25 +1,49 @@
-"""Explains a delivery time-out from the cluster's metadata.
-
-librdkafka retries internally, and does not report the brokers' errors.
-"""
+"""Explains a slow producer: broker quotas and delivery time-outs."""
 
 from collections.abc import Iterable
+from typing import Any
 
+import structlog
 from confluent_kafka import KafkaException, Producer
 
 from bridge.errors import UnavailableError
 from bridge.kafka.client.errors import outage
+from bridge.logs.repeats import LogRateLimiter
 
-__all__ = ["delivery_timeout_error"]
+__all__ = ["ThrottleLogger", "delivery_timeout_error"]
 
+_log = structlog.get_logger("bridge.kafka")
+
+_QUIET_S = 30.0
+"""A throttled client gets an event with every response."""
 _TIMEOUT_S = 2.0
 _NAMED = 3
+
+
+class ThrottleLogger:
+    """A client's ``throttle_cb``: logs, at a limited rate, that a quota throttles the relay."""
+
+    def __init__(self) -> None:
+        self._log_limiter = LogRateLimiter(_QUIET_S)
+
+    def __call__(self, event: Any) -> None:
+        """Handle a librdkafka ``ThrottleEvent``."""
+        if event.throttle_time > 0 and self._log_limiter.due(event.broker_name):
+            _log.warning(
+                "throttled",
+                broker=event.broker_name,
+                throttle_s=round(event.throttle_time, 3),
+                hint="a quota of the brokers slows this client down; raise it (kafka-configs.sh "
+                "--entity-type clients or users) or expect that the relay falls behind",
+            )
 
 
 def delivery_timeout_error(
     producer: Producer, records: int, partitions: Iterable[tuple[str, int]]
 ) -> UnavailableError:
     """Return the error for records that were not delivered in time.
+
+    It is based on metadata: librdkafka retries internally and does not report the brokers' errors.
 
     Args:
         partitions: the records' possible destinations.
