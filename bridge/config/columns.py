@@ -6,7 +6,7 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from bridge.config.rules import Breach, refuse
+from bridge.config.section import Breach, refuse
 from bridge.config.values import Identifier, JsonPath, OneOrMany
 from bridge.layouts import (
     THIRD_PARTY_LAYOUTS,

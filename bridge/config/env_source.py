@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from bridge.config.paths import fields_at, is_text, known_paths, type_at
+from bridge.config.key_paths import fields_at, is_text, known_paths, type_at
 from bridge.config.problems import KeyPath, Problem, suggestion
 from bridge.config.yaml_source import Source, parse_value
 

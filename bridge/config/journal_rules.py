@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, Literal
 from urllib.parse import urlsplit
 
-from bridge.config.rules import Breach
 from bridge.config.secret_files import read_secret
+from bridge.config.section import Breach
 from bridge.errors import ConfigError
 from bridge.layouts import FixedTags, Layout, TagTable
 

@@ -6,9 +6,9 @@ from pathlib import Path
 from pydantic import ValidationError
 
 from bridge.config.env_source import read_environment
-from bridge.config.explain import explain
 from bridge.config.models import Config
 from bridge.config.problems import KeyPath, config_error
+from bridge.config.validation_errors import explain
 from bridge.config.yaml_source import Source, read_yaml
 from bridge.errors import ConfigError
 

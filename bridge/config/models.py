@@ -16,12 +16,13 @@ from pydantic import (
     model_validator,
 )
 
-from bridge.config import journal_rules, topic_rules
+from bridge.config import journal_rules
+from bridge.config import topics as topic_rules
 from bridge.config.columns import Columns, shape_of
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
-from bridge.config.rules import refuse
 from bridge.config.secret_files import read_property_files
+from bridge.config.section import refuse
 from bridge.config.security import security_breaches
 from bridge.config.values import (
     BatchBytes,

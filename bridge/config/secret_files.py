@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from bridge.config.properties import property_problems
-from bridge.config.rules import Breach
+from bridge.config.section import Breach
 
 __all__ = ["read_property_files", "read_secret"]
 

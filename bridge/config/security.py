@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from bridge.config.problems import suggestion
-from bridge.config.rules import Breach
+from bridge.config.section import Breach
 
 __all__ = ["MSK_IAM", "KafkaSecurity", "SecurityWarning", "security_breaches"]
 

@@ -15,7 +15,7 @@ from ruamel.yaml import YAML
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from bridge.config.paths import is_integer, type_at
+from bridge.config.key_paths import is_integer, type_at
 from bridge.config.problems import KeyPath, Problem
 from bridge.config.variables import expand, origin_with, referenced
 from bridge.redact import redact

@@ -7,7 +7,7 @@ from jsonschema import Draft7Validator
 from ruamel.yaml import YAML
 
 from bridge.cli.entry_point import run
-from bridge.config.paths import known_paths
+from bridge.config.key_paths import known_paths
 from bridge.config.schema import config_schema
 from bridge.errors import ConfigError
 from tests.config.build import SOUND, load_text

@@ -6,7 +6,7 @@ from contextlib import closing
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition
 from bridge.core.model.rows import JournalRow
-from bridge.journals.mysql.binlog.factory import open_log
+from bridge.journals.mysql.binlog.connect import open_log
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits

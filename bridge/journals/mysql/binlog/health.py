@@ -8,7 +8,7 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.mysql.binlog.backlog import rows_behind
-from bridge.journals.mysql.binlog.factory import open_log
+from bridge.journals.mysql.binlog.connect import open_log
 from bridge.journals.mysql.binlog.gtid_range import end_now
 from bridge.journals.mysql.binlog.reset_detector import require_same_log
 from bridge.journals.mysql.binlog.start import began_at

@@ -17,7 +17,7 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.binlog.checks import check_log
-from bridge.journals.mysql.binlog.factory import open_log
+from bridge.journals.mysql.binlog.connect import open_log
 from bridge.journals.mysql.binlog.gtid_range import end_behind
 from bridge.journals.mysql.binlog.reader import LogReader
 from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
@@ -29,9 +29,9 @@ from bridge.journals.mysql.binlog.start import (
 )
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
-from bridge.journals.mysql.db.identity import IdentityKeeper
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.state import IdentityKeeper
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit

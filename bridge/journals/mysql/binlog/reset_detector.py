@@ -10,8 +10,8 @@ import re
 
 from bridge.errors import OperatorError
 from bridge.journals.mysql.binlog.gtid_range import log_status
-from bridge.journals.mysql.db.identity import read_state, timeline, write_state
 from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import read_state, timeline, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.shared.witness import REANCHOR
 

@@ -12,12 +12,12 @@ from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.mysql.binlog.backlog import rows_behind
-from bridge.journals.mysql.binlog.factory import open_log
+from bridge.journals.mysql.binlog.connect import open_log
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now
 from bridge.journals.mysql.binlog.reset_detector import NOTED_EVENT, require_same_log
 from bridge.journals.mysql.db.column_sql import stored_id
-from bridge.journals.mysql.db.identity import read_state, write_state
 from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits

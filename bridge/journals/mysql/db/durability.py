@@ -9,8 +9,8 @@ was written when the rows were read.
 import time
 
 from bridge.errors import UnavailableError
-from bridge.journals.mysql.db.identity import write_state
 from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import write_state
 from bridge.journals.mysql.db.statements import load
 
 __all__ = ["log_positions", "make_durable"]

@@ -4,8 +4,8 @@ import time
 from contextlib import suppress
 
 from bridge.errors import BridgeError, OperatorError, SetupError
-from bridge.journals.mysql.db.identity import read_state
 from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.mysql.setup.inspect import require_fit

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition, Position
-from bridge.journals.mysql.db.identity import write_state
 from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.ports.outbox import (
     CHECKPOINT_KEY,

@@ -15,10 +15,10 @@ from bridge.errors import BridgeError
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
 from bridge.journals.mysql.db.id_holders import MysqlHorizon
-from bridge.journals.mysql.db.identity import IdentityKeeper, read_state, write_state
 from bridge.journals.mysql.db.open_transactions import TransactionList, may_look
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.state import IdentityKeeper, read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.catalog_watch import OutboxWatch

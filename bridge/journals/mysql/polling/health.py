@@ -9,10 +9,10 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.mysql.db.blockers import blockers
-from bridge.journals.mysql.db.identity import IdentityKeeper
 from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.state import IdentityKeeper
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.checkpoints import ClaimKeeper

@@ -14,9 +14,9 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import GapsPosition
 from bridge.core.model.rows import RowKey
-from bridge.journals.mysql.db.identity import IdentityKeeper
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.state import IdentityKeeper
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.checkpoints import ClaimKeeper, place_of, released_at

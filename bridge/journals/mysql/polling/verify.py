@@ -8,10 +8,10 @@ from typing import Any, ClassVar
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
 from bridge.journals.mysql.db.catalog import INTEGER_TYPES, columns, engine_of
-from bridge.journals.mysql.db.identity import read_state
 from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import connect
+from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable, quoted
 from bridge.journals.mysql.setup.unnumbered_events import all_have_keys

@@ -10,9 +10,9 @@ from bridge.errors import SetupError
 from bridge.journals.mysql.binlog.checks import check_log
 from bridge.journals.mysql.binlog.start import forget, renew_beginning
 from bridge.journals.mysql.db.catalog import columns, engine_of
-from bridge.journals.mysql.db.identity import read_state, write_state
 from bridge.journals.mysql.db.required_columns import has_unique_key, wrong_columns
 from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep

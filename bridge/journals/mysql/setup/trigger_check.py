@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from bridge.journals.mysql.db.catalog import columns, engine_of
-from bridge.journals.mysql.db.identity import read_state, timeline, write_state
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import read_state, timeline, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.trigger_definitions import FORMAT_LABEL, UNCOPIED, definitions

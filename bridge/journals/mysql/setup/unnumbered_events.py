@@ -9,8 +9,8 @@ import structlog
 from bridge.errors import SetupError, shortened
 from bridge.journals.mysql.db.catalog import columns, engine_of
 from bridge.journals.mysql.db.column_sql import RowExpressions, fragment, literal
-from bridge.journals.mysql.db.identity import read_state, write_state
 from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, MysqlTable
 from bridge.journals.mysql.setup.trigger_check import Triggers

@@ -14,9 +14,9 @@ from bridge.errors import OperatorError
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
 from bridge.journals.ports.outbox import CHECKPOINT_KEY
 from bridge.journals.postgres.db.catalog import relation_oids
-from bridge.journals.postgres.db.identity import IdentityKeeper
 from bridge.journals.postgres.db.read_queries import history_condition
 from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.state import IdentityKeeper
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import (

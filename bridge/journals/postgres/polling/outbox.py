@@ -23,8 +23,8 @@ from bridge.journals.ports.outbox import (
     PurgeCheckpoint,
     released_positions,
 )
-from bridge.journals.postgres.db.identity import IdentityKeeper
 from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.state import IdentityKeeper
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
 from bridge.journals.postgres.polling.checkpoints import ClaimKeeper

@@ -19,11 +19,11 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.durability import DurabilityBarrier
-from bridge.journals.postgres.db.identity import IdentityKeeper
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_history
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.session import connect, database_errors, interrupt
+from bridge.journals.postgres.db.state import IdentityKeeper
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.decoding import Decoder

@@ -10,8 +10,8 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import WalPosition
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.postgres.db.identity import IdentityKeeper
 from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.state import IdentityKeeper
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.slot import (
     SlotNow,

@@ -13,8 +13,8 @@ from bridge.journals.ports.outbox import (
 )
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.witness import new_token
-from bridge.journals.sqlite.db.identity import read_state, write_state
 from bridge.journals.sqlite.db.session import immediate
+from bridge.journals.sqlite.db.state import read_state, write_state
 
 __all__ = ["ClaimKeeper"]
 

@@ -13,9 +13,9 @@ from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
 from bridge.journals.ports.outbox import CHECKPOINT_KEY
 from bridge.journals.shared.row_mapper import readable_tags
 from bridge.journals.shared.wrong_ordering import wrong_ordering
-from bridge.journals.sqlite.db.identity import IdentityKeeper
 from bridge.journals.sqlite.db.lookups import place_params
 from bridge.journals.sqlite.db.session import connect, database_errors
+from bridge.journals.sqlite.db.state import IdentityKeeper
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.checkpoints import ClaimKeeper
 

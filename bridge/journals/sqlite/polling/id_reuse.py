@@ -5,7 +5,7 @@ import sqlite3
 from collections.abc import Sequence
 
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
-from bridge.journals.sqlite.db.identity import read_state, write_state
+from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import SqliteTable
 
 __all__ = ["SqliteSentinels"]

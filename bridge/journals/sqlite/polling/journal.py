@@ -18,9 +18,9 @@ from bridge.journals.shared.id_reuse import IdReuseDetector
 from bridge.journals.shared.witness import REANCHOR, new_token
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 from bridge.journals.sqlite.db.durability import flush_files
-from bridge.journals.sqlite.db.identity import IdentityKeeper
 from bridge.journals.sqlite.db.pages import SqlitePageReader
 from bridge.journals.sqlite.db.session import connect, database_errors, file_id, immediate, path_of
+from bridge.journals.sqlite.db.state import IdentityKeeper
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.checkpoints import ClaimKeeper
 from bridge.journals.sqlite.polling.id_reuse import SqliteSentinels

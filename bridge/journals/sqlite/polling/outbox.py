@@ -22,8 +22,8 @@ from bridge.journals.ports.outbox import (
     released_positions,
 )
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.sqlite.db.identity import IdentityKeeper
 from bridge.journals.sqlite.db.session import connect, database_errors, file_id, immediate, path_of
+from bridge.journals.sqlite.db.state import IdentityKeeper
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.checkpoints import ClaimKeeper
 

@@ -10,7 +10,6 @@ from bridge.journals.ports.findings import Inspection, duplicate_key
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.witness import new_token
 from bridge.journals.sqlite.db.column_sql import literal
-from bridge.journals.sqlite.db.identity import read_state, write_state
 from bridge.journals.sqlite.db.required_columns import (
     has_unique_key,
     table_exists,
@@ -18,6 +17,7 @@ from bridge.journals.sqlite.db.required_columns import (
     wrong_columns,
 )
 from bridge.journals.sqlite.db.session import connect, database_errors, immediate
+from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import STATE_TABLE, SqliteTable
 from bridge.journals.sqlite.setup.inspect import inspect, installed, order_problem
 from bridge.journals.sqlite.setup.trigger_check import (

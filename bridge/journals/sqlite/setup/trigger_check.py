@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.shared.interruptions import RESTORE_TRIGGER, interrupted_state
 from bridge.journals.shared.witness import new_token
-from bridge.journals.sqlite.db.identity import read_state, write_state
 from bridge.journals.sqlite.db.required_columns import table_exists, without_rowid
+from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import INSERT_TRIGGER, OUTBOX, SqliteTable
 
 __all__ = [

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import TYPE_CHECKING, Final
 
-from bridge.config.rules import Breach
+from bridge.config.section import Breach
 
 if TYPE_CHECKING:
     from bridge.config.models import Config, Topics

@@ -8,10 +8,10 @@ from typing import Final
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
-from bridge.config.paths import fields_at, known_paths
+from bridge.config.key_paths import fields_at, known_paths
 from bridge.config.problems import KeyPath, Problem, dotted, suggestion
 from bridge.config.properties import REFUSED
-from bridge.config.rules import BREACHES
+from bridge.config.section import BREACHES
 from bridge.redact import MASK, is_secret_name
 
 __all__ = ["explain"]
