@@ -6,7 +6,7 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from bridge.config.section import Breach, refuse
+from bridge.config.section import Violation, refuse
 from bridge.config.values import Identifier, JsonPath, OneOrMany
 from bridge.layouts import (
     THIRD_PARTY_LAYOUTS,
@@ -26,7 +26,6 @@ _CUSTOM: Final = Layout(
     sequence_nr=None,
     payload="",
     tags=FixedTags(()),
-    databases=frozenset({"postgresql", "mysql", "sqlite"}),
 )
 _SAME: Final = ("sequence_nr", "payload", "timestamp", "event_type", "metadata", "id", "event_id")
 
@@ -80,7 +79,7 @@ class Columns(BaseModel):
         refuse(self._tag_problems())
         return self
 
-    def _tag_problems(self) -> Iterator[Breach]:
+    def _tag_problems(self) -> Iterator[Violation]:
         if "" in (self.tags or ()):
             yield ("tags",), "holds an empty tag, which has no topic"
         if self.tags is not None and self.tags_column is not None:

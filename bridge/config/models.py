@@ -2,92 +2,46 @@
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated, Final, Literal, Self
+from typing import Annotated, Literal
 from urllib.parse import quote
 
 from pydantic import (
-    BaseModel,
-    BeforeValidator,
-    ConfigDict,
     Field,
     PrivateAttr,
-    SecretStr,
     field_validator,
     model_validator,
 )
 
-from bridge.config import journal_rules
-from bridge.config import topics as topic_rules
-from bridge.config.columns import Columns, shape_of
+from bridge.config.journal import Journal, Watermark
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
 from bridge.config.secret_files import read_property_files
-from bridge.config.section import refuse
-from bridge.config.security import security_breaches
+from bridge.config.section import Section, refuse
+from bridge.config.security import security_violations
+from bridge.config.topics import Topics, shared_topic_violations
 from bridge.config.values import (
     BatchBytes,
     BatchRecords,
     BootstrapServers,
     CheckIntervalMs,
-    Durability,
     EventBytes,
     HoldRetryMs,
-    Identifier,
-    LogBytes,
     LookMs,
     Name,
-    OneOrMany,
-    Partitions,
-    PartitionSize,
-    Percent,
     PollIntervalMs,
     Port,
-    ReplicationFactor,
-    RetentionMs,
     SessionMs,
     Shards,
-    SourceUri,
     StallMs,
-    Standbys,
     TagCount,
-    TopicCount,
     TransactionMs,
     TransactionPartitions,
 )
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.paging import PageLimits
-from bridge.layouts import Layout
 from bridge.redact import MASK, is_secret_name, redact
 
 __all__ = ["Config", "Journal", "Kafka", "Relay", "Section", "Service", "Topics", "Watermark"]
-
-_OWN_TABLE: Final = "bridge_events"
-
-Install = Annotated[
-    Literal["outbox", "columns"] | None, BeforeValidator(lambda key: None if key == "none" else key)
-]
-Texts = Annotated[tuple[str, ...], Field(strict=False), OneOrMany]
-
-
-class Section(BaseModel):
-    """A part of the configuration: unknown keys and loose types are refused, nothing changes."""
-
-    model_config = ConfigDict(
-        frozen=True, strict=True, extra="forbid", hide_input_in_errors=True, validate_default=True
-    )
-
-    @model_validator(mode="before")
-    @classmethod
-    def _empty_sections_are_absent(cls, data: object) -> object:
-        """Treat ``relay:`` with nothing below it, which YAML reads as null, as not given."""
-        if not isinstance(data, dict):
-            return data
-        may_be_empty = {
-            name
-            for name, field in cls.model_fields.items()
-            if isinstance(field.default, Section) or field.default in ({}, ())
-        }
-        return {k: v for k, v in data.items() if v is not None or k not in may_be_empty}
 
 
 class Kafka(Section):
@@ -112,8 +66,8 @@ class Kafka(Section):
         files, properties = data.get("property_files"), data.get("properties") or {}
         if not isinstance(files, Mapping) or not isinstance(properties, Mapping):
             return data
-        values, breaches = read_property_files(files, properties)
-        refuse(breaches)
+        values, violations = read_property_files(files, properties)
+        refuse(violations)
         return data | {"properties": {**properties, **values}}
 
     @field_validator("properties")
@@ -132,246 +86,13 @@ class Kafka(Section):
 
     @model_validator(mode="after")
     def _security_is_consistent(self) -> "Kafka":
-        refuse(security_breaches(self.bootstrap_servers, self.properties))
+        refuse(security_violations(self.bootstrap_servers, self.properties))
         return self
 
     def __repr_args__(self) -> list[tuple[str | None, object]]:
         """Keep secrets out of every repr."""
         shown = self.shown_properties
         return [("bootstrap_servers", self.bootstrap_servers), ("properties", shown)]
-
-
-class Watermark(Section):
-    """How events are looked for in a store without an order.
-
-    Attributes:
-        eventual_consistency_delay_ms: age at which an event is taken to be visible to the relay.
-        index_period_ms: pause between two looks at the index by time; None: as suits the store.
-        backtrack_window_ms: how far back the index by time is looked through again.
-        backtrack_period_ms: how often.
-        reconcile_period_ms: how often all entities are compared with what is published.
-        hole_timeout_ms: how long a number is missing before the events behind it are published.
-        sweep_percent: how much of the time that comparison may read.
-        partition_size: on Cassandra, how many events of an entity another framework puts
-            into one partition.
-    """
-
-    eventual_consistency_delay_ms: LookMs = 1_000
-    index_period_ms: LookMs | None = None
-    backtrack_window_ms: LookMs = 60_000
-    backtrack_period_ms: LookMs = 5_000
-    reconcile_period_ms: LookMs = 60_000
-    hole_timeout_ms: LookMs = 60_000
-    sweep_percent: Percent = 20
-    partition_size: PartitionSize = 500_000
-
-    @model_validator(mode="after")
-    def _nothing_falls_between_looks(self) -> "Watermark":
-        delay = "eventual_consistency_delay_ms"
-        limits = [
-            ("backtrack_window_ms", "backtrack_period_ms", "it would leave gaps"),
-            ("hole_timeout_ms", delay, "events would be given up that are still in time"),
-        ]
-        if self.reconcile_period_ms:  # 0 declares no bound: one sweep follows the other
-            limits.append(("reconcile_period_ms", delay, "no event is published that soon"))
-        refuse(
-            ((key,), f"is less than {least}={getattr(self, least)}: {why}")
-            for key, least, why in limits
-            if getattr(self, key) < getattr(self, least)
-        )
-        return self
-
-
-class TopicRouting(Section):
-    """Which topics the tags of a journal go to.
-
-    Attributes:
-        name: template with ``{tag}``, possibly ``{app}`` and ``{journal}``.
-        include: globs of the tags that are relayed.
-        exclude: globs of the tags that are not; stronger than `include`.
-        map: tag → topic name, stronger than `name`.
-        all: topic that gets every row, or None.
-    """
-
-    name: str = "{app}.{tag}"
-    include: Texts = ("*",)
-    exclude: Texts = ()
-    map: Mapping[str, str] = {}
-    all: str | None = None
-
-    @field_validator("name")
-    @classmethod
-    def _template_is_legal(cls, template: str) -> str:
-        refuse(topic_rules.template_problems(template))
-        return template
-
-    @field_validator("map")
-    @classmethod
-    def _mapped_names_are_legal(cls, mapping: Mapping[str, str]) -> Mapping[str, str]:
-        refuse(topic_rules.map_problems(mapping))
-        return mapping
-
-    @field_validator("all")
-    @classmethod
-    def _complete_topic_is_legal(cls, topic: str | None) -> str | None:
-        if topic is not None:
-            refuse(topic_rules.name_problems(topic))
-        return topic
-
-    @model_validator(mode="after")
-    def _complete_topic_is_its_own(self) -> Self:
-        if self.all is not None and self.all in self.map.values():
-            refuse([(("all",), topic_rules.ALL_IS_MAPPED)])
-        return self
-
-
-class Topics(TopicRouting):
-    """Which topics there are and how they are created.
-
-    Attributes:
-        partitions: number of partitions of a topic that is created.
-        replication_factor: of a topic that is created; -1 is the broker's default.
-        max_topics: how many tag topics the relay may create.
-    """
-
-    partitions: Partitions = 6
-    replication_factor: ReplicationFactor = -1
-    max_topics: TopicCount = 500
-
-
-class Journal(Section):
-    """One journal to relay.
-
-    Attributes:
-        url: address of the database; absent when `url_file` is given. Use `read_url`.
-        url_file: file that holds the address.
-        layout: shape of the tables.
-        install: how ordering is added to somebody else's table; None for our own layout, and where
-            nothing is added (key ``none``).
-        columns: names of columns that the layout does not know, or otherwise.
-        ordering: strategy; ``auto`` takes the strongest the database offers.
-        start: whether rows from before the first start are published.
-        schema_name: key ``schema``; None means the server's default, ``public``.
-        table: name of the journal's table.
-        metadata_table, index_table: names of the tables that another framework keeps beside it in
-            Cassandra or MongoDB; None: as the layout calls them.
-        durability: when a row counts as durable.
-        on_inversion: what to do when an entity's numbers were committed in the wrong order.
-        outbox_retention_ms: how long published rows stay in the outbox; -1: for ever.
-        watermark: how events are looked for in a store without an order.
-        kept_log_max_bytes: how much of its log the server may keep for relays before `status` and
-            `check` call it too much; it stops nothing.
-        source: ``ce_source`` of the records.
-        topics: keys that replace those of the top-level ``topics`` for this journal.
-    """
-
-    url: SecretStr | None = None
-    url_file: Annotated[Path | None, Field(strict=False)] = None
-    layout: Literal[
-        "bridge",
-        "actor-ts",
-        "akka-cassandra",
-        "akka-jdbc",
-        "akka-r2dbc",
-        "custom",
-        "debezium-outbox",
-        "eventsourcing",
-        "marten",
-        "message-db",
-        "pekko-cassandra",
-        "pekko-jdbc",
-        "pekko-r2dbc",
-    ]
-    install: Install = None
-    columns: Columns | None = None
-    ordering: Literal[
-        "auto",
-        "snapshot",
-        "gaps",
-        "wal",
-        "binlog",
-        "sequence",
-        "counter",
-        "watermark",
-        "change_stream",
-    ] = "auto"
-    start: Literal["beginning", "now"] = "beginning"
-    schema_name: Identifier | None = Field(default=None, alias="schema")
-    table: Identifier
-    metadata_table: Identifier | None = None
-    index_table: Identifier | None = None
-    durability: Durability = "flushed"
-    on_inversion: Literal["stop", "late"] = "stop"
-    outbox_retention_ms: RetentionMs = 0
-    watermark: Watermark = Watermark()
-    kept_log_max_bytes: LogBytes = 10_737_418_240
-    source: SourceUri
-    topics: TopicRouting | None = None
-
-    @model_validator(mode="before")
-    @classmethod
-    def _defaults_by_layout(cls, data: object) -> object:
-        if not isinstance(data, dict):
-            return data
-        layout = data.get("layout")
-        # Without a valid layout the rest is irrelevant: only the layout is reported.
-        shape = shape_of(layout, None) if isinstance(layout, str) else None
-        derived: dict[str, object] = {"table": shape.table if shape else _OWN_TABLE}
-        if shape is not None:
-            reads_log = data.get("ordering") in ("wal", "binlog")
-            alone = reads_log or journal_rules.names_unordered(data)
-            derived["install"] = None if alone else "outbox"
-            columns = data.get("columns")
-            if not shape.sequence_nr and not (
-                isinstance(columns, dict) and "sequence_nr" in columns
-            ):
-                # Their numbers say only when bridge saw them: a late commit is no fault of theirs.
-                derived["on_inversion"] = "late"
-        return derived | data
-
-    @model_validator(mode="after")
-    def _keys_fit_together(self) -> "Journal":
-        refuse(journal_rules.problems(self))
-        return self
-
-    @property
-    def shape(self) -> Layout | None:
-        """The columns of somebody else's table; None for our own."""
-        return shape_of(self.layout, self.columns)
-
-    @property
-    def database(self) -> journal_rules.Database:
-        """Kind of the database, from the scheme of the URL."""
-        return journal_rules.database_of(self.read_url())
-
-    @property
-    def strategy(self) -> journal_rules.Strategy:
-        """The ordering in use: the strongest that the database offers, unless one was chosen.
-
-        ``watermark`` stands for ``change_stream``, too, which falls back on it: only the server
-        knows whether it has one.
-        """
-        if self.ordering == "change_stream":
-            return "watermark"
-        if self.ordering != "auto":
-            return self.ordering
-        offered = journal_rules.strategies_of(self.database)
-        if self.shape and self.install is None and "gaps" in offered:
-            return "gaps"  # nothing was added: the table's own ids are all there is
-        return offered[0]
-
-    @property
-    def standbys(self) -> int:
-        """How many standbys must have flushed a row before it is published; 0: none."""
-        return self.durability.standbys if isinstance(self.durability, Standbys) else 0
-
-    def read_url(self) -> str:
-        """Return the address with its password; a `url_file` is read anew by each call.
-
-        Raises:
-            ConfigError: the file cannot be read.
-        """
-        return journal_rules.read_url(self)
 
 
 class Relay(Section):
@@ -481,17 +202,13 @@ class Config(Section):
 
     @model_validator(mode="after")
     def _topics_fit_journals(self) -> "Config":
-        refuse(topic_rules.journal_problems(self))
+        own = {name: journal.topics for name, journal in self.journals.items()}
+        refuse(shared_topic_violations(self.app, self.topics, own))
         return self
 
     def topics_of(self, journal: str) -> Topics:
         """Return the top-level `topics` with the keys that the journal sets itself."""
-        own = self.journals[journal].topics
-        if own is None:
-            return self.topics
-        return self.topics.model_copy(
-            update={key: getattr(own, key) for key in own.model_fields_set}
-        )
+        return self.topics.overridden_by(self.journals[journal].topics)
 
     @property
     def origins(self) -> Mapping[KeyPath, str]:

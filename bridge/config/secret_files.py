@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from bridge.config.properties import property_problems
-from bridge.config.section import Breach
+from bridge.config.section import Violation
 
 __all__ = ["read_property_files", "read_secret"]
 
@@ -39,7 +39,7 @@ def read_secret(path: Path) -> str:
 
 def read_property_files(
     files: Mapping[str, object], properties: Mapping[str, object]
-) -> tuple[dict[str, str], list[Breach]]:
+) -> tuple[dict[str, str], list[Violation]]:
     """Return the values of the Kafka properties in `files`, and the problems by property."""
     values: dict[str, str] = {}
     problems: list[tuple[str, str]] = []

@@ -1,22 +1,44 @@
-"""Rules over several keys of a section: all breaches of one section are reported together."""
+"""The base class of configuration sections, and errors for rules that span several keys."""
 
 from collections.abc import Iterable
 from typing import Final
 
+from pydantic import BaseModel, ConfigDict, model_validator
 from pydantic_core import PydanticCustomError
 
 from bridge.config.problems import KeyPath
 
-__all__ = ["BREACHES", "Breach", "refuse"]
+__all__ = ["VIOLATIONS", "Section", "Violation", "refuse"]
 
-Breach = tuple[KeyPath, str]
+Violation = tuple[KeyPath, str]
 """A key relative to the section, and what is wrong with it; never holds a secret."""
 
-BREACHES: Final = "bridge_breaches"
+VIOLATIONS: Final = "bridge_violations"
 
 
-def refuse(breaches: Iterable[Breach]) -> None:
-    """Raise one validation error that carries all `breaches`, if there are any."""
-    found = list(breaches)
+def refuse(violations: Iterable[Violation]) -> None:
+    """Raise one validation error that carries all `violations`, if there are any."""
+    found = list(violations)
     if found:
-        raise PydanticCustomError(BREACHES, "keys do not fit together", {"breaches": found})
+        raise PydanticCustomError(VIOLATIONS, "keys do not fit together", {"violations": found})
+
+
+class Section(BaseModel):
+    """A part of the configuration: unknown keys and loose types are refused, nothing changes."""
+
+    model_config = ConfigDict(
+        frozen=True, strict=True, extra="forbid", hide_input_in_errors=True, validate_default=True
+    )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _empty_sections_are_absent(cls, data: object) -> object:
+        """Treat ``relay:`` with nothing below it, which YAML reads as null, as not given."""
+        if not isinstance(data, dict):
+            return data
+        may_be_empty = {
+            name
+            for name, field in cls.model_fields.items()
+            if isinstance(field.default, Section) or field.default in ({}, ())
+        }
+        return {k: v for k, v in data.items() if v is not None or k not in may_be_empty}

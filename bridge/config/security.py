@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from bridge.config.problems import suggestion
-from bridge.config.section import Breach
+from bridge.config.section import Violation
 
-__all__ = ["MSK_IAM", "KafkaSecurity", "SecurityWarning", "security_breaches"]
+__all__ = ["MSK_IAM", "KafkaSecurity", "SecurityWarning", "security_violations"]
 
 MSK_IAM: Final = "AWS_MSK_IAM"
 """The Java client's name for Amazon MSK IAM. Both clients run it as OAUTHBEARER."""
@@ -117,7 +117,9 @@ class KafkaSecurity:
             )
 
 
-def security_breaches(bootstrap_servers: str, properties: Mapping[str, str]) -> Iterator[Breach]:
+def security_violations(
+    bootstrap_servers: str, properties: Mapping[str, str]
+) -> Iterator[Violation]:
     """Yield the settings of the `kafka` section that would be ignored or are incomplete."""
     security = KafkaSecurity(properties)
     for server in bootstrap_servers.split(","):

@@ -3,32 +3,99 @@
 import re
 from collections.abc import Iterator, Mapping
 from itertools import combinations
-from typing import TYPE_CHECKING, Final
+from typing import Annotated, Final, Self
 
-from bridge.config.section import Breach
+from pydantic import (
+    Field,
+    field_validator,
+    model_validator,
+)
 
-if TYPE_CHECKING:
-    from bridge.config.models import Config, Topics
+from bridge.config.section import Section, Violation, refuse
+from bridge.config.values import (
+    OneOrMany,
+    Partitions,
+    ReplicationFactor,
+    TopicCount,
+)
 
-__all__ = [
-    "ALL_IS_MAPPED",
-    "journal_problems",
-    "map_problems",
-    "name_problems",
-    "template_problems",
-]
+__all__ = ["TopicRouting", "Topics", "shared_topic_violations"]
 
 TOPIC_LENGTH_MAX: Final = 249
 # What is left of a topic name must hold the digest that stands for an over-long tag.
 TEMPLATE_LENGTH_MAX: Final = 150
-ALL_IS_MAPPED: Final = "is also a topic of topics.map: rows of that tag would be there twice"
+_ALL_IS_MAPPED: Final = "is also a topic of topics.map: rows of that tag would be there twice"
 
 _PLACEHOLDERS: Final = ("{app}", "{journal}", "{tag}")
 _PLACEHOLDER: Final = re.compile(r"\{[^{}]*\}")
 _LEGAL: Final = re.compile(r"[A-Za-z0-9._-]*")
+Texts = Annotated[tuple[str, ...], Field(strict=False), OneOrMany]
 
 
-def template_problems(template: str) -> Iterator[Breach]:
+class TopicRouting(Section):
+    """Which topics the tags of a journal go to.
+
+    Attributes:
+        name: template with ``{tag}``, possibly ``{app}`` and ``{journal}``.
+        include: globs of the tags that are relayed.
+        exclude: globs of the tags that are not; stronger than `include`.
+        map: tag → topic name, stronger than `name`.
+        all: topic that gets every row, or None.
+    """
+
+    name: str = "{app}.{tag}"
+    include: Texts = ("*",)
+    exclude: Texts = ()
+    map: Mapping[str, str] = {}
+    all: str | None = None
+
+    @field_validator("name")
+    @classmethod
+    def _template_is_legal(cls, template: str) -> str:
+        refuse(_template_problems(template))
+        return template
+
+    @field_validator("map")
+    @classmethod
+    def _mapped_names_are_legal(cls, mapping: Mapping[str, str]) -> Mapping[str, str]:
+        refuse(_map_problems(mapping))
+        return mapping
+
+    @field_validator("all")
+    @classmethod
+    def _complete_topic_is_legal(cls, topic: str | None) -> str | None:
+        if topic is not None:
+            refuse(_name_problems(topic))
+        return topic
+
+    @model_validator(mode="after")
+    def _complete_topic_is_its_own(self) -> Self:
+        if self.all is not None and self.all in self.map.values():
+            refuse([(("all",), _ALL_IS_MAPPED)])
+        return self
+
+
+class Topics(TopicRouting):
+    """Which topics there are and how they are created.
+
+    Attributes:
+        partitions: number of partitions of a topic that is created.
+        replication_factor: of a topic that is created; -1 is the broker's default.
+        max_topics: how many tag topics the relay may create.
+    """
+
+    partitions: Partitions = 6
+    replication_factor: ReplicationFactor = -1
+    max_topics: TopicCount = 500
+
+    def overridden_by(self, own: TopicRouting | None) -> "Topics":
+        """Return these settings with the keys that a journal sets itself."""
+        if own is None:
+            return self
+        return self.model_copy(update={key: getattr(own, key) for key in own.model_fields_set})
+
+
+def _template_problems(template: str) -> Iterator[Violation]:
     """Yield what is wrong with a name template, whatever app and journals are."""
     found = _PLACEHOLDER.findall(template)
     for unknown in sorted(set(found) - set(_PLACEHOLDERS)):
@@ -44,15 +111,15 @@ def template_problems(template: str) -> Iterator[Breach]:
         yield (), "may not begin with '__', which marks the brokers' own topics"
 
 
-def map_problems(mapping: Mapping[str, str]) -> Iterator[Breach]:
+def _map_problems(mapping: Mapping[str, str]) -> Iterator[Violation]:
     """Yield what is wrong with tag → topic name, whatever the app is."""
     if "" in mapping:
         yield (), "holds an empty tag; tags are never empty"
     for tag, topic in mapping.items():
-        yield from (((tag,), what) for _, what in name_problems(topic))
+        yield from (((tag,), what) for _, what in _name_problems(topic))
 
 
-def name_problems(topic: str) -> Iterator[Breach]:
+def _name_problems(topic: str) -> Iterator[Violation]:
     """Yield what is wrong with the name of one topic."""
     if topic in ("", ".", "..") or not _LEGAL.fullmatch(topic):
         yield (), "is no topic name: letters A-Z a-z, digits, '.', '_' and '-', not '.' or '..'"
@@ -62,38 +129,44 @@ def name_problems(topic: str) -> Iterator[Breach]:
         yield (), "may not begin with '__', which marks the brokers' own topics"
 
 
-def journal_problems(config: "Config") -> Iterator[Breach]:
-    """Yield what is wrong with the topics of all journals, by the key that sets each name."""
+def shared_topic_violations(
+    app: str, default: Topics, overrides: Mapping[str, TopicRouting | None]
+) -> Iterator[Violation]:
+    """Yield the problems of all journals' topic names, each under the key that sets the name."""
+
+    def section(journal: str, key: object) -> tuple[str, ...]:
+        own = overrides[journal]
+        overridden = own and key in own.model_fields_set
+        return ("journals", journal, "topics") if overridden else ("topics",)
+
+    topics = {journal: default.overridden_by(own) for journal, own in overrides.items()}
     found = [
-        ((*_section(config, journal, path[0]), *path), what)
-        for journal in config.journals
-        for path, what in _own_problems(config.topics_of(journal), config.app, journal)
+        ((*section(journal, path[0]), *path), what)
+        for journal in topics
+        for path, what in _own_problems(topics[journal], app, journal)
     ]
-    for one, other in combinations(config.journals, 2):
+    for one, other in combinations(topics, 2):
         found += [
-            ((*max((_section(config, j, key) for j in (other, one)), key=len), key), what)
-            for key, what in _pair_problems(config, one, other)
+            ((*max((section(j, key) for j in (other, one)), key=len), key), what)
+            for key, what in _pair_problems(app, topics, one, other)
         ]
     yield from dict.fromkeys(found)
 
 
-def _section(config: "Config", journal: str, key: object) -> tuple[str, ...]:
-    own = config.journals[journal].topics
-    return ("journals", journal, "topics") if own and key in own.model_fields_set else ("topics",)
-
-
-def _own_problems(topics: "Topics", app: str, journal: str) -> Iterator[Breach]:
+def _own_problems(topics: Topics, app: str, journal: str) -> Iterator[Violation]:
     yield from _internal_problems(topics, app)
     size = sum(map(len, _around_tag(topics.name, app, journal)))
     if size > TEMPLATE_LENGTH_MAX:
         yield ("name",), f"gives {size} characters without the tag, more than {TEMPLATE_LENGTH_MAX}"
     if topics.all is not None and topics.all in topics.map.values():
-        yield ("all",), ALL_IS_MAPPED
+        yield ("all",), _ALL_IS_MAPPED
 
 
-def _pair_problems(config: "Config", one: str, other: str) -> Iterator[tuple[str, str]]:
+def _pair_problems(
+    app: str, topics: Mapping[str, Topics], one: str, other: str
+) -> Iterator[tuple[str, str]]:
     """Yield (key, problem) where two journals would write to one topic."""
-    first, second = config.topics_of(one), config.topics_of(other)
+    first, second = topics[one], topics[other]
     merging = (
         "with several journals it would merge them into one topic: "
         "set it under journals.NAME.topics, with other names for each"
@@ -103,14 +176,14 @@ def _pair_problems(config: "Config", one: str, other: str) -> Iterator[tuple[str
         yield "map", merging
     if second.all in named:
         yield "all", merging
-    a, b = _around_tag(first.name, config.app, one), _around_tag(second.name, config.app, other)
+    a, b = _around_tag(first.name, app, one), _around_tag(second.name, app, other)
     if a == b:
         yield (
             "name",
             "must hold {journal}, because there are several journals; or give each new journal "
             "its own under journals.NAME.topics.name",
         )
-    # The narrower of two templates owns the names that both match: see `TopicNames.taken_by`.
+    # The narrower of two templates owns the names that both match: see `TopicNames.other_owner`.
     elif _can_meet(a, b) and (first.name == second.name or not (_within(a, b) or _within(b, a))):
         yield (
             "name",
@@ -123,7 +196,7 @@ def _within(narrow: tuple[str, str], wide: tuple[str, str]) -> bool:
     return narrow[0].startswith(wide[0]) and narrow[1].endswith(wide[1])
 
 
-def _internal_problems(topics: "Topics", app: str) -> Iterator[Breach]:
+def _internal_problems(topics: Topics, app: str) -> Iterator[Violation]:
     internal = f"may not begin with {app}--, which marks internal topics"
     for tag, topic in topics.map.items():
         if topic.startswith(f"{app}--"):

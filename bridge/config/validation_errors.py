@@ -11,7 +11,7 @@ from pydantic_core import ErrorDetails
 from bridge.config.key_paths import fields_at, known_paths
 from bridge.config.problems import KeyPath, Problem, dotted, suggestion
 from bridge.config.properties import REFUSED
-from bridge.config.section import BREACHES
+from bridge.config.section import VIOLATIONS
 from bridge.redact import MASK, is_secret_name
 
 __all__ = ["explain"]
@@ -40,8 +40,8 @@ def explain(error: ValidationError, origins: Mapping[KeyPath, str]) -> list[Prob
 
 def _problems(details: ErrorDetails, origins: Mapping[KeyPath, str]) -> Iterator[Problem]:
     path = tuple(str(part) for part in details["loc"] if part != "[key]")
-    if details["type"] == BREACHES:
-        for key, what in details["ctx"]["breaches"]:
+    if details["type"] == VIOLATIONS:
+        for key, what in details["ctx"]["violations"]:
             yield Problem(what, _shown((*path, *key)), _nearest_origin((*path, *key), origins))
     else:
         yield Problem(

@@ -10,12 +10,14 @@ from bridge.errors import BridgeError
 
 __all__ = ["connection_error", "limit_waits", "require_extra"]
 
-_DATABASE_OF_DRIVER = {"psycopg": "postgresql", "pymysql": "mysql"}
+_EXTRA_OF_DRIVER = {"psycopg": "postgres", "pymysql": "mysql"}
 
 
 def require_extra(url: URL) -> None:
     """Raise `SetupError` if the URL names the driver of an extra that is not installed."""
-    require_driver(_DATABASE_OF_DRIVER.get(url.drivername.partition("+")[2], ""))
+    driver = url.drivername.partition("+")[2]
+    if driver in _EXTRA_OF_DRIVER:
+        require_driver(driver, _EXTRA_OF_DRIVER[driver])
 
 
 def limit_waits(engine: Engine) -> None:

@@ -1,92 +1,75 @@
-"""Configuration of a journal → its adapter. A database's driver is loaded only when it is used."""
+"""The list of backends, and the only code that chooses one for a journal."""
 
-from typing import TYPE_CHECKING
+import re
+from collections.abc import Callable
+from importlib import import_module
+from typing import Final
 
-from bridge.config import Config, Journal
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.sharding import Shard
 from bridge.drivers.extras import require_driver
-from bridge.journals.gaps.journal import GapsJournal
+from bridge.journals.generic import backend as generic
+from bridge.journals.ports.backend import Backend, Factories, ReaderOptions, Target, VerifyOptions
+from bridge.journals.ports.heads import HeadsView, NoHeads
 from bridge.journals.ports.health import JournalHealth
-from bridge.journals.ports.journal import Installer, JournalReader, PageLimits
+from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import Outbox
-from bridge.journals.sqlite.db.table import SqliteTable
-from bridge.journals.sqlite.polling.health import SqliteHealth
-from bridge.journals.sqlite.polling.journal import SqliteJournal
-from bridge.journals.sqlite.polling.outbox import SqliteOutbox
-from bridge.journals.sqlite.setup.installer import SqliteInstaller
-from bridge.journals.watermark.factory import open_unordered, store_kind
-from bridge.journals.watermark.health import UnorderedHealth
-from bridge.journals.watermark.store import HeadsView, NoHeads
-
-if TYPE_CHECKING:
-    from bridge.journals.generic.tables import BridgeTables
-    from bridge.journals.mysql.db.table import MysqlTable
-    from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.ports.verify import VerifySource
+from bridge.journals.shared.config_rules import PERCENT_ENCODE
 
 __all__ = [
-    "generic_tables",
-    "is_generic",
-    "journal_with_driver",
-    "mysql_table",
+    "backend_of",
     "open_health",
     "open_installer",
     "open_journal",
     "open_outbox",
-    "postgres_table",
-    "sqlite_table",
+    "open_verify_source",
+    "register",
+    "url_problem",
 ]
 
-_DEFAULT_SCHEMA = "public"
-
-
-def postgres_table(config: Config, name: str) -> "JournalTable":
-    """What to read in PostgreSQL."""
-    from bridge.journals.postgres.db.table import JournalTable  # noqa: PLC0415 - an extra
-
-    journal = config.journals[name]
-    return JournalTable(
-        journal.layout,
-        journal.install,
-        schema=journal.schema_name or _DEFAULT_SCHEMA,
-        table=journal.table,
-        by_id=journal.strategy == "gaps",
-        columns=journal.shape if journal.columns else None,
-        reader=(config.app, name) if journal.strategy == "wal" else None,
+_BACKENDS: Final[list[Backend]] = [
+    import_module(module).BACKEND
+    for module in (
+        "bridge.journals.postgres.backend",
+        "bridge.journals.mysql.backend",
+        "bridge.journals.cassandra.backend",
+        "bridge.journals.dynamodb.backend",
+        "bridge.journals.s3.backend",
+        "bridge.journals.mongodb.backend",
+        "bridge.journals.sqlite.backend",
     )
+]
 
 
-def mysql_table(config: Config, name: str) -> "MysqlTable":
-    """What to read in MySQL or MariaDB."""
-    from bridge.journals.mysql.db.table import MysqlTable  # noqa: PLC0415 - an extra
-
-    journal = config.journals[name]
-    reader = (config.app, name) if journal.strategy == "binlog" else None
-    columns = journal.shape if journal.columns else None
-    return MysqlTable(journal.layout, journal.install, journal.table, reader, columns)
+def register(backend: Backend) -> None:
+    """Add a backend from outside this package; raise `ValueError` if one of its schemes is taken."""
+    if taken := [scheme for scheme in backend.schemes if _by_scheme(scheme)]:
+        raise ValueError(f"the URL scheme {taken[0]} belongs to another backend")
+    _BACKENDS.append(backend)
 
 
-def sqlite_table(journal: Journal) -> SqliteTable:
-    """What to read in an SQLite file."""
-    columns = journal.shape if journal.columns else None
-    return SqliteTable(journal.layout, journal.install, journal.table, columns)
+def backend_of(url: str) -> Backend:
+    """Return the backend for a URL's scheme; the generic one if no other has that scheme."""
+    return _by_scheme(url.partition("://")[0].lower()) or generic.BACKEND
 
 
-def generic_tables(journal: Journal) -> "BridgeTables":
-    """What to read in any other database, or where ids are counted."""
-    from bridge.journals.generic.tables import BridgeTables  # noqa: PLC0415 - seldom used
-
-    return BridgeTables(journal.schema_name, counted=journal.strategy == "counter")
-
-
-def journal_with_driver(config: Config, name: str) -> Journal:
-    """Return a journal's configuration; raise `SetupError` if its extra is not installed."""
-    journal = config.journals[name]
-    require_driver(journal.database, journal.strategy)
-    return journal
-
-
-def is_generic(journal: Journal) -> bool:
-    """Whether a journal is read by SQLAlchemy alone."""
-    return journal.database == "generic" or journal.strategy == "counter"
+def url_problem(url: str) -> str | None:
+    """Return why a journal's URL is invalid, without quoting it; None if it is valid."""
+    *examples, last = (backend.example_url for backend in _BACKENDS)
+    expected = f"expected {', '.join(examples)} or {last}"
+    if not url:
+        return f"is empty; {expected}"
+    if url.startswith(("/", "./")):
+        return "is a path, not a URL: use url_file for a file that holds the URL, or sqlite:///PATH"
+    backend = backend_of(url)
+    if "://" not in url or (backend is generic.BACKEND and not _is_generic(url)):
+        return f"is not the URL of a supported database; {expected}"
+    if re.search(r"[\s\x00-\x1f]", url):
+        return f"contains white space: {PERCENT_ENCODE}"
+    return backend.url_rule(url, backend)
 
 
 def open_journal(
@@ -98,194 +81,78 @@ def open_journal(
     claims: bool = True,
     heads: HeadsView | None = None,
 ) -> JournalReader:
-    """The adapter of a configured journal, for one shard; not yet connected.
+    """Return the reader of one shard of a journal, not yet connected.
 
     Args:
-        claims: whether it claims the rows of an outbox when it is attached. Without a cursor that
-            voids what this reader claimed before, so whoever only looks must not: a cursor that
-            needs rows which are purged would be accepted from then on.
-        heads: what is published of the shard's entities, which a store without an order needs to be
-            read; None: for whoever reads nothing.
+        claims: whether `attach` writes the relay's purge checkpoint. Without a cursor that resets
+            the checkpoint, after which a cursor that needs purged rows would be accepted. So a
+            caller that only inspects the journal must pass False.
+        heads: the shard's published heads, which a store without an order needs to read events.
     """
-    journal = journal_with_driver(config, name)
-    if journal.database == "sqlite":
-        return SqliteJournal(
-            app=config.app,
-            name=name,
-            url=journal.read_url(),
-            table=sqlite_table(journal),
-            limits=limits,
-            start=journal.start,
-            shard=shard,
-            claims=claims,
-        )
-    if journal.strategy == "watermark":
-        return open_unordered(config, name, limits, shard, heads or NoHeads())
-    if journal.strategy == "binlog":
-        from bridge.journals.mysql.binlog.journal import BinlogJournal  # noqa: PLC0415 - an extra
-
-        return BinlogJournal(
-            reader=(config.app, name),
-            url=journal.read_url(),
-            table=mysql_table(config, name),
-            limits=limits,
-            start=journal.start,
-            shard=shard,
-            claims=claims,
-        )
-    if is_generic(journal):
-        from bridge.journals.generic.database import GenericDatabase  # noqa: PLC0415 - seldom used
-
-        tables = generic_tables(journal)
-        generic = GenericDatabase((config.app, name), journal.read_url(), tables, shard=shard)
-        return GapsJournal(generic, limits, journal.start)
-    if journal.database == "mysql":
-        from bridge.journals.mysql.polling.journal import open_mysql  # noqa: PLC0415 - an extra
-
-        return open_mysql(
-            relay=(config.app, name),
-            url=journal.read_url(),
-            table=mysql_table(config, name),
-            limits=limits,
-            start=journal.start,
-            shard=shard,
-            claims=claims,
-        )
-    if journal.strategy == "gaps":
-        from bridge.journals.postgres.polling.gaps import PostgresGaps  # noqa: PLC0415 - an extra
-
-        database = PostgresGaps(
-            app=config.app,
-            name=name,
-            url=journal.read_url(),
-            table=postgres_table(config, name),
-            limits=limits,
-            standbys=journal.standbys,
-            shard=shard,
-        )
-        return GapsJournal(database, limits, journal.start)
-    if journal.strategy == "wal":
-        from bridge.journals.postgres.wal.journal import WalJournal  # noqa: PLC0415 - an extra
-
-        return WalJournal(
-            app=config.app,
-            name=name,
-            url=journal.read_url(),
-            table=postgres_table(config, name),
-            limits=limits,
-            start=journal.start,
-            standbys=journal.standbys,
-            shard=shard,
-            renews=claims,
-        )
-    from bridge.journals.postgres.polling.journal import PostgresJournal  # noqa: PLC0415 - an extra
-
-    return PostgresJournal(
-        app=config.app,
-        name=name,
-        url=journal.read_url(),
-        table=postgres_table(config, name),
-        limits=limits,
-        start=journal.start,
-        standbys=journal.standbys,
-        shard=shard,
-        claims=claims,
-    )
+    factories, target = _resolve(config, name)
+    owned = Shard(shard, config.relay.shards)
+    return factories.reader(target, ReaderOptions(limits, owned, claims, heads or NoHeads()))
 
 
 def open_installer(config: Config, name: str) -> Installer:
-    """The installer of a configured journal."""
-    journal = journal_with_driver(config, name)
-    if journal.database == "sqlite":
-        return SqliteInstaller(config.app, name, journal.read_url(), sqlite_table(journal))
-    if journal.strategy == "watermark":
-        return store_kind(journal).open_installer((config.app, name), journal)
-    if is_generic(journal):
-        from bridge.journals.generic.installer import GenericInstaller  # noqa: PLC0415
-
-        return GenericInstaller(config.app, name, journal.read_url(), generic_tables(journal))
-    if journal.database == "mysql":
-        from bridge.journals.mysql.setup.installer import MysqlInstaller  # noqa: PLC0415 - an extra
-
-        return MysqlInstaller(config.app, name, journal.read_url(), mysql_table(config, name))
-    if journal.strategy == "wal":
-        from bridge.journals.postgres.wal.installer import WalInstaller  # noqa: PLC0415 - an extra
-
-        return WalInstaller(journal.read_url(), postgres_table(config, name))
-    from bridge.journals.postgres.setup.installer import PostgresInstaller  # noqa: PLC0415 - an extra
-
-    return PostgresInstaller(config.app, name, journal.read_url(), postgres_table(config, name))
+    """Return the installer of a journal."""
+    factories, target = _resolve(config, name)
+    return factories.installer(target)
 
 
 def open_health(config: Config, name: str, heads: HeadsView | None = None) -> JournalHealth:
-    """The view on a configured journal from outside the relay, not yet connected.
+    """Return the read-only health queries of a journal, not yet connected.
 
     Args:
-        heads: what is published of all entities, without which a store without an order cannot say
-            how much waits.
+        heads: the published heads of all shards, which a store without an order needs for its lag.
     """
-    journal = journal_with_driver(config, name)
-    if journal.database == "sqlite":
-        return SqliteHealth(config.app, name, journal.read_url(), sqlite_table(journal))
-    if journal.strategy == "watermark":
-        store = store_kind(journal).open_store((config.app, name), journal, 0)
-        return UnorderedHealth(store, heads or NoHeads())
-    if journal.strategy == "binlog":
-        from bridge.journals.mysql.binlog.health import BinlogHealth  # noqa: PLC0415 - an extra
-
-        return BinlogHealth(config.app, name, journal.read_url(), mysql_table(config, name))
-    if is_generic(journal):
-        from bridge.journals.generic.health import GenericHealth  # noqa: PLC0415
-
-        return GenericHealth(config.app, name, journal.read_url(), generic_tables(journal))
-    if journal.database == "mysql":
-        from bridge.journals.mysql.polling.health import MysqlHealth  # noqa: PLC0415 - an extra
-
-        return MysqlHealth(config.app, name, journal.read_url(), mysql_table(config, name))
-    from bridge.journals.postgres.polling.health import PostgresHealth  # noqa: PLC0415 - an extra
-    from bridge.journals.postgres.wal.health import PostgresWalHealth  # noqa: PLC0415 - an extra
-
-    kind = PostgresWalHealth if journal.strategy == "wal" else PostgresHealth
-    return kind(config.app, name, journal.read_url(), postgres_table(config, name))
+    factories, target = _resolve(config, name)
+    return factories.health(target, heads or NoHeads())
 
 
 def open_outbox(config: Config, name: str) -> Outbox | None:
-    """What a configured journal's database keeps until it is published, not yet connected.
+    """Return the purger of a journal's outbox or retained WAL; None if nothing is to be purged."""
+    factories, target = _resolve(config, name)
+    return factories.outbox(target)
 
-    None if nothing is to be purged.
+
+def open_verify_source(
+    config: Config,
+    name: str,
+    cursor: Cursor | None,
+    heads: Callable[[], HeadsView],
+    *,
+    contents: bool = False,
+) -> VerifySource:
+    """Take a snapshot of a journal, in which `cursor` decides which rows count as published.
+
+    Args:
+        heads: opens the published heads of all shards; called only for a store without an order.
+        contents: whether rows come with the digests of their content.
     """
-    journal = journal_with_driver(config, name)
-    if journal.strategy == "wal":
-        from bridge.journals.postgres.wal.retention import WalRetention  # noqa: PLC0415 - an extra
+    factories, target = _resolve(config, name)
+    needs_heads = cursor is not None and target.journal.strategy == "watermark"
+    limit = config.relay.max_payload_bytes if contents else None
+    options = VerifyOptions(cursor, limit, heads() if needs_heads else None)
+    return factories.verify_source(target, options)
 
-        table = postgres_table(config, name)
-        return WalRetention(app=config.app, name=name, url=journal.read_url(), table=table)
-    if journal.install != "outbox" or journal.outbox_retention_ms < 0:
-        return None
-    url, retention_ms = journal.read_url(), journal.outbox_retention_ms
-    if journal.database == "mysql":
-        from bridge.journals.mysql.polling.outbox import MysqlOutbox  # noqa: PLC0415 - an extra
 
-        return MysqlOutbox(
-            relay=(config.app, name),
-            url=url,
-            table=mysql_table(config, name),
-            retention_ms=retention_ms,
-        )
-    if journal.database == "sqlite":
-        return SqliteOutbox(
-            app=config.app,
-            name=name,
-            url=url,
-            table=sqlite_table(journal),
-            retention_ms=retention_ms,
-        )
-    from bridge.journals.postgres.polling.outbox import PostgresOutbox  # noqa: PLC0415 - an extra
+def _resolve(config: Config, name: str) -> tuple[Factories, Target]:
+    """Load a journal's backend; raise `SetupError` if its extra is not installed."""
+    journal = config.journals[name]
+    backend = backend_of(journal.read_url())
+    for module in backend.drivers(journal):
+        require_driver(module, backend.extra)
+    if journal.strategy == "counter":  # the same SQL on every database
+        backend = generic.BACKEND
+    return backend.factories(journal), Target(config.app, name, journal)
 
-    return PostgresOutbox(
-        app=config.app,
-        name=name,
-        url=url,
-        table=postgres_table(config, name),
-        retention_ms=retention_ms,
-    )
+
+def _by_scheme(scheme: str) -> Backend | None:
+    return next((backend for backend in _BACKENDS if scheme in backend.schemes), None)
+
+
+def _is_generic(url: str) -> bool:
+    # A known database with an unsupported driver, such as `+asyncpg`, is refused.
+    dialect = url.partition("://")[0].lower().partition("+")[0]
+    return _by_scheme(dialect) is None and generic.has_dialect(url)

@@ -13,7 +13,7 @@ from bridge.core.relay.batching import BatchStep, EncodedRow
 from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord
 from bridge.errors import UnavailableError
-from bridge.journals.watermark.store import HeadsView
+from bridge.journals.ports.heads import HeadsView
 from bridge.relay.shard.ports import Publisher
 from tests.waiting import wait_until
 

@@ -3,10 +3,13 @@
 from pathlib import Path
 
 from bridge.config import Config, load_config
+from bridge.journals.mysql.polling.factory import table_of as mysql_table
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
+from bridge.journals.ports.backend import Target
 from bridge.journals.ports.outbox import Outbox
+from bridge.journals.postgres.polling.factory import table_of as postgres_table
 from bridge.journals.postgres.polling.outbox import PostgresOutbox
-from bridge.journals.registry import mysql_table, postgres_table
+from bridge.journals.shared.checkpoints import PurgePolicy
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.process.outbox_purger import published_by_all
 
@@ -31,10 +34,16 @@ def purge_all(file: Path, name: str = "orders") -> None:
 
 def _outbox(config: Config, name: str) -> Outbox:
     journal = config.journals[name]
-    url = journal.read_url()
+    url, target = journal.read_url(), Target(config.app, name, journal)
     if journal.database == "mysql":
-        table = mysql_table(config, name)
-        return MysqlOutbox(relay=(config.app, name), url=url, table=table, kept=0, slack=0)
+        table = mysql_table(target)
+        return MysqlOutbox(
+            relay=(config.app, name), url=url, table=table, policy=PurgePolicy(kept=0, slack=0)
+        )
     return PostgresOutbox(
-        app=config.app, name=name, url=url, table=postgres_table(config, name), kept=0, slack=0
+        app=config.app,
+        name=name,
+        url=url,
+        table=postgres_table(target),
+        policy=PurgePolicy(kept=0, slack=0),
     )

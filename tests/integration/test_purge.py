@@ -10,7 +10,7 @@ import pytest
 
 from bridge.config import load_config
 from bridge.journals.ports.journal import RECENT_EVENTS
-from bridge.journals.ports.outbox import PURGE_ROWS, SLACK_ROWS
+from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.process.outbox_purger import published_by_all
 from bridge.relay.shard.runtime import ThreadRuntime
@@ -85,7 +85,7 @@ def test_a_relay_that_is_killed_in_the_middle_of_a_purge_loses_and_doubles_nothi
     stage.execute("DELETE FROM events WHERE sequence_nr <= 300")
     _write(stage, _EVENTS, _EVENTS + 999)
     stage.catch_up()
-    assert RECENT_EVENTS <= _count(stage, "bridge_outbox") <= RECENT_EVENTS + SLACK_ROWS
+    assert RECENT_EVENTS <= _count(stage, "bridge_outbox") <= RECENT_EVENTS + PurgePolicy().slack
     assert _count(stage, "bridge_purged") == _ENTITIES
     report = stage.bridge.verify()
     assert (report["records"], report["compacted"]) == (_EVENTS + 1_000, 300 * _ENTITIES)

@@ -1,23 +1,23 @@
-"""Cassandra as :class:`bridge.journals.watermark.factory.StoreKind` describes it."""
+"""The adapters of a journal in Cassandra."""
 
+from typing import Final
 from urllib.parse import urlsplit
 
-from bridge.config import Journal
 from bridge.journals.cassandra.installer import CassandraInstaller
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.cassandra.table import CassandraTable
-from bridge.journals.ports.journal import Installer
-from bridge.journals.watermark.health import SampledStore
+from bridge.journals.cassandra.verify import CassandraSource
+from bridge.journals.ports.backend import Target
+from bridge.journals.watermark.factory import WatermarkFactories
 
-__all__ = ["cassandra_table", "open_installer", "open_store"]
+__all__ = ["FACTORIES"]
 
 
-def cassandra_table(journal: Journal) -> CassandraTable:
-    """What to read."""
-    keyspace = urlsplit(journal.read_url()).path.strip("/")
+def _table(target: Target) -> CassandraTable:
+    journal = target.journal
     return CassandraTable(
         journal.layout,
-        keyspace,
+        urlsplit(target.url).path.strip("/"),
         journal.table,
         journal.watermark.partition_size,
         journal.metadata_table,
@@ -25,11 +25,10 @@ def cassandra_table(journal: Journal) -> CassandraTable:
     )
 
 
-def open_store(relay: tuple[str, str], journal: Journal, shard: int) -> SampledStore:
-    """See the protocol."""
-    return CassandraStore(relay, journal.read_url(), cassandra_table(journal), shard)
-
-
-def open_installer(relay: tuple[str, str], journal: Journal) -> Installer:
-    """See the protocol."""
-    return CassandraInstaller(relay, journal.read_url(), cassandra_table(journal))
+FACTORIES: Final = WatermarkFactories(
+    new_store=lambda target, shard: CassandraStore(target.relay, target.url, _table(target), shard),
+    new_installer=lambda target: CassandraInstaller(target.relay, target.url, _table(target)),
+    new_source=lambda target, heads, max_bytes: CassandraSource(
+        target.url, _table(target), heads, max_bytes
+    ),
+)

@@ -18,9 +18,10 @@ from bridge.journals.cassandra.event_reader import CassandraEventReader
 from bridge.journals.cassandra.index import TagIndex, TimeIndex
 from bridge.journals.cassandra.inspect import has_table
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
-from bridge.journals.cassandra.state import StateKeeper
+from bridge.journals.cassandra.state import CassandraState
 from bridge.journals.cassandra.sweep import list_entities
 from bridge.journals.cassandra.table import CassandraTable
+from bridge.journals.shared.witness import Witness
 from bridge.writer.cassandra_driver import bound
 
 __all__ = ["CassandraStore"]
@@ -41,7 +42,7 @@ class CassandraStore:
         self.indexed = False
         self._table = table
         self._cluster = CassandraSession(url)
-        self._state = StateKeeper(relay, table, shard)
+        self._witness = Witness(CassandraState(relay, table), shard=shard)
         self._session: Session | None = None
 
     def connect(self) -> None:
@@ -57,11 +58,11 @@ class CassandraStore:
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
         """See the protocol."""
-        return self._state.establish(self._connected(), named)
+        return self._witness.establish(self._connected(), named)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See the protocol."""
-        return self._state.renew(self._connected(), committed)
+        return self._witness.renew(self._connected(), committed)
 
     def now_ms(self) -> int:
         """See the protocol; any node's clock may answer."""

@@ -6,14 +6,12 @@ from typing import Any
 
 from cassandra.query import SimpleStatement
 
-from bridge.config import Journal
-from bridge.journals.cassandra.factory import cassandra_table
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
-from bridge.journals.watermark.store import HeadsView
+from bridge.journals.ports.heads import HeadsView
 from bridge.journals.watermark.verify import StoredEvent, UnorderedSource
 
-__all__ = ["CassandraSource", "open_source"]
+__all__ = ["CassandraSource"]
 
 _PAGE_ROWS = 200
 """Rows in memory together, with their payloads."""
@@ -24,13 +22,6 @@ _COLUMNS = {
     "actor-ts": "payload, tags, timestamp",
 }
 """The columns after the key that `CassandraTable.row` takes."""
-
-
-def open_source(
-    journal: Journal, heads: HeadsView | None, max_payload_bytes: int | None = None
-) -> UnorderedSource:
-    """A configured journal's side of the comparison."""
-    return CassandraSource(journal.read_url(), cassandra_table(journal), heads, max_payload_bytes)
 
 
 class CassandraSource(UnorderedSource):

@@ -1,27 +1,26 @@
-"""DynamoDB as :class:`bridge.journals.watermark.factory.StoreKind` describes it."""
+"""The adapters of a journal in DynamoDB."""
 
+from typing import Final
 from urllib.parse import urlsplit
 
-from bridge.config import Journal
 from bridge.journals.dynamodb.installer import DynamodbInstaller
 from bridge.journals.dynamodb.store import DynamodbStore
 from bridge.journals.dynamodb.table import DynamodbTable
-from bridge.journals.ports.journal import Installer
-from bridge.journals.watermark.health import SampledStore
+from bridge.journals.dynamodb.verify import DynamodbSource
+from bridge.journals.ports.backend import Target
+from bridge.journals.watermark.factory import WatermarkFactories
 
-__all__ = ["dynamodb_table", "open_installer", "open_store"]
-
-
-def dynamodb_table(journal: Journal) -> DynamodbTable:
-    """What to read."""
-    return DynamodbTable(journal.layout, urlsplit(journal.read_url()).path.strip("/"))
+__all__ = ["FACTORIES"]
 
 
-def open_store(relay: tuple[str, str], journal: Journal, shard: int) -> SampledStore:  # noqa: ARG001
-    """See the protocol."""
-    return DynamodbStore(relay, journal.read_url(), dynamodb_table(journal))
+def _table(target: Target) -> DynamodbTable:
+    return DynamodbTable(target.journal.layout, urlsplit(target.url).path.strip("/"))
 
 
-def open_installer(relay: tuple[str, str], journal: Journal) -> Installer:  # noqa: ARG001
-    """See the protocol."""
-    return DynamodbInstaller(journal.read_url(), dynamodb_table(journal))
+FACTORIES: Final = WatermarkFactories(
+    new_store=lambda target, _: DynamodbStore(target.relay, target.url, _table(target)),
+    new_installer=lambda target: DynamodbInstaller(target.url, _table(target)),
+    new_source=lambda target, heads, max_bytes: DynamodbSource(
+        target.url, _table(target), heads, max_bytes
+    ),
+)

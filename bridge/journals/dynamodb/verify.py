@@ -4,22 +4,13 @@ from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
 
-from bridge.config import Journal
-from bridge.journals.dynamodb.factory import dynamodb_table
 from bridge.journals.dynamodb.session import Clients
 from bridge.journals.dynamodb.table import DynamodbTable
-from bridge.journals.watermark.store import HeadsView
+from bridge.journals.ports.heads import HeadsView
 from bridge.journals.watermark.verify import StoredEvent, UnorderedSource
 from bridge.writer.aws_errors import dynamodb_errors
 
-__all__ = ["DynamodbSource", "open_source"]
-
-
-def open_source(
-    journal: Journal, heads: HeadsView | None, max_payload_bytes: int | None = None
-) -> UnorderedSource:
-    """A configured journal's side of the comparison."""
-    return DynamodbSource(journal.read_url(), dynamodb_table(journal), heads, max_payload_bytes)
+__all__ = ["DynamodbSource"]
 
 
 class DynamodbSource(UnorderedSource):

@@ -19,12 +19,12 @@ from bridge.journals.gaps.database import TransactionHorizon
 from bridge.journals.generic.inspect import inspect_journal
 from bridge.journals.generic.pages import GenericPageReader
 from bridge.journals.generic.session import GenericSession
-from bridge.journals.generic.state import State
+from bridge.journals.generic.state import GenericState
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import row_key, unparsed
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.witness import Witness, new_token
 
 __all__ = ["EmptyHorizon", "GenericDatabase"]
 
@@ -62,7 +62,8 @@ class GenericDatabase:
     ) -> None:
         self._url = url
         self._tables = tables
-        self._state = State(self._tables, relay, token, shard)
+        self._state = GenericState(self._tables, relay, token)
+        self._witness = Witness(self._state, token, shard)
         self._token = token
         self._session: GenericSession | None = None
         self._reader: GenericPageReader | None = None
@@ -81,15 +82,15 @@ class GenericDatabase:
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         """See the protocol."""
-        return self._state.establish(self._live(), cursor.identity if cursor else None)
+        return self._witness.establish(self._live(), cursor.identity if cursor else None)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See the protocol."""
-        return self._state.renew(self._live(), committed)
+        return self._witness.renew(self._live(), committed)
 
     def note(self) -> str | None:
         """See the protocol."""
-        return self._state.read(self._live(), SENTINEL_KEY)
+        return self._state.read(self._live()).get(SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
         """See the protocol."""

@@ -11,11 +11,12 @@ from bridge.core.model.positions import GapsPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.generic.pages import lookups
 from bridge.journals.generic.session import GenericSession
-from bridge.journals.generic.state import State
+from bridge.journals.generic.state import GenericState
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_text, size_of, unparsed
 from bridge.journals.ports.health import Lag
 from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.witness import Witness
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["GenericHealth"]
@@ -29,7 +30,7 @@ class GenericHealth:
     def __init__(self, app: str, name: str, url: str, tables: BridgeTables) -> None:
         self._url = url
         self._tables = tables
-        self._state = State(self._tables, (app, name))
+        self._witness = Witness(GenericState(self._tables, (app, name)))
         self._session: GenericSession | None = None
 
     def ping(self) -> None:
@@ -39,7 +40,7 @@ class GenericHealth:
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
         try:
-            self._state.establish(self._connected(), named)
+            self._witness.establish(self._connected(), named)
         except OperatorError as e:
             return e.what
         return None

@@ -9,7 +9,7 @@ from sqlalchemy.schema import CreateTable, DropTable
 from bridge.errors import SetupError
 from bridge.journals.generic.inspect import inspect_journal
 from bridge.journals.generic.session import GenericSession
-from bridge.journals.generic.state import State
+from bridge.journals.generic.state import GenericState
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.ports.findings import Inspection
 
@@ -38,7 +38,7 @@ class GenericInstaller:
             with session.transaction() as connection:
                 self._tables.metadata.create_all(connection)
                 self._begin_counting(connection)
-            State(self._tables, self._relay).system(session)
+            GenericState(self._tables, self._relay).system(session)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         """See the port."""

@@ -13,59 +13,34 @@ from sqlalchemy.sql.elements import ColumnElement
 from bridge.core.model.cursor import JournalIdentity
 from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
-from bridge.journals.shared.witness import new_token, renewed, require_same
+from bridge.journals.ports.state import StateChange
+from bridge.journals.shared.witness import new_token
 
-__all__ = ["State"]
+__all__ = ["GenericState"]
 
 _SYSTEM = "system"
 
 
-class State:
-    """Reads and writes `bridge_state` for one journal of one app, and keeps its witness.
-
-    Args:
-        relay: (app, journal).
-        token: makes a fresh witness or id.
-        shard: whose witness.
-    """
+class GenericState:
+    """The rows of one relay, (app, journal); `token` creates the database's identifier."""
 
     def __init__(
-        self,
-        tables: BridgeTables,
-        relay: tuple[str, str],
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
+        self, tables: BridgeTables, relay: tuple[str, str], token: Callable[[], str] = new_token
     ) -> None:
+        self.relay = relay
         self._table = tables.state
         self._about = ("", tables.events.name)
-        self._relay = relay
         self._token = token
-        self._shard = shard
 
-    def establish(self, session: GenericSession, named: JournalIdentity | None) -> JournalIdentity:
-        """The identity to go on with: the cursor's if it is this database's, else a first one.
+    def identity(self, session: GenericSession, _: JournalIdentity | None) -> JournalIdentity:
+        return JournalIdentity(self.system(session), 0, None)
 
-        Raises:
-            OperatorError: the database is not the one that the cursor was written for.
-        """
-        found = JournalIdentity(self.system(session), 0, None)
-        if named is None:
-            return self.renew(session, found)
+    def update(self, session: GenericSession, change: StateChange) -> None:
         with session.transaction() as connection:
-            witnesses = self._witnesses(connection)
-        require_same(self._relay, named, found, set(witnesses.values()))
-        return named
-
-    def renew(self, session: GenericSession, committed: JournalIdentity) -> JournalIdentity:
-        """Write a fresh witness; the one in `committed` stays valid beside it."""
-        with session.transaction() as connection:
-            # An update that changes nothing locks the row everywhere: one relay after the other.
+            # An update that changes nothing locks the row on every database, and serializes relays.
             same = self._row(self._about, _SYSTEM)
             connection.execute(update(self._table).where(same).values(value=self._table.c.value))
-            present = self._witnesses(connection)
-            identity, values = renewed(committed, present, self._shard, self._token())
-            self._put(connection, self._relay, values)
-        return identity
+            self._put(connection, self.relay, change(self._all(connection, self.relay)))
 
     def system(self, session: GenericSession) -> str:
         """The database's own id, which it gets when it has none."""
@@ -80,19 +55,17 @@ class State:
             pass
         return self.system(session)
 
-    def read(self, session: GenericSession, key: str) -> str | None:
-        """What is remembered for the relay under a key."""
+    def read(
+        self,
+        session: GenericSession,
+    ) -> Mapping[str, str]:
         with session.transaction() as connection:
-            return self._all(connection, self._relay).get(key)
+            return self._all(connection, self.relay)
 
     def write(self, session: GenericSession, key: str, value: str) -> None:
         """Remember something for the relay."""
         with session.transaction() as connection:
-            self._put(connection, self._relay, {key: value})
-
-    def _witnesses(self, connection: Connection) -> dict[str, str]:
-        found = self._all(connection, self._relay)
-        return {key: value for key, value in found.items() if key.startswith("witness")}
+            self._put(connection, self.relay, {key: value})
 
     def _all(self, connection: Connection, whose: tuple[str, str]) -> dict[str, str]:
         state = self._table.c

@@ -1,26 +1,28 @@
-"""MongoDB as :class:`bridge.journals.watermark.factory.StoreKind` describes it."""
+"""The adapters of a journal in MongoDB."""
 
-from bridge.config import Journal
+from typing import Final
+
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.installer import MongodbInstaller
 from bridge.journals.mongodb.store import MongodbStore
-from bridge.journals.ports.journal import Installer
-from bridge.journals.watermark.health import SampledStore
+from bridge.journals.mongodb.verify import MongodbSource
+from bridge.journals.ports.backend import Target
+from bridge.journals.watermark.factory import WatermarkFactories
 
-__all__ = ["mongodb_collection", "open_installer", "open_store"]
+__all__ = ["FACTORIES"]
 
 
-def mongodb_collection(journal: Journal) -> MongodbCollection:
-    """What to read."""
+def _collection(target: Target) -> MongodbCollection:
+    journal = target.journal
     return MongodbCollection(journal.layout, journal.table, journal.metadata_table)
 
 
-def open_store(relay: tuple[str, str], journal: Journal, shard: int) -> SampledStore:
-    """See the protocol."""
-    collection = mongodb_collection(journal)
-    return MongodbStore(relay, journal.read_url(), collection, shard, journal.ordering)
-
-
-def open_installer(relay: tuple[str, str], journal: Journal) -> Installer:
-    """See the protocol."""
-    return MongodbInstaller(relay, journal.read_url(), mongodb_collection(journal))
+FACTORIES: Final = WatermarkFactories(
+    new_store=lambda target, shard: MongodbStore(
+        target.relay, target.url, _collection(target), shard, target.journal.ordering
+    ),
+    new_installer=lambda target: MongodbInstaller(target.relay, target.url, _collection(target)),
+    new_source=lambda target, heads, max_bytes: MongodbSource(
+        target.url, _collection(target), heads, max_bytes
+    ),
+)

@@ -26,8 +26,9 @@ from bridge.journals.mongodb.client import Document, Documents, MongodbClient, m
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.event_reader import MongodbEventReader
 from bridge.journals.mongodb.indexes import is_indexed
-from bridge.journals.mongodb.state import StateKeeper
+from bridge.journals.mongodb.state import MongodbState
 from bridge.journals.shared.row_mapper import usable_id
+from bridge.journals.shared.witness import Witness
 
 __all__ = ["MongodbStore"]
 
@@ -62,7 +63,8 @@ class MongodbStore:
         self.shown = relay[1]
         self._collection = collection
         self._client = MongodbClient(url)
-        self._state = StateKeeper(relay, collection.name, shard)
+        self._state = MongodbState(relay, collection.name)
+        self._witness = Witness(self._state, shard=shard)
         self._database: Database[dict[str, Any]] | None = None
         self._ordering = ordering
         self._stream = ChangeStream(
@@ -80,11 +82,11 @@ class MongodbStore:
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
         """See the protocol."""
-        return self._state.establish(self._connected(), named)
+        return self._witness.establish(self._connected(), named)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See the protocol."""
-        return self._state.renew(self._connected(), committed)
+        return self._witness.renew(self._connected(), committed)
 
     def change_feed(self) -> ChangeStream | None:
         """See :class:`bridge.journals.watermark.store.StoreWithFeed`.

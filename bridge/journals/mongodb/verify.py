@@ -3,22 +3,13 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bridge.config import Journal
 from bridge.core.model.limits import stand_in_id
 from bridge.journals.mongodb.client import MongodbClient, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
-from bridge.journals.mongodb.factory import mongodb_collection
-from bridge.journals.watermark.store import HeadsView
+from bridge.journals.ports.heads import HeadsView
 from bridge.journals.watermark.verify import StoredEvent, UnorderedSource
 
-__all__ = ["MongodbSource", "open_source"]
-
-
-def open_source(
-    journal: Journal, heads: HeadsView | None, max_payload_bytes: int | None = None
-) -> UnorderedSource:
-    """A configured journal's side of the comparison."""
-    return MongodbSource(journal.read_url(), mongodb_collection(journal), heads, max_payload_bytes)
+__all__ = ["MongodbSource"]
 
 
 class MongodbSource(UnorderedSource):

@@ -1,49 +1,25 @@
-"""Purging the outbox: the port, and what all adapters share.
+"""The port for purging what a database keeps until it is published: outbox rows, or WAL.
 
-Several applications may read one outbox. Each keeps a *claim* in `bridge_state` of what it needs no
-more, and a row goes when no reader needs it. So it does not matter who purges, nor how old its
-knowledge is: what a claim says stays true, and the claims are read in the transaction that deletes.
+Several apps may read one outbox. Each keeps a purge checkpoint in `bridge_state` that says which
+rows it no longer needs, and a row is deleted when no app needs it. Any relay may purge, however
+stale it is: a checkpoint never becomes false, and the deleting transaction reads all of them.
 """
 
 import json
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Protocol
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
-from bridge.errors import OperatorError
 
-__all__ = [
-    "CHECKPOINT_KEY",
-    "MAX_UNNUMBERED",
-    "NO_CHECKPOINT",
-    "PURGE_ROWS",
-    "SLACK_ROWS",
-    "Outbox",
-    "ParkedRange",
-    "PurgeCheckpoint",
-    "purged_past_cursor",
-    "released_positions",
-]
-
-CHECKPOINT_KEY = "outbox"
-"""Key of a reader's claim in `bridge_state`, under its app and journal."""
-
-NO_CHECKPOINT = "bridge_state holds no claim of this app"
-"""Why an outbox may lack rows that a reader needs: it was purged without asking for them."""
+__all__ = ["MAX_UNNUMBERED", "Outbox", "ParkedRange", "PurgeCheckpoint"]
 
 MAX_UNNUMBERED = 50_000
-"""Events without numbers that are copied at the installation, under a lock: about a second."""
-
-PURGE_ROWS = 2_000
-"""Rows of one purging transaction: some ten milliseconds."""
-
-SLACK_ROWS = 5_000
-"""Rows more than are kept in any case before a purge is worth its while."""
+"""Limit for events without sequence numbers that `init` copies under a lock: about a second."""
 
 ParkedRange = tuple[str, int, int]
-"""Events of an entity that are parked: persistence id, first and last number."""
+"""Parked events of an entity: persistence id, first and last sequence number."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,12 +72,6 @@ class PurgeCheckpoint:
         return PurgeCheckpoint(self.life, self.system, self.later, waiting, place, now_ms)
 
 
-def released_positions(claims: Collection[PurgeCheckpoint], system: str | None) -> list[str]:
-    """What each reader has released in this database; nothing as long as one needs every row."""
-    places = [one.released for one in claims if one.released and one.system == system]
-    return places if len(places) == len(claims) else []
-
-
 class Outbox(Protocol):
     """The copies that `install: outbox` makes, and their end; used by one thread at a time.
 
@@ -133,15 +103,3 @@ class Outbox(Protocol):
 
     def close(self) -> None:
         """Release the connection."""
-
-
-def purged_past_cursor(shown: str, why: str) -> OperatorError:
-    """The error of a cursor that may need rows which are purged."""
-    return OperatorError(
-        f"the outbox of journal {shown} was purged beyond the cursor: {why}",
-        "the cursor topic was restored from an older state, or the claim of this app in "
-        "bridge_state was deleted; stop the relays and run `bridge cursors reanchor`, which "
-        "publishes what the topics lack, as far as the journal still has it; a journal that began "
-        "with `start: now` has to begin anew",
-        code="outbox-purged",
-    )

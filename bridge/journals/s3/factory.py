@@ -1,19 +1,17 @@
-"""Object storage as :class:`bridge.journals.watermark.factory.StoreKind` describes it."""
+"""The adapters of a journal in object storage."""
 
-from bridge.config import Journal
-from bridge.journals.ports.journal import Installer
+from typing import Final
+
 from bridge.journals.s3.installer import S3Installer
 from bridge.journals.s3.store import S3Store
-from bridge.journals.watermark.health import SampledStore
+from bridge.journals.s3.verify import S3Source
+from bridge.journals.watermark.factory import WatermarkFactories
 
-__all__ = ["open_installer", "open_store"]
+__all__ = ["FACTORIES"]
 
-
-def open_store(relay: tuple[str, str], journal: Journal, shard: int) -> SampledStore:
-    """See the protocol."""
-    return S3Store(relay, journal.read_url(), shard)
-
-
-def open_installer(relay: tuple[str, str], journal: Journal) -> Installer:  # noqa: ARG001
-    """See the protocol."""
-    return S3Installer(journal.read_url())
+FACTORIES: Final = WatermarkFactories(
+    new_store=lambda target, shard: S3Store(target.relay, target.url, shard),
+    new_installer=lambda target: S3Installer(target.url),
+    new_source=lambda target, heads, max_bytes: S3Source(target.url, heads, max_bytes),
+    index_period_ms=500,  # each listing is billed, also while nothing is written
+)

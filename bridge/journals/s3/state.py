@@ -6,11 +6,11 @@ from pydantic import TypeAdapter, ValidationError
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import OperatorError, UnavailableError
-from bridge.journals.shared.witness import new_token, renewed, require_same
+from bridge.journals.ports.state import StateChange
 from bridge.writer.s3_keys import STATE
 from bridge.writer.s3_objects import JournalObjects
 
-__all__ = ["StateKeeper"]
+__all__ = ["S3State"]
 
 _TRIES = 10
 """Of a renewal. One fails only when another shard has just renewed its own witness."""
@@ -18,45 +18,34 @@ _TRIES = 10
 _WITNESSES = TypeAdapter(dict[str, str])
 
 
-class StateKeeper:
-    """Keeps one shard's witnesses, in the object that all shards of a relay share.
+class S3State:
+    """The object that all shards of one relay, (app, journal), share."""
 
-    Args:
-        relay: (app, journal).
-    """
-
-    def __init__(self, relay: tuple[str, str], shard: int) -> None:
-        self._relay = relay
-        self._shard = shard
+    def __init__(self, relay: tuple[str, str]) -> None:
+        self.relay = relay
         self._key = f"{STATE}{'--'.join(relay)}.json"
 
-    def establish(self, objects: JournalObjects, named: JournalIdentity | None) -> JournalIdentity:
-        """See :meth:`bridge.journals.watermark.store.UnorderedStore.establish`."""
-        found = JournalIdentity(objects.journal_id(), 0, None)
-        if named is None:
-            return self.renew(objects, found)
-        present, _ = self._witnesses(objects)
-        require_same(self._relay, named, found, set(present.values()))
-        return named
+    def identity(self, objects: JournalObjects, _: JournalIdentity | None) -> JournalIdentity:
+        return JournalIdentity(objects.journal_id(), 0, None)
 
-    def renew(self, objects: JournalObjects, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`.
+    def read(self, objects: JournalObjects) -> dict[str, str]:
+        return self._get(objects)[0]
 
-        Only what was read is replaced: a relay that slept in between undoes nobody's renewal.
-        """
+    def update(self, objects: JournalObjects, change: StateChange) -> None:
+        """Put with If-Match, so that a relay that was paused cannot undo another's update."""
         for _ in range(_TRIES):
-            present, etag = self._witnesses(objects)
-            identity, values = renewed(committed, present, self._shard, new_token())
-            body = json.dumps({**present, **values}).encode()
+            stored, etag = self._get(objects)
+            values = change(stored)
+            body = json.dumps({**stored, **values}).encode()
             if not values or objects.put(self._key, body, replaces=etag):
-                return identity
+                return
         raise UnavailableError(
             f"{objects.url(self._key)} was changed by others {_TRIES} times in a row",
             "check whether another process keeps writing that object",
             code="database-unavailable",
         )
 
-    def _witnesses(self, objects: JournalObjects) -> tuple[dict[str, str], str | None]:
+    def _get(self, objects: JournalObjects) -> tuple[dict[str, str], str | None]:
         found = objects.get(self._key)
         try:
             return (_WITNESSES.validate_json(found.body), found.etag) if found else ({}, None)

@@ -16,7 +16,8 @@ from bridge.drivers.failures import not_connected
 from bridge.journals.s3.discovery import S3Discovery
 from bridge.journals.s3.event_reader import S3EventReader
 from bridge.journals.s3.session import S3Session
-from bridge.journals.s3.state import StateKeeper
+from bridge.journals.s3.state import S3State
+from bridge.journals.shared.witness import Witness
 from bridge.writer.aws_errors import s3_errors
 from bridge.writer.s3_objects import LISTED_MAX
 
@@ -38,7 +39,7 @@ class S3Store:
     def __init__(self, relay: tuple[str, str], url: str, shard: int = 0) -> None:
         self.shown = relay[1]
         self._url = url
-        self._state = StateKeeper(relay, shard)
+        self._witness = Witness(S3State(relay), shard=shard)
         self._session: S3Session | None = None
 
     def connect(self) -> None:
@@ -52,12 +53,12 @@ class S3Store:
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
         """See the protocol."""
         with self._asking("reading the witness") as session:
-            return self._state.establish(session.objects, named)
+            return self._witness.establish(session.objects, named)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See the protocol."""
         with self._asking("writing a witness") as session:
-            return self._state.renew(session.objects, committed)
+            return self._witness.renew(session.objects, committed)
 
     def now_ms(self) -> int:
         """See the protocol."""

@@ -7,13 +7,12 @@ from functools import partial
 from itertools import chain, groupby
 from typing import Any
 
-from bridge.config import Journal
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError
+from bridge.journals.ports.heads import HeadsView
 from bridge.journals.s3.session import S3Session
 from bridge.journals.watermark.events import converted
-from bridge.journals.watermark.store import HeadsView
 from bridge.journals.watermark.verify import StoredEvent, UnorderedSource
 from bridge.writer.aws_errors import s3_errors
 from bridge.writer.s3_keys import (
@@ -26,20 +25,13 @@ from bridge.writer.s3_keys import (
 )
 from bridge.writer.s3_objects import LISTED_MAX
 
-__all__ = ["S3Source", "open_source"]
+__all__ = ["S3Source"]
 
 _BLOCK = 100
 """Appends that are read side by side."""
 
 _BLOCK_BYTES = EventLimits().payload_bytes
 """Their size together, unless there is only one."""
-
-
-def open_source(
-    journal: Journal, heads: HeadsView | None, max_payload_bytes: int | None = None
-) -> UnorderedSource:
-    """A configured journal's side of the comparison."""
-    return S3Source(journal.read_url(), heads, max_payload_bytes)
 
 
 class S3Source(UnorderedSource):

@@ -1,58 +1,102 @@
-"""What all adapters share about telling a journal's database from an old copy of it."""
+"""Detect that a journal's database was replaced, or restored to a state before the cursor.
+
+A restored copy can have the same system identifier and timeline, and can be ahead of the cursor once
+it is written to. So each shard periodically writes a random token, the witness, into the database
+and then commits it in its cursor. A copy from before that write lacks the token. The previous
+witness stays valid as well, because the relay can crash between the write and the commit.
+"""
 
 import secrets
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import Generic
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import OperatorError, UnavailableError
+from bridge.journals.ports.state import Conn, StateTable
 
-__all__ = [
-    "REANCHOR",
-    "mismatch",
-    "new_token",
-    "renewed",
-    "require_same",
-]
-
+__all__ = ["REANCHOR", "Witness", "mismatch", "new_token", "require_same"]
 
 REANCHOR = (
-    "stop the relays and run `bridge cursors reanchor`: it says how journal and topics differ, and "
-    "lets relays go on from there; after `pg_upgrade` add --same-history"
+    "stop the relays and run `bridge cursors reanchor`: it reports how journal and topics differ, "
+    "and lets relays resume; after `pg_upgrade` add --same-history"
 )
-"""What to do when a journal's database is not what it was."""
+"""The hint for a database that no longer matches the cursor."""
 
 
 def new_token() -> str:
-    """A witness that nobody else will ever write."""
+    """Return a unique random token."""
     return secrets.token_hex(16)
 
 
-def _witness_keys(shard: int) -> tuple[str, str]:
-    """Under what a shard keeps its witness, and the one before; each shard renews its own."""
-    name = "witness" if shard == 0 else f"witness-{shard}"
-    return name, f"{name}_previous"
+@dataclass(frozen=True)
+class Witness(Generic[Conn]):
+    """Checks a database's identity against a cursor, and renews the witness of one shard."""
+
+    table: StateTable[Conn]
+    token: Callable[[], str] = new_token
+    shard: int = 0
+
+    def establish(self, conn: Conn, expected: JournalIdentity | None) -> JournalIdentity:
+        """Verify and return the cursor's identity; without one, write a first witness.
+
+        Raises:
+            OperatorError: the cursor was written for another database, or for a later state.
+        """
+        found = self.table.identity(conn, expected)
+        if expected is None:
+            return self.renew(conn, found)
+        require_same(self.table.relay, expected, found, _witnesses(self.table.read(conn)))
+        return expected
+
+    def renew(self, conn: Conn, committed: JournalIdentity) -> JournalIdentity:
+        """Write a new witness and return the identity with it; `committed` stays valid.
+
+        Raises:
+            UnavailableError: another relay has renewed the witness twice since `committed`. This
+                relay is a zombie, and must not overwrite the witness in its successor's cursor.
+        """
+        newest = "witness" if self.shard == 0 else f"witness-{self.shard}"
+        previous = f"{newest}_previous"
+        token = current = self.token()
+
+        def change(stored: Mapping[str, str]) -> Mapping[str, str]:
+            nonlocal current
+            if committed.witness in (None, stored.get(previous)) and stored.get(newest):
+                # Adopt the newer witness. This relay may have been replaced without knowing, and a
+                # new token would evict one that its successor's cursor names.
+                current = stored[newest]
+                return {}
+            current = token
+            if committed.witness is None:
+                return {newest: token}
+            if committed.witness not in _witnesses(stored):
+                raise UnavailableError(
+                    "the witness in bridge_state was replaced by another relay",
+                    "only one relay may run for a journal",
+                )
+            # In this order: without atomic updates, a crash in between keeps the cursor valid.
+            return {previous: committed.witness, newest: token}
+
+        self.table.update(conn, change)
+        return replace(committed, witness=current)
 
 
 def require_same(
-    relay: tuple[str, str], named: JournalIdentity, found: JournalIdentity, witnesses: set[str]
+    relay: tuple[str, str], expected: JournalIdentity, found: JournalIdentity, witnesses: set[str]
 ) -> None:
-    """Compare the identity that a cursor names with what the database says of itself.
+    """Raise `OperatorError` unless the database has the cursor's identity.
 
     Args:
-        relay: (app, journal), for the error.
-        named: as in the cursor.
-        found: as in the database, its witness aside.
-        witnesses: the valid witnesses found in the database; any shard's proves its past.
-
-    Raises:
-        OperatorError: it is another database, or one restored from a state before the cursor.
+        witnesses: those of all shards; any of them proves that the database has its past.
     """
-    if named.system != found.system:
-        raise mismatch(relay, _differs("system identifier", named.system, found.system))
-    if named.timeline != found.timeline:
-        raise mismatch(relay, _differs("timeline", named.timeline, found.timeline))
-    if named.witness not in witnesses:
+    for name, theirs, ours in (
+        ("system identifier", found.system, expected.system),
+        ("timeline", found.timeline, expected.timeline),
+    ):
+        if theirs != ours:
+            raise mismatch(relay, f"{name} is {theirs}, the cursor was written for {ours}")
+    if expected.witness not in witnesses:
         raise mismatch(
             relay,
             "the witness that the cursor names is missing in bridge_state: the database was "
@@ -61,65 +105,8 @@ def require_same(
         )
 
 
-def _kept_witness(identity: JournalIdentity, present: Mapping[str, str]) -> str | None:
-    """The witness that must stay valid beside a fresh one; None: there is none yet.
-
-    Args:
-        identity: as the last committed cursor names it.
-        present: key → witness, as in the database now.
-
-    Raises:
-        UnavailableError: another relay has renewed the witness twice since: this one is late, and
-            must not overwrite what its successor's cursor names.
-    """
-    if identity.witness is not None and identity.witness not in present.values():
-        raise UnavailableError(
-            "the witness in bridge_state was replaced by another relay",
-            "only one relay may run for a journal",
-        )
-    return identity.witness
-
-
-def _standing_witness(
-    identity: JournalIdentity, present: Mapping[str, str], shard: int
-) -> str | None:
-    """The witness that a relay takes over instead of writing a fresh one; None: it writes one.
-
-    It takes over one that is not its own: it may have been overtaken without knowing, and the
-    cursors of its successor name what is there; a fresh witness would drive one of them out.
-
-    Args:
-        identity: as the last committed cursor names it; without a witness before the first cursor.
-        present: key → witness, as in the database now.
-    """
-    newest, before = _witness_keys(shard)
-    overtaken = identity.witness in (None, present.get(before))
-    return present.get(newest) if overtaken else None
-
-
-def renewed(
-    identity: JournalIdentity, present: Mapping[str, str], shard: int, token: str
-) -> tuple[JournalIdentity, Mapping[str, str]]:
-    """The identity with its next witness, and what has to be written for that.
-
-    Args:
-        identity: as the last committed cursor names it; without a witness before the first cursor.
-        present: key → witness, as in the database now.
-        token: a fresh witness.
-
-    Raises:
-        UnavailableError: see `_kept_witness`.
-    """
-    if found := _standing_witness(identity, present, shard):
-        return replace(identity, witness=found), {}
-    previous = _kept_witness(identity, present)
-    newest, before = _witness_keys(shard)
-    further = {} if previous is None else {before: previous}
-    return replace(identity, witness=token), {newest: token, **further}
-
-
 def mismatch(relay: tuple[str, str], why: str) -> OperatorError:
-    """The error of a journal that is not the database of its cursor; `relay`: (app, journal)."""
+    """Return the error for a database that does not match the cursor of (app, journal)."""
     app, journal = relay
     return OperatorError(
         f"journal {journal} of app {app} is not the database of its cursor: {why}",
@@ -128,5 +115,5 @@ def mismatch(relay: tuple[str, str], why: str) -> OperatorError:
     )
 
 
-def _differs(what: str, named: object, found: object) -> str:
-    return f"{what} is {found}, the cursor was written for {named}"
+def _witnesses(stored: Mapping[str, str]) -> set[str]:
+    return {value for key, value in stored.items() if key.startswith("witness")}

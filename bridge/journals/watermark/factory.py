@@ -1,77 +1,62 @@
-"""Configuration of a journal in a store without an order → its adapters."""
+"""The adapters that all stores without an order share."""
 
-from collections.abc import Mapping
-from importlib import import_module
-from types import ModuleType
-from typing import Final, Protocol
+from collections.abc import Callable
+from dataclasses import dataclass
 
-from bridge.config import Config, Journal
-from bridge.core.model.sharding import Shard
+from bridge.config.journal import Watermark
 from bridge.core.watermark.planner import WatermarkSettings
-from bridge.drivers.extras import require_driver
-from bridge.journals.ports.journal import Installer, PageLimits
-from bridge.journals.watermark.health import SampledStore
+from bridge.journals.ports.backend import ReaderOptions, Target, VerifyOptions
+from bridge.journals.ports.heads import HeadsView
+from bridge.journals.ports.health import JournalHealth
+from bridge.journals.ports.journal import Installer, JournalReader
+from bridge.journals.ports.verify import VerifySource
+from bridge.journals.watermark.health import SampledStore, UnorderedHealth
 from bridge.journals.watermark.journal import WatermarkJournal
-from bridge.journals.watermark.store import HeadsView
 
-__all__ = ["StoreKind", "open_unordered", "store_kind", "store_module"]
-
-_KINDS: Final[Mapping[str, str]] = {
-    "cassandra": "bridge.journals.cassandra.factory",
-    "dynamodb": "bridge.journals.dynamodb.factory",
-    "mongodb": "bridge.journals.mongodb.factory",
-    "s3": "bridge.journals.s3.factory",
-}
-"""Database → the module that is its `StoreKind`; by name, for each driver is an extra."""
-
-_PAID_PERIOD_MS: Final = 500
-"""Between two looks at an index where each of them is paid for, also while nothing is written."""
+__all__ = ["WatermarkFactories"]
 
 
-class StoreKind(Protocol):
-    """Makes the adapters of one kind of store; `relay` is (app, journal). None is connected yet."""
+@dataclass(frozen=True)
+class WatermarkFactories:
+    """The `Factories` of a store without an order, built from its three own parts.
 
-    def open_store(self, relay: tuple[str, str], journal: Journal, shard: int) -> SampledStore:
-        """The store as one shard reads it."""
-
-    def open_installer(self, relay: tuple[str, str], journal: Journal) -> Installer:
-        """Its installer."""
-
-
-def store_kind(journal: Journal) -> StoreKind:
-    """The kind of store that a journal is in; its driver is loaded now."""
-    return store_module(journal, _KINDS)
-
-
-def store_module(journal: Journal, modules: Mapping[str, str]) -> ModuleType:
-    """Load the one of some modules that is for a journal's database.
-
-    Raises:
-        SetupError: its driver is not installed.
+    Attributes:
+        new_store: creates the store for a shard.
+        new_source: creates the verify source from the published heads and the payload limit.
+        index_period_ms: the default of ``watermark.index_period_ms``.
     """
-    require_driver(journal.database)
-    return import_module(modules[journal.database])
 
+    new_store: Callable[[Target, int], SampledStore]
+    new_installer: Callable[[Target], Installer]
+    new_source: Callable[[Target, HeadsView | None, int | None], VerifySource]
+    index_period_ms: int = WatermarkSettings().index_period_ms
 
-def open_unordered(
-    config: Config, name: str, limits: PageLimits, shard: int, heads: HeadsView
-) -> WatermarkJournal:
-    """See :func:`bridge.journals.registry.open_journal`."""
-    journal = config.journals[name]
-    store = store_kind(journal).open_store((config.app, name), journal, shard)
-    owned = Shard(shard, config.relay.shards)
-    return WatermarkJournal(store, heads, limits, _looks(journal), owned)
+    def reader(self, target: Target, options: ReaderOptions) -> JournalReader:
+        store = self.new_store(target, options.shard.number)
+        settings = self.settings(target.journal.watermark)
+        return WatermarkJournal(store, options.heads, options.limits, settings, options.shard)
 
+    def installer(self, target: Target) -> Installer:
+        return self.new_installer(target)
 
-def _looks(journal: Journal) -> WatermarkSettings:
-    given = journal.watermark
-    usual_ms = _PAID_PERIOD_MS if journal.database == "s3" else WatermarkSettings().index_period_ms
-    return WatermarkSettings(
-        delay_ms=given.eventual_consistency_delay_ms,
-        backtrack_window_ms=given.backtrack_window_ms,
-        backtrack_period_ms=given.backtrack_period_ms,
-        reconcile_period_ms=given.reconcile_period_ms,
-        hole_timeout_ms=given.hole_timeout_ms,
-        sweep_share=given.sweep_percent / 100,
-        index_period_ms=usual_ms if given.index_period_ms is None else given.index_period_ms,
-    )
+    def health(self, target: Target, heads: HeadsView) -> JournalHealth:
+        return UnorderedHealth(self.new_store(target, 0), heads)
+
+    def outbox(self, _: Target) -> None:
+        return None
+
+    def verify_source(self, target: Target, options: VerifyOptions) -> VerifySource:
+        return self.new_source(target, options.heads, options.max_payload_bytes)
+
+    def settings(self, given: Watermark) -> WatermarkSettings:
+        """Convert the configuration's ``watermark`` section to the planner's settings."""
+        period_ms = given.index_period_ms
+        return WatermarkSettings(
+            delay_ms=given.eventual_consistency_delay_ms,
+            backtrack_window_ms=given.backtrack_window_ms,
+            backtrack_period_ms=given.backtrack_period_ms,
+            reconcile_period_ms=given.reconcile_period_ms,
+            hole_timeout_ms=given.hole_timeout_ms,
+            sweep_share=given.sweep_percent / 100,
+            index_period_ms=self.index_period_ms if period_ms is None else period_ms,
+        )

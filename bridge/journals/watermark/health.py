@@ -12,8 +12,9 @@ from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange
 from bridge.core.watermark.unpublished import unpublished_up_to
 from bridge.errors import OperatorError
+from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
-from bridge.journals.watermark.store import HeadsView, StoreWithFeed, UnorderedStore
+from bridge.journals.watermark.store import StoreWithFeed, UnorderedStore
 
 __all__ = ["SampledStore", "UnorderedHealth"]
 

@@ -28,9 +28,10 @@ from bridge.core.watermark.requests import (
     StoreRequest,
 )
 from bridge.drivers.failures import not_connected
+from bridge.journals.ports.heads import HeadsView
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 from bridge.journals.watermark.alarms import Alarms
-from bridge.journals.watermark.store import ChangeFeed, HeadsView, StoreWithFeed, UnorderedStore
+from bridge.journals.watermark.store import ChangeFeed, StoreWithFeed, UnorderedStore
 
 __all__ = ["WatermarkJournal"]
 

@@ -1,11 +1,10 @@
 """What the `watermark` ordering needs of a store: a few questions, and nothing decided."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Protocol, runtime_checkable
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.paging import PageLimits
-from bridge.core.model.published_head import PublishedHead
 from bridge.core.watermark.requests import (
     EntitiesListed,
     EventRange,
@@ -16,7 +15,7 @@ from bridge.core.watermark.requests import (
     IndexRead,
 )
 
-__all__ = ["ChangeFeed", "HeadsView", "NoHeads", "StoreWithFeed", "UnorderedStore"]
+__all__ = ["ChangeFeed", "StoreWithFeed", "UnorderedStore"]
 
 
 class UnorderedStore(Protocol):
@@ -86,39 +85,3 @@ class StoreWithFeed(Protocol):
 
     def change_feed(self) -> ChangeFeed | None:
         """That of the connected store, closed with it; None if there is none, or none is wanted."""
-
-
-class HeadsView(Protocol):
-    """What is committed as published, of the entities of one shard.
-
-    Raises errors of :mod:`bridge.errors`.
-    """
-
-    def recall(self) -> None:
-        """Take everything that is committed by now; nobody else commits from here on."""
-
-    def follow(self) -> None:
-        """Take what was committed since, as far as it is visible."""
-
-    def of(self, persistence_ids: Sequence[str]) -> Mapping[str, PublishedHead]:
-        """Heads as of the last `recall` or `follow`; absent ones have nothing published."""
-
-    def close(self) -> None:
-        """Release what it holds; it may be recalled again."""
-
-
-class NoHeads:
-    """For whoever looks at a journal's identity, and reads no events."""
-
-    def recall(self) -> None:
-        """See the protocol."""
-
-    def follow(self) -> None:
-        """See the protocol."""
-
-    def of(self, persistence_ids: Sequence[str]) -> Mapping[str, PublishedHead]:
-        """Refused: everything would be taken for unpublished."""
-        raise RuntimeError(f"nobody knows what is published of {len(persistence_ids)} entities")
-
-    def close(self) -> None:
-        """See the protocol."""

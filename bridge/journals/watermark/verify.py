@@ -9,10 +9,10 @@ from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.published_head import NOTHING_PUBLISHED
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import SetupError
+from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event, text_of
 from bridge.journals.shared.verify_digests import RowContent, payload_digest, row_content
 from bridge.journals.shared.verify_tags import valid_tags
-from bridge.journals.watermark.store import HeadsView
 
 __all__ = ["StoredEvent", "UnorderedSource"]
 

@@ -15,6 +15,7 @@ from bridge.journals.mysql.polling.outbox import MysqlOutbox
 from bridge.journals.mysql.polling.verify import MysqlSource
 from bridge.journals.mysql.setup import unnumbered_events as unnumbered
 from bridge.journals.ports.verify import RowState
+from bridge.journals.shared.checkpoints import PurgePolicy
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.contracts.outbox import purge
 from tests.journals.dumps import schema_dump
@@ -140,7 +141,10 @@ def test_tags_outlast_their_event_until_its_copy_is_purged(mysql_url: str) -> No
             assert [(row.sequence_nr, set(row.tags)) for row in source.rows()] == found
             assert list(source.kept_from([b"a"])) == [(b"a", 4)]
         outbox = MysqlOutbox(
-            relay=(APP, NAME), url=subject.url, table=subject.table, kept=1, slack=0
+            relay=(APP, NAME),
+            url=subject.url,
+            table=subject.table,
+            policy=PurgePolicy(kept=1, slack=0),
         )
         with closing(outbox):
             purge(outbox, reading.cursor)

@@ -9,6 +9,7 @@ import pytest
 
 from bridge.journals.mysql.db import session
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
+from bridge.journals.shared.checkpoints import PurgePolicy
 from tests.contracts.journal_subject import NAME, Reading, keys
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
 from tests.journals.mysql.subject import ACTOR_TS, ON_MYSQL, Client, MysqlSubject
@@ -28,9 +29,7 @@ class OutboxDatabase(MysqlSubject, OutboxSubject):
             relay=(self.app, NAME),
             url=self.url,
             table=ACTOR_TS,
-            retention_ms=retention_ms,
-            kept=kept,
-            slack=0,
+            policy=PurgePolicy(retention_ms=retention_ms, kept=kept, slack=0),
         )
 
     def execute(self, statement: str) -> list[tuple[object, ...]]:

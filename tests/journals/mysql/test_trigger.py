@@ -20,6 +20,7 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling import verify
 from bridge.journals.mysql.polling.health import MysqlHealth
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
+from bridge.journals.shared.checkpoints import PurgePolicy
 from bridge.layouts import THIRD_PARTY_LAYOUTS, TagColumn
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
@@ -304,7 +305,9 @@ class _OutboxTable(MysqlSubject):
         """Return the payload and sequence number of new events, and purge their copies."""
         rows = reading.poll()
         reader = (self.app, NAME)
-        outbox = MysqlOutbox(relay=reader, url=self.url, table=self.table, kept=0, slack=0)
+        outbox = MysqlOutbox(
+            relay=reader, url=self.url, table=self.table, policy=PurgePolicy(kept=0, slack=0)
+        )
         with closing(outbox):
             purge(outbox, reading.cursor)
         return [(int(row.payload or 0), row.sequence_nr) for row in rows]

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from bridge.errors import UnavailableError
+from bridge.journals.shared.checkpoints import PurgePolicy
 from bridge.journals.sqlite.polling.outbox import SqliteOutbox
 from tests.contracts.journal_subject import NAME, Reading
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
@@ -18,9 +19,7 @@ class OutboxFile(SqliteSubject, OutboxSubject):
             name=NAME,
             url=self.url,
             table=ACTOR_TS,
-            retention_ms=retention_ms,
-            kept=kept,
-            slack=0,
+            policy=PurgePolicy(retention_ms=retention_ms, kept=kept, slack=0),
         )
 
     def execute(self, statement: str) -> list[tuple[object, ...]]:

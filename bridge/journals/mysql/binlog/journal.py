@@ -31,12 +31,12 @@ from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import IdentityKeeper
+from bridge.journals.mysql.db.state import MysqlState
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.witness import Witness, new_token
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["BinlogJournal"]
@@ -91,7 +91,8 @@ class BinlogJournal:
         self._start = start
         self._shard = shard
         self._claims = claims
-        self._identity = IdentityKeeper(reader, table.table, token, shard)
+        self._state = MysqlState(reader, table.table, token)
+        self._witness = Witness(self._state, token, shard)
         self._open: _Open | None = None
         self._next_check_s = 0.0
 
@@ -102,7 +103,7 @@ class BinlogJournal:
         try:
             require_fit(session, self._table)
             end = end_of_log(session)
-            identity = self._identity.establish(session, cursor.identity if cursor else None)
+            identity = self._witness.establish(session, cursor.identity if cursor else None)
             require_same_log(session, self._reader, self._table.table)
             if cursor is None:
                 note_event(session, self._reader, end)
@@ -148,7 +149,7 @@ class BinlogJournal:
         session = self._live().session
         require_same_log(session, self._reader, self._table.table)
         end = end_of_log(session)
-        identity = self._identity.renew(session, committed)
+        identity = self._witness.renew(session, committed)
         note_event(session, self._reader, end)
         make_durable(session, self._reader)
         return identity

@@ -1,22 +1,34 @@
-"""Is this the database that the cursor was written for, and has it kept everything since?
+"""`bridge_state` in MySQL and MariaDB: a `StateTable` and a `CheckpointTable`.
 
-A database has no identifier of its own, so it gets a random one, in `bridge_state`. Replicas have
-that, too: the server stands for the history that it writes. A database restored on the same server
-keeps both: only the missing witness tells.
+A database has no identifier of its own, so it gets a random one in `bridge_state`. Replicas share
+that, so the server's id serves as the timeline. A database that is restored on the same server
+keeps both, and only the missing witness reveals it.
 """
 
 import hashlib
-from collections.abc import Callable, Mapping
+import json
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
 
 from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.id_ranges import IdRanges
+from bridge.core.model.positions import GapsPosition, Position
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
+from bridge.journals.ports.state import StateChange
+from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 from bridge.journals.shared.interruptions import require_uninterrupted
-from bridge.journals.shared.witness import new_token, renewed, require_same
+from bridge.journals.shared.witness import new_token
 
-__all__ = ["IdentityKeeper", "read_state", "timeline", "write_state"]
+__all__ = ["MysqlState", "parse_released", "read_state", "timeline", "write_state"]
+
+MAX_RELEASED_GAPS = 2_000
+"""Limit for the missing id ranges in a checkpoint; rows after any further range are not released."""
 
 _SYSTEM = "system"
+_PURGING = "purging"
+"""Key of the row that a purge, or a reader that registers, locks."""
 
 
 def timeline(session: MysqlSession) -> int:
@@ -45,59 +57,81 @@ def write_state(
         session.rows(statement, {"app": app, "journal": journal, "key": key, "value": value})
 
 
-class IdentityKeeper:
-    """Reads and checks the identity of a journal's database, and keeps its witness.
+def parse_released(released: str) -> GapsPosition:
+    """Decode the result of `MysqlState.released_at`."""
+    highest, *ranges = json.loads(released)
+    return GapsPosition(highest, IdRanges(tuple((first, last) for first, last in ranges)))
 
-    Args:
-        relay: (app, journal): whose witness.
-        table: the journal's table, under which the database's id is kept.
-        token: makes a fresh witness or id.
-        shard: whose witness.
+
+@dataclass(frozen=True)
+class MysqlState:
+    """The rows of one relay, (app, journal). Released positions are ids with their gaps.
+
+    Attributes:
+        shown: the journal's table, under whose name the database's identifier is stored.
+        token: creates that identifier.
     """
 
-    def __init__(
-        self,
-        relay: tuple[str, str],
-        table: str,
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
-    ) -> None:
-        self._relay = relay
-        self._table = table
-        self._token = token
-        self._shard = shard
+    relay: tuple[str, str]
+    shown: str
+    token: Callable[[], str] = new_token
 
-    def establish(self, session: MysqlSession, named: JournalIdentity | None) -> JournalIdentity:
-        """The identity to go on with: the cursor's if it is this database's, else a first one.
+    def identity(self, session: MysqlSession, expected: JournalIdentity | None) -> JournalIdentity:
+        about = read_state(session, "", self.shown)
+        if _SYSTEM not in about:
+            write_state(session, ("", self.shown), {_SYSTEM: self.token()}, once=True)
+            about = read_state(session, "", self.shown)
+        if expected is not None:
+            require_uninterrupted(self.shown, expected.system, about)
+        return JournalIdentity(about[_SYSTEM], timeline(session), None)
 
-        Raises:
-            OperatorError: the database is not the one that the cursor was written for.
-        """
-        found = JournalIdentity(self._system(session), timeline(session), None)
-        if named is None:
-            return self.renew(session, found)
-        require_uninterrupted(self._table, named.system, read_state(session, "", self._table))
-        require_same(self._relay, named, found, set(self._witnesses(session).values()))
-        return named
+    def read(self, session: MysqlSession) -> dict[str, str]:
+        return read_state(session, *self.relay)
 
-    def renew(self, session: MysqlSession, committed: JournalIdentity) -> JournalIdentity:
-        """Write a fresh witness; the one in `committed` stays valid beside it."""
+    def update(self, session: MysqlSession, change: StateChange) -> None:
         with session.transaction():
-            # One relay after the other. A row that is there is locked without the gap beside it, in
-            # which another relay may want to write.
-            session.rows(load("state", "lock"), {"journal": self._table})
-            present = self._witnesses(session)
-            identity, values = renewed(committed, present, self._shard, self._token())
-            write_state(session, self._relay, values)
-        return identity
+            # Serialize relays on an existing row: locking it takes no gap lock, which could block
+            # another relay's insert.
+            session.rows(load("state", "lock"), {"journal": self.shown})
+            write_state(session, self.relay, change(self.read(session)))
 
-    def _witnesses(self, session: MysqlSession) -> dict[str, str]:
-        state = read_state(session, *self._relay)
-        return {key: value for key, value in state.items() if key.startswith("witness")}
+    @contextmanager
+    def locked(self, session: MysqlSession) -> Iterator[None]:
+        with session.transaction():
+            # The first statement, so that all later ones see what the previous holder committed.
+            write_state(session, ("", self.shown), {_PURGING: ""}, once=True)
+            yield
 
-    def _system(self, session: MysqlSession) -> str:
-        found = read_state(session, "", self._table).get(_SYSTEM)
-        if found is None:
-            write_state(session, ("", self._table), {_SYSTEM: self._token()}, once=True)
-            found = read_state(session, "", self._table)[_SYSTEM]
-        return found
+    def own_checkpoint(self, session: MysqlSession) -> str | None:
+        return self.read(session).get(CHECKPOINT_KEY)
+
+    def all_checkpoints(self, session: MysqlSession) -> Sequence[str]:
+        found = session.rows(load("outbox", "checkpoints"), {"key": CHECKPOINT_KEY})
+        return [value for (value,) in found]
+
+    def write_checkpoint(self, session: MysqlSession, checkpoint: str) -> None:
+        write_state(session, self.relay, {CHECKPOINT_KEY: checkpoint})
+
+    def replace_checkpoint(self, session: MysqlSession, before: str, after: str) -> None:
+        row = {"app": self.relay[0], "journal": self.relay[1], "key": CHECKPOINT_KEY}
+        values = {**row, "before": before, "value": after}
+        session.rows(load("outbox", "replace_checkpoint"), values)
+
+    def was_purged(self, session: MysqlSession) -> bool:
+        return bool(session.value(load("outbox", "was_purged")))
+
+    def released_at(self, position: Position) -> str | None:
+        if not isinstance(position, GapsPosition):
+            return None
+        gaps = position.left_out(position.highest).ranges
+        further = gaps[MAX_RELEASED_GAPS:]
+        highest = further[0][0] - 1 if further else position.highest
+        return json.dumps([highest, *gaps[:MAX_RELEASED_GAPS]])
+
+    def purged_past(self, released: str, position: Position) -> str | None:
+        purged = parse_released(released)
+        if isinstance(position, GapsPosition):
+            needed = position.left_out(purged.highest).up_to(purged.highest)
+            if not needed - purged.missing:
+                return None
+        return str(purged)

@@ -18,18 +18,18 @@ from bridge.journals.mysql.db.id_holders import MysqlHorizon
 from bridge.journals.mysql.db.open_transactions import TransactionList, may_look
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import IdentityKeeper, read_state, write_state
+from bridge.journals.mysql.db.state import MysqlState, read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.catalog_watch import OutboxWatch
-from bridge.journals.mysql.polling.checkpoints import ClaimKeeper
 from bridge.journals.mysql.polling.purged_events import MysqlPurgedEvents
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.mysql.setup.unnumbered_events import warn_of_lost_rows
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent, require_same_event
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.witness import Witness, new_token
 
 __all__ = ["WRITTEN_OUT", "MysqlDatabase"]
 
@@ -78,9 +78,10 @@ class MysqlDatabase:
         self._url = url
         self._table = table
         self._limits = limits
-        self._identity = IdentityKeeper(relay, table.table, token, shard)
+        self._state = MysqlState(relay, table.table, token)
+        self._witness = Witness(self._state, token, shard)
         claims = claims and table.install == "outbox"
-        self._claims = ClaimKeeper(relay, table.table, token) if claims else None
+        self._checkpoints = Checkpoints(self._state, token) if claims else None
         self._open: _Open | None = None
         self._system = ""
         self._last_row: SentinelEvent | None = None
@@ -121,15 +122,15 @@ class MysqlDatabase:
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         """See the protocol."""
         live = self._live()
-        identity = self._identity.establish(live.session, cursor.identity if cursor else None)
+        identity = self._witness.establish(live.session, cursor.identity if cursor else None)
         self._system = identity.system
-        if self._claims is not None:
-            self._claims.enter(live.session, identity.system, cursor)
+        if self._checkpoints is not None:
+            self._checkpoints.register(live.session, identity.system, cursor)
         return identity
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See the protocol."""
-        identity = self._identity.renew(self._live().session, committed)
+        identity = self._witness.renew(self._live().session, committed)
         self.make_durable()
         return identity
 

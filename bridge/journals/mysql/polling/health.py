@@ -12,13 +12,13 @@ from bridge.journals.mysql.db.blockers import blockers
 from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import IdentityKeeper
+from bridge.journals.mysql.db.state import MysqlState
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.mysql.polling.checkpoints import ClaimKeeper
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
-from bridge.journals.ports.outbox import CHECKPOINT_KEY
+from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
 from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.witness import Witness
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["MysqlHealth"]
@@ -40,8 +40,9 @@ class MysqlHealth:
         self._url = url
         self._table = table
         self._relay = (app, name)
-        self._identity = IdentityKeeper(self._relay, table.table)
-        self._claims = ClaimKeeper(self._relay, table.table)
+        self._state = MysqlState(self._relay, table.table)
+        self._witness = Witness(self._state)
+        self._checkpoints = Checkpoints(self._state)
         self._session: MysqlSession | None = None
 
     def ping(self) -> None:
@@ -50,7 +51,7 @@ class MysqlHealth:
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
         try:
-            self._identity.establish(self._connected(), named)
+            self._witness.establish(self._connected(), named)
         except OperatorError as e:
             return e.what
         return None
@@ -59,7 +60,7 @@ class MysqlHealth:
         """See the port."""
         if self._table.install is None:
             return None
-        return self._claims.problem(self._connected(), position)
+        return self._checkpoints.problem(self._connected(), position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port."""

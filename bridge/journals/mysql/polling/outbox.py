@@ -5,29 +5,21 @@ read that locks nothing, and locks just those that it deletes: writers insert be
 """
 
 import json
-import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import reduce
 
-from bridge.core.model.cursor import Cursor
-from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import GapsPosition
 from bridge.core.model.rows import RowKey
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import IdentityKeeper
+from bridge.journals.mysql.db.state import MysqlState, parse_released
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.mysql.polling.checkpoints import ClaimKeeper, place_of, released_at
-from bridge.journals.ports.journal import RECENT_EVENTS
-from bridge.journals.ports.outbox import (
-    PURGE_ROWS,
-    SLACK_ROWS,
-    ParkedRange,
-    PurgeCheckpoint,
-    released_positions,
-)
+from bridge.journals.ports.outbox import ParkedRange
+from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy, SqlOutbox
+from bridge.journals.shared.witness import Witness
 
 __all__ = ["MysqlOutbox"]
 
@@ -58,16 +50,12 @@ class _Walk:
         return min(self.after, left_out[0][0] - 1) if left_out else self.after
 
 
-class MysqlOutbox:
+class MysqlOutbox(SqlOutbox[MysqlSession]):
     """See :class:`bridge.journals.ports.outbox.Outbox`.
 
     Args:
         relay: (app, journal): the reader.
         url: address of the primary, with its database.
-        retention_ms: how long published rows are kept.
-        kept: how many published rows stay in any case, so that a relay that starts knows what was
-            published last.
-        slack: how many more have to be there before a purge is worth its while.
     """
 
     def __init__(
@@ -76,40 +64,22 @@ class MysqlOutbox:
         relay: tuple[str, str],
         url: str,
         table: MysqlTable,
-        retention_ms: int = 0,
-        kept: int = RECENT_EVENTS,
-        slack: int = SLACK_ROWS,
+        policy: PurgePolicy,
     ) -> None:
         self._url = url
         self._table = table
-        self._retention_ms = retention_ms
-        self._kept = kept
-        self._slack = slack
-        self._claims = ClaimKeeper(relay, table.table)
-        self._identity = IdentityKeeper(relay, table.table)
+        state = MysqlState(relay, table.table)
+        super().__init__(Witness(state), state, policy)
         self._open: tuple[MysqlSession, MysqlStatements] | None = None
-        self._system: str | None = None
         self._walk: _Walk | None = None
 
-    def claim(self) -> PurgeCheckpoint | None:
-        """See the port."""
-        session, sql = self._connected()
+    def _estimate_rows(self, conn: MysqlSession) -> int:
         after = {"after": self._walk.after if self._walk else 0}
-        enough = session.value(sql.get("outbox", "numbers"), after) >= self._kept + self._slack
-        return self._claims.own(session) if enough else None
+        return int(conn.value(self._connected()[1].get("outbox", "numbers"), after))
 
-    def release(
-        self, claim: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity]
-    ) -> None:
-        """See the port."""
-        if not isinstance(cursor.position, GapsPosition):
-            return  # in the history, a row without a copy counts as not published
-        session, _ = self._connected()
-        self._system = self._identity.establish(session, cursor.identity).system
-        now_ms = time.time_ns() // 1_000_000
-        moved = claim.moved(place_of(cursor.position), parked, now_ms, self._retention_ms)
-        if moved != claim:
-            self._claims.replace(session, claim, moved)
+    @contextmanager
+    def _session(self) -> Iterator[MysqlSession]:
+        yield self._connected()[0]
 
     def purge(self) -> bool:
         """See the port."""
@@ -121,8 +91,7 @@ class MysqlOutbox:
 
     def _purge_page(self, session: MysqlSession, sql: MysqlStatements) -> bool:
         """Delete what may go of one page; whether there may be more."""
-        with session.transaction():
-            self._claims.lock(session)
+        with self._state.locked(session):
             walk = self._next_walk(session, sql)
             if walk is None:
                 return False
@@ -151,15 +120,13 @@ class MysqlOutbox:
 
     def _next_walk(self, session: MysqlSession, sql: MysqlStatements) -> _Walk | None:
         """Where to go on; None when no row can go."""
-        claims = self._claims.all(session)
-        places = [released_at(place) for place in released_positions(claims, self._system)]
-        if not places:
+        positions, waiting = self._released(session)
+        if not positions:
             return None
-        released = reduce(GapsPosition.shared, places)
-        waiting = frozenset(one for claim in claims for one in claim.waiting)
+        released = reduce(GapsPosition.shared, map(parse_released, positions))
         before = self._walk
         if before is None or (before.released, before.waiting) != (released, waiting):
-            params = {"highest": released.highest, "kept": self._kept}
+            params = {"highest": released.highest, "kept": self._policy.kept}
             last = session.rows(sql.get("outbox", "newest_to_go"), params)
             if not last:
                 return None

@@ -18,7 +18,7 @@ from bridge.journals.mysql.db.table import (
     MysqlTable,
     quoted,
 )
-from bridge.journals.ports.outbox import CHECKPOINT_KEY
+from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 
 __all__ = ["Ddl", "MysqlStep"]
 

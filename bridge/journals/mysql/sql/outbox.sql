@@ -1,12 +1,9 @@
 -- Purging the outbox, and what its readers claim. {collation} compares byte by byte.
 
--- name: own_claim
-SELECT value FROM bridge_state WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s
-
--- name: claims
+-- name: checkpoints
 SELECT value FROM bridge_state WHERE `key` = %(key)s
 
--- name: replace_claim
+-- name: replace_checkpoint
 UPDATE bridge_state SET value = %(value)s
 WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s AND value = %(before)s
 

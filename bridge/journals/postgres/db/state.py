@@ -1,103 +1,106 @@
-"""Is this the database that the cursor was written for, and has it kept everything since?
+"""`bridge_state` in PostgreSQL: a `StateTable` and a `CheckpointTable`."""
 
-A restored volume snapshot has the same system identifier and timeline, and once written to may be
-ahead of the cursor: only the missing witness tells.
-"""
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
-from collections.abc import Callable
-
-from psycopg import Connection
+from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.pg_snapshot import PgSnapshot
+from bridge.core.model.positions import Position, WindowPosition
 from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.state import StateChange
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
-from bridge.journals.postgres.db.table import STATE_TABLE
-from bridge.journals.shared.witness import new_token, renewed, require_same
+from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 
-__all__ = ["IdentityKeeper"]
+__all__ = ["PostgresState"]
+
+_Conn = Connection[TupleRow]
+# Flush on this server only: the durability barrier decides about standbys.
+_LOCAL_COMMIT = "SET LOCAL synchronous_commit = local"
 
 
-class IdentityKeeper:
-    """Reads and checks the identity of a journal's database, and keeps its witness.
+class PostgresState:
+    """The rows of one relay, (app, journal). Released positions are snapshots."""
 
-    Args:
-        app, journal, shard: whose witness.
-        schema: schema of the state table.
-        token: makes a fresh witness.
-    """
+    def __init__(self, relay: tuple[str, str], table: JournalTable) -> None:
+        self.relay = relay
+        self.shown = table.shown
+        self._schema = table.schema
 
-    def __init__(
-        self,
-        app: str,
-        journal: str,
-        schema: str,
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
-    ) -> None:
-        self._shard = shard
-        self._keys = {"app": app, "journal": journal}
-        self._state = parameter_safe(schema, STATE_TABLE)
-        self._token = token
-
-    def establish(
-        self, conn: Connection[TupleRow], named: JournalIdentity | None
-    ) -> JournalIdentity:
-        """The identity to go on with: the cursor's if it is this database's, else a first one.
-
-        Raises:
-            OperatorError: the database is not the one that the cursor was written for.
-            SetupError: it is a standby.
-        """
-        system, timeline, in_recovery = self._read(conn)
-        if in_recovery:
+    def identity(self, conn: _Conn, _: JournalIdentity | None) -> JournalIdentity:
+        if conn.execute("SELECT pg_is_in_recovery()").fetchone() == (True,):
             raise SetupError(
                 "the server is a standby, which cannot tell open transactions from ended ones",
                 "point the journal's url at the writable primary",
                 code="database-not-primary",
             )
-        if named is None:
-            return self._write(conn, JournalIdentity(system, timeline, None))
-        relay = (self._keys["app"], self._keys["journal"])
-        found = JournalIdentity(system, timeline, None)
-        require_same(relay, named, found, set(self._witnesses(conn).values()))
-        return named
-
-    def renew(self, conn: Connection[TupleRow], committed: JournalIdentity) -> JournalIdentity:
-        """Write a fresh witness; the one in `committed` stays valid beside it."""
-        return self._write(conn, committed)
-
-    def remembered(self, conn: Connection[TupleRow], key: str) -> str | None:
-        """What is kept beside the witness under a key."""
-        statement = compose("read", "remembered", state=self._state)
-        found = conn.execute(statement.encode(), {**self._keys, "key": key}).fetchone()
-        return None if found is None else str(found[0])
-
-    def remember(self, conn: Connection[TupleRow], key: str, value: str) -> None:
-        """Keep something beside the witness."""
-        statement = compose("read", "remember", state=self._state)
-        conn.execute(statement.encode(), {**self._keys, "key": key, "value": value})
-
-    def _write(self, conn: Connection[TupleRow], identity: JournalIdentity) -> JournalIdentity:
-        token = self._token()
-        with conn.transaction():
-            conn.execute("SET LOCAL synchronous_commit = local")  # durable here, see the barrier
-            present = self._witnesses(conn, lock=True)
-            fresh, values = renewed(identity, present, self._shard, token)
-            for key, value in values.items():
-                self.remember(conn, key, value)
-        return fresh
-
-    def _read(self, conn: Connection[TupleRow]) -> tuple[str, int, bool]:
-        recovery = conn.execute("SELECT pg_is_in_recovery()").fetchone()
-        if recovery and recovery[0]:
-            return "", 0, True
-        row = conn.execute(load("read")["identity"]).fetchone()
+        row = conn.execute(load("relay_state")["identity"]).fetchone()
         if row is None:
-            raise OperatorError("PostgreSQL does not tell its identity", code="database-error")
-        return row[0], row[1], row[2]
+            raise OperatorError("PostgreSQL returned no system identifier", code="database-error")
+        return JournalIdentity(row[0], row[1], None)
 
-    def _witnesses(self, conn: Connection[TupleRow], *, lock: bool = False) -> dict[str, str]:
-        statement = compose("read", "witnesses", state=self._state)
-        suffix = " FOR UPDATE" if lock else ""
-        return dict(conn.execute(statement + suffix, self._keys).fetchall())
+    def read(self, conn: _Conn) -> dict[str, str]:
+        return dict(self._rows(conn, "witnesses"))
+
+    def update(self, conn: _Conn, change: StateChange) -> None:
+        with conn.transaction():
+            conn.execute(_LOCAL_COMMIT)
+            for key, value in change(dict(self._rows(conn, "lock_witnesses"))).items():
+                self.put(conn, key, value)
+
+    def get(self, conn: _Conn, key: str) -> str | None:
+        found = self._rows(conn, "get", key=key)
+        return str(found[0][0]) if found else None
+
+    def put(self, conn: _Conn, key: str, value: str) -> None:
+        self._rows(conn, "put", key=key, value=value)
+
+    @contextmanager
+    def locked(self, conn: _Conn) -> Iterator[None]:
+        with conn.transaction():
+            conn.execute(_LOCAL_COMMIT)
+            self.lock(conn)
+            yield
+
+    def lock(self, conn: _Conn) -> None:
+        """Take the lock of `locked` in the caller's transaction."""
+        self._rows(conn, "lock_outbox")
+
+    def own_checkpoint(self, conn: _Conn) -> str | None:
+        return self.get(conn, CHECKPOINT_KEY)
+
+    def all_checkpoints(self, conn: _Conn) -> Sequence[str]:
+        return [value for (value,) in self._rows(conn, "all_values", key=CHECKPOINT_KEY)]
+
+    def write_checkpoint(self, conn: _Conn, checkpoint: str) -> None:
+        self.put(conn, CHECKPOINT_KEY, checkpoint)
+
+    def replace_checkpoint(self, conn: _Conn, before: str, after: str) -> None:
+        self._rows(conn, "compare_and_set", key=CHECKPOINT_KEY, before=before, value=after)
+
+    def was_purged(self, conn: _Conn) -> bool:
+        return bool(self._rows(conn, "was_purged")[0][0])
+
+    def released_at(self, position: Position) -> str | None:
+        return str(position.old) if isinstance(position, WindowPosition) else None
+
+    def purged_past(self, released: str, position: Position) -> str | None:
+        snapshot = PgSnapshot.parse(released)
+        if isinstance(position, WindowPosition) and position.old.follows(snapshot):
+            return None
+        return f"up to {snapshot}"
+
+    def _rows(self, conn: _Conn, name: str, **values: str) -> list[TupleRow]:
+        statement = compose(
+            "relay_state",
+            name,
+            state=parameter_safe(self._schema, STATE_TABLE),
+            purged=parameter_safe(self._schema, PURGED_TABLE),
+            schema_text=sql.Literal(self._schema.replace("%", "%%")),
+        )
+        app, journal = self.relay
+        cursor = conn.execute(statement.encode(), {"app": app, "journal": journal, **values})
+        return cursor.fetchall() if cursor.description else []

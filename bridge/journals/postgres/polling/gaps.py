@@ -17,13 +17,13 @@ from bridge.journals.postgres.db.id_holders import Allocation, SequenceHorizon, 
 from bridge.journals.postgres.db.read_queries import Query, ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.session import connect, database_errors, interrupt
-from bridge.journals.postgres.db.state import IdentityKeeper
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import read_source, with_parameters
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.witness import Witness, new_token
 
 __all__ = ["PostgresGaps"]
 
@@ -58,7 +58,8 @@ class PostgresGaps:
         self._url = url
         self._table = table
         self._label = f"bridge relay {app}/{name}"
-        self._identity = IdentityKeeper(app, name, table.schema, token, shard)
+        self._state = PostgresState((app, name), table)
+        self._witness = Witness(self._state, token, shard)
         self._barrier = DurabilityBarrier(standbys)
         self._queries = ReadQueries(table, limits)
         self._conn: Connection[TupleRow] | None = None
@@ -79,22 +80,22 @@ class PostgresGaps:
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         """See the protocol."""
         with database_errors(f"attaching journal {self.shown}"):
-            return self._identity.establish(self._live(), cursor.identity if cursor else None)
+            return self._witness.establish(self._live(), cursor.identity if cursor else None)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See the protocol."""
         with database_errors("writing the witness"):
-            return self._identity.renew(self._live(), committed)
+            return self._witness.renew(self._live(), committed)
 
     def note(self) -> str | None:
         """See the protocol."""
         with database_errors(f"reading journal {self.shown}"):
-            return self._identity.remembered(self._live(), SENTINEL_KEY)
+            return self._state.get(self._live(), SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
         """See the protocol."""
         with database_errors(f"reading journal {self.shown}"):
-            self._identity.remember(self._live(), SENTINEL_KEY, note)
+            self._state.put(self._live(), SENTINEL_KEY, note)
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
         """See the protocol."""

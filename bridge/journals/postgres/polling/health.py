@@ -12,11 +12,10 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position, WindowPosition
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
-from bridge.journals.ports.outbox import CHECKPOINT_KEY
 from bridge.journals.postgres.db.catalog import relation_oids
 from bridge.journals.postgres.db.read_queries import history_condition
 from bridge.journals.postgres.db.session import connect, database_errors
-from bridge.journals.postgres.db.state import IdentityKeeper
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import (
@@ -25,8 +24,9 @@ from bridge.journals.postgres.db.table_expressions import (
     read_source,
     with_parameters,
 )
-from bridge.journals.postgres.polling.checkpoints import ClaimKeeper
+from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
 from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.witness import Witness
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["PostgresHealth"]
@@ -46,8 +46,9 @@ class PostgresHealth:
     def __init__(self, app: str, name: str, url: str, table: JournalTable) -> None:
         self._url = url
         self._table = table
-        self._identity = IdentityKeeper(app, name, table.schema)
-        self._claims = ClaimKeeper(app, name, table)
+        self._state = PostgresState((app, name), table)
+        self._witness = Witness(self._state)
+        self._checkpoints = Checkpoints(self._state)
         self._conn: Connection[TupleRow] | None = None
         # Whoever has only taken an id holds it back as well.
         self._ids = [table.sequence] if table.by_id else []
@@ -67,7 +68,7 @@ class PostgresHealth:
         """See the port."""
         with self._session() as conn:
             try:
-                self._identity.establish(conn, named)
+                self._witness.establish(conn, named)
             except OperatorError as e:
                 return e.what
             return None
@@ -77,7 +78,7 @@ class PostgresHealth:
         if self._table.install != "outbox":
             return None
         with self._session() as conn:
-            return self._claims.problem(conn, position)
+            return self._checkpoints.problem(conn, position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port."""

@@ -24,15 +24,15 @@ from bridge.journals.postgres.db.pages import PostgresPageReader, read_history
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.session import connect, database_errors, interrupt
-from bridge.journals.postgres.db.state import IdentityKeeper
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
-from bridge.journals.postgres.polling.checkpoints import ClaimKeeper
 from bridge.journals.postgres.polling.purged_events import PostgresPurgedEvents
 from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
+from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
-from bridge.journals.shared.witness import REANCHOR, new_token
+from bridge.journals.shared.witness import REANCHOR, Witness, new_token
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["PostgresJournal"]
@@ -74,8 +74,9 @@ class PostgresJournal:
         self._limits = limits
         self._start = start
         self._label = f"bridge relay {app}/{name}"
-        self._identity = IdentityKeeper(app, name, table.schema, token, shard)
-        self._claims = ClaimKeeper(app, name, table, token) if claims else None
+        self._state = PostgresState((app, name), table)
+        self._witness = Witness(self._state, token, shard)
+        self._checkpoints = Checkpoints(self._state, token) if claims else None
         self._barrier = DurabilityBarrier(standbys)
         self._queries = ReadQueries(table, limits)
         self._conn: Connection[TupleRow] | None = None
@@ -92,12 +93,12 @@ class PostgresJournal:
         self._conn = conn = connect(self._url, self._label)
         self._catch_up = catch_up = connect(self._url, f"{self._label} catch-up")
         with database_errors(f"attaching journal {self._table.shown}"):
-            identity = self._identity.establish(conn, cursor.identity if cursor else None)
+            identity = self._witness.establish(conn, cursor.identity if cursor else None)
             self._watch = CatalogWatch(conn, self._table)
             self._queries = self._queries.on(conn)
             if self._table.install == "outbox":
-                if self._claims is not None:
-                    self._claims.enter(conn, identity.system, cursor)
+                if self._checkpoints is not None:
+                    self._checkpoints.register(conn, identity.system, cursor)
                 purged = PostgresPurgedEvents(conn, self._table.schema)
                 self._repetitions = DuplicateFilter(purged)
             self._barrier.reset()
@@ -134,7 +135,7 @@ class PostgresJournal:
         """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
         conn, *_ = self._live()
         with database_errors("writing the witness"):
-            return self._identity.renew(conn, committed)
+            return self._witness.renew(conn, committed)
 
     def interrupt(self) -> None:
         """See :meth:`bridge.journals.ports.journal.JournalReader.interrupt`."""

@@ -4,30 +4,21 @@ A purge is a transaction of some ten milliseconds on a connection of its own. It
 writer needs, and waits for no flush: one that a crash takes back is simply done again.
 """
 
-import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
-from bridge.core.model.cursor import Cursor
-from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition, progress_key
-from bridge.journals.ports.journal import RECENT_EVENTS
-from bridge.journals.ports.outbox import (
-    PURGE_ROWS,
-    SLACK_ROWS,
-    ParkedRange,
-    PurgeCheckpoint,
-    released_positions,
-)
+from bridge.journals.ports.outbox import ParkedRange
 from bridge.journals.postgres.db.session import connect, database_errors
-from bridge.journals.postgres.db.state import IdentityKeeper
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
-from bridge.journals.postgres.polling.checkpoints import ClaimKeeper
+from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy, SqlOutbox
+from bridge.journals.shared.witness import Witness
 
 __all__ = ["PostgresOutbox"]
 
@@ -35,16 +26,12 @@ _Place = tuple[int, int]
 _BEGINNING: _Place = (0, 0)
 
 
-class PostgresOutbox:
+class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
     """See :class:`bridge.journals.ports.outbox.Outbox`.
 
     Args:
         app, name: the reader.
         url: address of the writable primary.
-        retention_ms: how long published rows are kept.
-        kept: how many published rows stay in any case, so that a relay that starts knows what was
-            published last.
-        slack: how many more have to be there before a purge is worth its while.
     """
 
     def __init__(
@@ -54,49 +41,26 @@ class PostgresOutbox:
         name: str,
         url: str,
         table: JournalTable,
-        retention_ms: int = 0,
-        kept: int = RECENT_EVENTS,
-        slack: int = SLACK_ROWS,
+        policy: PurgePolicy,
     ) -> None:
         self._url = url
         self._table = table
         self._label = f"bridge purge {app}/{name}"  # `status` knows it: it is no writer
-        self._retention_ms = retention_ms
-        self._kept = kept
-        self._slack = slack
-        self._claims = ClaimKeeper(app, name, table)
-        self._identity = IdentityKeeper(app, name, table.schema)
+        self._rows = PostgresState((app, name), table)
+        super().__init__(Witness(self._rows), self._rows, policy)
         self._conn: Connection[TupleRow] | None = None
-        self._system: str | None = None
         self._walk: _Walk | None = None
 
-    def claim(self) -> PurgeCheckpoint | None:
-        """See the port."""
-        with self._session() as conn:
-            after = _named("after", self._walk.after if self._walk else _BEGINNING)
-            row = conn.execute(self._sql("numbers"), after).fetchone()
-            enough = row is not None and row[0] >= self._kept + self._slack
-            return self._claims.own(conn) if enough else None
-
-    def release(
-        self, claim: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity]
-    ) -> None:
-        """See the port."""
-        if not isinstance(cursor.position, WindowPosition):
-            return  # in the history, a row without a copy counts as not published
-        with self._session() as conn:
-            self._system = self._identity.establish(conn, cursor.identity).system
-            now_ms = time.time_ns() // 1_000_000
-            place = str(cursor.position.old)
-            moved = claim.moved(place, parked, now_ms, self._retention_ms)
-            if moved != claim:
-                self._claims.replace(conn, claim, moved)
+    def _estimate_rows(self, conn: Connection[TupleRow]) -> int:
+        after = _named("after", self._walk.after if self._walk else _BEGINNING)
+        row = conn.execute(self._sql("numbers"), after).fetchone()
+        return int(row[0]) if row else 0
 
     def purge(self) -> bool:
         """See the port."""
         with self._session() as conn, conn.transaction():
             conn.execute(self._sql("settings").encode())
-            self._claims.lock(conn)
+            self._rows.lock(conn)
             walk = self._next_walk(conn)
             if walk is None:
                 return False
@@ -121,15 +85,19 @@ class PostgresOutbox:
 
     def _next_walk(self, conn: Connection[TupleRow]) -> "_Walk | None":
         """Where to go on; None when no row can go."""
-        claims = self._claims.all(conn)
-        places = map(PgSnapshot.parse, released_positions(claims, self._system))
+        positions, parked = self._released(conn)
+        places = map(PgSnapshot.parse, positions)
         released = min(places, key=lambda place: progress_key(WindowPosition(place)), default=None)
         if released is None:
             return None
-        waiting = tuple(sorted({one for claim in claims for one in claim.waiting}))
+        waiting = tuple(sorted(parked))
         before = self._walk
         if before is None or (before.released, before.waiting) != (released, waiting):
-            params = {"released": str(released), "xmax": str(released.xmax), "kept": self._kept}
+            params = {
+                "released": str(released),
+                "xmax": str(released.xmax),
+                "kept": self._policy.kept,
+            }
             last = conn.execute(self._sql("newest_to_go"), params).fetchone()
             if last is None:
                 return None

@@ -5,27 +5,6 @@
 SELECT set_config('synchronous_commit', 'off', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)
 
--- name: lock
--- A reader that begins must not meet a purge that has not heard of it.
-SELECT pg_advisory_xact_lock(hashtextextended('bridge outbox ' || {schema_text}, 0))
-
--- name: claims
-SELECT value FROM {state} WHERE key = %(key)s
-
--- name: own_claim
-SELECT value FROM {state} WHERE app = %(app)s AND journal = %(journal)s AND key = %(key)s
-
--- name: write_claim
-INSERT INTO {state} (app, journal, key, value) VALUES (%(app)s, %(journal)s, %(key)s, %(value)s)
-ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
-
--- name: replace_claim
-UPDATE {state} SET value = %(value)s
-WHERE app = %(app)s AND journal = %(journal)s AND key = %(key)s AND value = %(before)s
-
--- name: was_purged
-SELECT EXISTS (SELECT FROM {purged})
-
 -- name: numbers
 -- Numbers handed out between the oldest row behind a place and the newest one: about as many rows.
 SELECT coalesce((SELECT ordering FROM {outbox} ORDER BY txid DESC, ordering DESC LIMIT 1)

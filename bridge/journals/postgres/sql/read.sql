@@ -179,22 +179,5 @@ SELECT EXISTS (
     FROM {table} AS journal WHERE {is_history}
   ) AS steps WHERE back)
 
--- name: identity
-SELECT (SELECT system_identifier FROM pg_control_system())::text,
-       ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int::bigint,
-       pg_is_in_recovery()
-
--- name: witnesses
-SELECT key, value FROM {state}
-WHERE app = %(app)s AND journal = %(journal)s AND starts_with(key, 'witness')
-ORDER BY key
-
--- name: remembered
-SELECT value FROM {state} WHERE app = %(app)s AND journal = %(journal)s AND key = %(key)s
-
--- name: remember
-INSERT INTO {state} (app, journal, key, value) VALUES (%(app)s, %(journal)s, %(key)s, %(value)s)
-ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
-
 -- name: force_flush
 SELECT pg_logical_emit_message(true, 'bridge', '')

@@ -23,7 +23,7 @@ from bridge.journals.postgres.db.pages import PostgresPageReader, read_history
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.session import connect, database_errors, interrupt
-from bridge.journals.postgres.db.state import IdentityKeeper
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.decoding import Decoder
@@ -42,7 +42,7 @@ from bridge.journals.postgres.wal.slot import (
 )
 from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
-from bridge.journals.shared.witness import new_token
+from bridge.journals.shared.witness import Witness, new_token
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["WalJournal"]
@@ -86,7 +86,8 @@ class WalJournal:
         self._start = start
         self._renews = renews
         self._label = f"bridge relay {app}/{name}"
-        self._identity = IdentityKeeper(app, name, table.schema, token, shard)
+        self._state = PostgresState((app, name), table)
+        self._witness = Witness(self._state, token, shard)
         self._barrier = DurabilityBarrier(standbys)
         self._queries = ReadQueries(table, limits)
         self._connections: list[Connection[TupleRow]] = []
@@ -98,7 +99,7 @@ class WalJournal:
         conn, catch_up = self._connect(""), self._connect(" catch-up")
         with database_errors(f"attaching journal {self._table.shown}"):
             try:
-                identity = self._identity.establish(conn, cursor.identity if cursor else None)
+                identity = self._witness.establish(conn, cursor.identity if cursor else None)
             except OperatorError:
                 self._require_sound_slot(conn)  # a promoted standby: `reanchor` alone is no way out
                 raise
@@ -151,7 +152,7 @@ class WalJournal:
         """See the protocol."""
         session = self._live()
         with database_errors("writing the witness"):
-            return self._identity.renew(session.conn, committed)
+            return self._witness.renew(session.conn, committed)
 
     def interrupt(self) -> None:
         """See the protocol."""

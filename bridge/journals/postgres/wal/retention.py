@@ -11,7 +11,7 @@ from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import WalPosition
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.db.session import connect, database_errors
-from bridge.journals.postgres.db.state import IdentityKeeper
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.slot import (
     SlotNow,
@@ -22,6 +22,7 @@ from bridge.journals.postgres.wal.slot import (
     require_slot,
 )
 from bridge.journals.postgres.wal.stream import lsn_text
+from bridge.journals.shared.witness import Witness
 
 __all__ = ["KEPT_BYTES", "WalRetention"]
 
@@ -47,7 +48,8 @@ class WalRetention:
         self._url = url
         self._table = table
         self._label = f"bridge purge {app}/{name}"
-        self._identity = IdentityKeeper(app, name, table.schema)
+        self._state = PostgresState((app, name), table)
+        self._witness = Witness(self._state)
         self._kept = kept
         self._conn: Connection[TupleRow] | None = None
         self._published = 0
@@ -66,7 +68,7 @@ class WalRetention:
         """See the port."""
         if isinstance(cursor.position, WalPosition):
             with self._errors():
-                self._identity.establish(self._live(), cursor.identity)
+                self._witness.establish(self._live(), cursor.identity)
             self._published = cursor.position.lsn
 
     def purge(self) -> bool:

@@ -1,101 +1,107 @@
-"""Is this the file that the cursor was written for, and has it kept everything since?
+"""`bridge_state` in SQLite: a `StateTable` and a `CheckpointTable`.
 
-SQLite gives a file no identifier, so it gets a random one, in `bridge_state`. A file copied back
-over a newer one keeps it: only the missing witness tells.
+A file has no identifier of its own, so it gets a random one in `bridge_state`. An older copy of the
+file has the same one, and only the missing witness reveals it.
 """
 
 import sqlite3
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
 
 from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.positions import Position, SequencePosition
+from bridge.journals.ports.state import StateChange
+from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 from bridge.journals.shared.interruptions import require_uninterrupted
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.witness import new_token, renewed, require_same
+from bridge.journals.shared.witness import new_token
 from bridge.journals.sqlite.db.session import immediate
 
-__all__ = ["IdentityKeeper", "read_state", "write_state"]
+__all__ = ["SqliteState", "read_state", "write_state"]
 
 _SYSTEM = "system"
 
 
 def read_state(conn: sqlite3.Connection, app: str, journal: str) -> dict[str, str]:
     """What is remembered under these keys."""
-    return dict(conn.execute(_statement("read"), {"app": app, "journal": journal}))
+    return dict(conn.execute(_sql("state", "read"), {"app": app, "journal": journal}))
 
 
 def write_state(
     conn: sqlite3.Connection, relay: tuple[str, str], values: Mapping[str, str], *, once: bool
 ) -> None:
     """Remember values for (app, journal); with `once`, what is there already stays."""
-    statement = _statement("write_once" if once else "write")
+    statement = _sql("state", "write_once" if once else "write")
     app, journal = relay
     for key, value in values.items():
         conn.execute(statement, {"app": app, "journal": journal, "key": key, "value": value})
 
 
-class IdentityKeeper:
-    """Reads and checks the identity of a journal's file, and keeps its witness.
+@dataclass(frozen=True)
+class SqliteState:
+    """The rows of one relay, (app, journal). Released positions are row ids.
 
-    Args:
-        app, journal, shard: whose witness.
-        table: the journal's table, under which the file's id is kept.
-        token: makes a fresh witness or id.
+    Attributes:
+        shown: the journal's table, under whose name the file's identifier is stored.
+        token: creates that identifier.
     """
 
-    def __init__(
-        self,
-        app: str,
-        journal: str,
-        table: str,
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
-    ) -> None:
-        self._shard = shard
-        self._relay = (app, journal)
-        self._table = table
-        self._token = token
+    relay: tuple[str, str]
+    shown: str
+    token: Callable[[], str] = new_token
 
-    def establish(self, conn: sqlite3.Connection, named: JournalIdentity | None) -> JournalIdentity:
-        """The identity to go on with: the cursor's if it is this file's, else a first one.
-
-        Raises:
-            OperatorError: the file is not the one that the cursor was written for.
-        """
-        system = self._system(conn)
-        if named is None:
-            return self._write(conn, JournalIdentity(system, 0, None))
-        self.require_uninterrupted(conn, named.system)
-        witnesses = set(self._witnesses(conn).values())
-        require_same(self._relay, named, JournalIdentity(system, 0, None), witnesses)
-        return named
+    def identity(
+        self, conn: sqlite3.Connection, expected: JournalIdentity | None
+    ) -> JournalIdentity:
+        if _SYSTEM not in read_state(conn, "", self.shown):
+            with immediate(conn):
+                write_state(conn, ("", self.shown), {_SYSTEM: self.token()}, once=True)
+        if expected is not None:
+            self.require_uninterrupted(conn, expected.system)
+        return JournalIdentity(read_state(conn, "", self.shown)[_SYSTEM], 0, None)
 
     def require_uninterrupted(self, conn: sqlite3.Connection, system: str) -> None:
         """Raise `OperatorError` if the trigger may have missed rows since the id was `system`."""
-        require_uninterrupted(self._table, system, read_state(conn, "", self._table))
+        require_uninterrupted(self.shown, system, read_state(conn, "", self.shown))
 
-    def renew(self, conn: sqlite3.Connection, committed: JournalIdentity) -> JournalIdentity:
-        """Write a fresh witness; the one in `committed` stays valid beside it."""
-        return self._write(conn, committed)
+    def read(self, conn: sqlite3.Connection) -> dict[str, str]:
+        return read_state(conn, *self.relay)
 
-    def _write(self, conn: sqlite3.Connection, identity: JournalIdentity) -> JournalIdentity:
-        token = self._token()
+    def update(self, conn: sqlite3.Connection, change: StateChange) -> None:
         with immediate(conn):
-            fresh, values = renewed(identity, self._witnesses(conn), self._shard, token)
-            write_state(conn, self._relay, values, once=False)
-        return fresh
+            write_state(conn, self.relay, change(self.read(conn)), once=False)
 
-    def _witnesses(self, conn: sqlite3.Connection) -> dict[str, str]:
-        state = read_state(conn, *self._relay)
-        return {k: v for k, v in state.items() if k.startswith("witness")}
+    def locked(self, conn: sqlite3.Connection) -> AbstractContextManager[object]:
+        return immediate(conn)
 
-    def _system(self, conn: sqlite3.Connection) -> str:
-        found = read_state(conn, "", self._table).get(_SYSTEM)
-        if found is None:
-            with immediate(conn):
-                write_state(conn, ("", self._table), {_SYSTEM: self._token()}, once=True)
-            found = read_state(conn, "", self._table)[_SYSTEM]
-        return found
+    def own_checkpoint(self, conn: sqlite3.Connection) -> str | None:
+        return self.read(conn).get(CHECKPOINT_KEY)
+
+    def all_checkpoints(self, conn: sqlite3.Connection) -> Sequence[str]:
+        found = conn.execute(_sql("outbox", "checkpoints"), {"key": CHECKPOINT_KEY})
+        return [value for (value,) in found]
+
+    def write_checkpoint(self, conn: sqlite3.Connection, checkpoint: str) -> None:
+        write_state(conn, self.relay, {CHECKPOINT_KEY: checkpoint}, once=False)
+
+    def replace_checkpoint(self, conn: sqlite3.Connection, before: str, after: str) -> None:
+        row = {"app": self.relay[0], "journal": self.relay[1], "key": CHECKPOINT_KEY}
+        conn.execute(
+            _sql("outbox", "replace_checkpoint"), {**row, "before": before, "value": after}
+        )
+
+    def was_purged(self, conn: sqlite3.Connection) -> bool:
+        return bool(conn.execute(_sql("outbox", "was_purged")).fetchone()[0])
+
+    def released_at(self, position: Position) -> str | None:
+        return str(position.after) if isinstance(position, SequencePosition) else None
+
+    def purged_past(self, released: str, position: Position) -> str | None:
+        if isinstance(position, SequencePosition) and position.after >= int(released):
+            return None
+        return f"up to id {released}"
 
 
-def _statement(name: str) -> str:
-    return named_statements("bridge.journals.sqlite", "state")[name]
+def _sql(file: str, name: str) -> str:
+    return named_statements("bridge.journals.sqlite", file)[name]

@@ -10,14 +10,14 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, Position, SequencePosition
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
-from bridge.journals.ports.outbox import CHECKPOINT_KEY
+from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
 from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.witness import Witness
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 from bridge.journals.sqlite.db.lookups import place_params
 from bridge.journals.sqlite.db.session import connect, database_errors
-from bridge.journals.sqlite.db.state import IdentityKeeper
+from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
-from bridge.journals.sqlite.polling.checkpoints import ClaimKeeper
 
 __all__ = ["SqliteHealth"]
 
@@ -34,8 +34,9 @@ class SqliteHealth:
     def __init__(self, app: str, name: str, url: str, table: SqliteTable) -> None:
         self._url = url
         self._table = table
-        self._identity = IdentityKeeper(app, name, table.table)
-        self._claims = ClaimKeeper(app, name, table.table)
+        self._state = SqliteState((app, name), table.table)
+        self._witness = Witness(self._state)
+        self._checkpoints = Checkpoints(self._state)
         self._conn: sqlite3.Connection | None = None
 
     def ping(self) -> None:
@@ -46,7 +47,7 @@ class SqliteHealth:
         """See the port."""
         with self._session() as conn:
             try:
-                self._identity.establish(conn, named)
+                self._witness.establish(conn, named)
             except OperatorError as e:
                 return e.what
             return None
@@ -56,7 +57,7 @@ class SqliteHealth:
         if self._table.install != "outbox":
             return None
         with self._session() as conn:
-            return self._claims.problem(conn, position)
+            return self._checkpoints.problem(conn, position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port."""

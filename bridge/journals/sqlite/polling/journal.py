@@ -14,15 +14,15 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
+from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.id_reuse import IdReuseDetector
-from bridge.journals.shared.witness import REANCHOR, new_token
+from bridge.journals.shared.witness import REANCHOR, Witness, new_token
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 from bridge.journals.sqlite.db.durability import flush_files
 from bridge.journals.sqlite.db.pages import SqlitePageReader
 from bridge.journals.sqlite.db.session import connect, database_errors, file_id, immediate, path_of
-from bridge.journals.sqlite.db.state import IdentityKeeper
+from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
-from bridge.journals.sqlite.polling.checkpoints import ClaimKeeper
 from bridge.journals.sqlite.polling.id_reuse import SqliteSentinels
 from bridge.journals.sqlite.setup.inspect import inspect
 from bridge.journals.sqlite.setup.trigger_check import audit, is_audited, schema_version
@@ -64,9 +64,10 @@ class SqliteJournal:
         self._table = table
         self._limits = limits
         self._start = start
-        self._identity = IdentityKeeper(app, name, table.table, token, shard)
+        self._state = SqliteState((app, name), table.table, token)
+        self._witness = Witness(self._state, token, shard)
         claims = claims and table.install == "outbox"
-        self._claims = ClaimKeeper(app, name, table.table, token) if claims else None
+        self._checkpoints = Checkpoints(self._state, token) if claims else None
         self._flush = flush
         self._conn: sqlite3.Connection | None = None
         self._pages: SqlitePageReader | None = None
@@ -83,10 +84,10 @@ class SqliteJournal:
         self._file = file_id(self._path)
         with database_errors(f"attaching journal {self._table.table} in {self._path}"):
             self._schema_version = self._check_schema(conn)
-            identity = self._identity.establish(conn, cursor.identity if cursor else None)
+            identity = self._witness.establish(conn, cursor.identity if cursor else None)
             self._system = identity.system
-            if self._claims is not None:
-                self._claims.enter(conn, identity.system, cursor)
+            if self._checkpoints is not None:
+                self._checkpoints.register(conn, identity.system, cursor)
             self._pages = SqlitePageReader(conn, self._table, self._limits)
             position = self._first_position(conn) if cursor is None else cursor.position
             if isinstance(position, SequencePosition):
@@ -135,8 +136,8 @@ class SqliteJournal:
             if self._table.install is not None:
                 with immediate(conn):
                     audit(conn, self._table)
-                self._identity.require_uninterrupted(conn, self._system)
-            return self._identity.renew(conn, committed)
+                self._state.require_uninterrupted(conn, self._system)
+            return self._witness.renew(conn, committed)
 
     def interrupt(self) -> None:
         """See :meth:`bridge.journals.ports.journal.JournalReader.interrupt`."""
@@ -155,7 +156,7 @@ class SqliteJournal:
         """Raise if a change of the schema may have hidden rows."""
         if schema_version(conn) != self._schema_version:
             version = self._check_schema(conn)
-            self._identity.require_uninterrupted(conn, self._system)
+            self._state.require_uninterrupted(conn, self._system)
             self._schema_version = version
 
     def _check_schema(self, conn: sqlite3.Connection) -> int:

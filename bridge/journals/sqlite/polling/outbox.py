@@ -5,41 +5,27 @@ before the next one. Freed pages are used again: the file does not grow, nor doe
 """
 
 import sqlite3
-import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 
-from bridge.core.model.cursor import Cursor
-from bridge.core.model.parking import ParkedEntity
-from bridge.core.model.positions import SequencePosition
 from bridge.errors import UnavailableError
-from bridge.journals.ports.journal import RECENT_EVENTS
-from bridge.journals.ports.outbox import (
-    PURGE_ROWS,
-    SLACK_ROWS,
-    ParkedRange,
-    PurgeCheckpoint,
-    released_positions,
-)
+from bridge.journals.ports.outbox import ParkedRange
+from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy, SqlOutbox
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.witness import Witness
 from bridge.journals.sqlite.db.session import connect, database_errors, file_id, immediate, path_of
-from bridge.journals.sqlite.db.state import IdentityKeeper
+from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
-from bridge.journals.sqlite.polling.checkpoints import ClaimKeeper
 
 __all__ = ["SqliteOutbox"]
 
 
-class SqliteOutbox:
+class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
     """See :class:`bridge.journals.ports.outbox.Outbox`.
 
     Args:
         app, name: the reader.
         url: ``sqlite:///path`` of an existing file.
-        retention_ms: how long published rows are kept.
-        kept: how many published rows stay in any case, so that a relay that starts knows what was
-            published last.
-        slack: how many more have to be there before a purge is worth its while.
     """
 
     def __init__(
@@ -49,55 +35,31 @@ class SqliteOutbox:
         name: str,
         url: str,
         table: SqliteTable,
-        retention_ms: int = 0,
-        kept: int = RECENT_EVENTS,
-        slack: int = SLACK_ROWS,
+        policy: PurgePolicy,
     ) -> None:
         self._url = url
         self._shown = table.table
         self._page = table.sql("outbox", "page")
-        self._retention_ms = retention_ms
-        self._kept = kept
-        self._slack = slack
-        self._claims = ClaimKeeper(app, name, table.table)
-        self._identity = IdentityKeeper(app, name, table.table)
+        state = SqliteState((app, name), table.table)
+        super().__init__(Witness(state), state, policy)
         self._conn: sqlite3.Connection | None = None
         self._path = path_of(url)
         self._file: tuple[int, int] | None = None
-        self._system: str | None = None
         self._after = 0
-        self._waiting: set[ParkedRange] = set()
+        self._waiting: frozenset[ParkedRange] = frozenset()
 
-    def claim(self) -> PurgeCheckpoint | None:
-        """See the port."""
-        with self._session() as conn:
-            first, last = conn.execute(_sql("numbers")).fetchone()
-            enough = last - first >= self._kept + self._slack
-            return self._claims.own(conn) if enough else None
-
-    def release(
-        self, claim: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity]
-    ) -> None:
-        """See the port."""
-        if not isinstance(cursor.position, SequencePosition):
-            return  # in the history, a row without a copy counts as not published
-        with self._session() as conn:
-            self._system = self._identity.establish(conn, cursor.identity).system
-            now_ms = time.time_ns() // 1_000_000
-            place = str(cursor.position.after)
-            moved = claim.moved(place, parked, now_ms, self._retention_ms)
-            if moved != claim:
-                self._claims.replace(conn, claim, moved)
+    def _estimate_rows(self, conn: sqlite3.Connection) -> int:
+        first, last = conn.execute(_sql("numbers")).fetchone()
+        return int(last - first)
 
     def purge(self) -> bool:
         """See the port."""
         with self._session() as conn, immediate(conn):
-            claims = self._claims.all(conn)
-            released = [int(place) for place in released_positions(claims, self._system)]
+            released, parked = self._released(conn)
             if not released:
                 return False
-            self._leave({one for claim in claims for one in claim.waiting}, conn)
-            last = min(released) - self._kept
+            self._leave(parked, conn)
+            last = min(map(int, released)) - self._policy.kept
             params = {"after": self._after, "last": last, "limit": PURGE_ROWS}
             conn.execute(_sql("forget_page"))
             conn.execute(self._page, params)
@@ -113,7 +75,7 @@ class SqliteOutbox:
             self._conn.close()
             self._conn = None
 
-    def _leave(self, waiting: set[ParkedRange], conn: sqlite3.Connection) -> None:
+    def _leave(self, waiting: frozenset[ParkedRange], conn: sqlite3.Connection) -> None:
         """Know what is parked; when that has changed, older rows may go as well."""
         if waiting == self._waiting:
             return
@@ -142,7 +104,7 @@ class SqliteOutbox:
             conn.execute("PRAGMA synchronous = NORMAL")
         conn.execute(_sql("page_table"))
         conn.execute(_sql("waiting_table"))
-        self._waiting, self._after = set(), 0
+        self._waiting, self._after = frozenset(), 0
         return conn
 
 

@@ -1,9 +1,9 @@
 -- Purging the outbox. The rows to go are collected in temporary tables: nothing leaves the database.
 
--- name: claims
+-- name: checkpoints
 SELECT value FROM bridge_state WHERE key = :key
 
--- name: replace_claim
+-- name: replace_checkpoint
 UPDATE bridge_state SET value = :value
 WHERE app = :app AND journal = :journal AND key = :key AND value = :before
 

@@ -8,11 +8,12 @@ import pytest
 from psycopg import sql
 
 from bridge.core.model.cursor import Cursor
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.polling.checkpoints import ClaimKeeper
 from bridge.journals.postgres.polling.health import PostgresHealth
 from bridge.journals.postgres.polling.journal import PostgresJournal
 from bridge.journals.postgres.polling.outbox import PostgresOutbox
+from bridge.journals.shared.checkpoints import Checkpoints, PurgePolicy
 from tests.contracts.journal_subject import NAME, WIDE, Reading, keys
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
 from tests.journals.postgres.foreign import ForeignJournal
@@ -31,9 +32,7 @@ class OutboxTables(PostgresSubject, OutboxSubject):
             name=NAME,
             url=self.url,
             table=OUTBOX,
-            retention_ms=retention_ms,
-            kept=kept,
-            slack=0,
+            policy=PurgePolicy(retention_ms=retention_ms, kept=kept, slack=0),
         )
 
     def execute(self, statement: str) -> list[tuple[object, ...]]:
@@ -124,12 +123,12 @@ def test_a_purge_that_waited_for_a_new_reader_heeds_it_whatever_the_default_isol
     with ExitStack() as stack:
         stack.callback(subject.close)
         beginner = stack.enter_context(psycopg.connect(database_url))
-        claims = ClaimKeeper("second", NAME, OUTBOX)
-        claims.lock(beginner)
+        state = PostgresState(("second", NAME), OUTBOX)
+        state.lock(beginner)
         pool = stack.enter_context(ThreadPoolExecutor())
         purged = pool.submit(purge, subject.outbox(), reading.cursor)
         wait_until(lambda: _waiting(subject) == 1, 30, "the purge waits")
-        claims.enter(beginner, reading.cursor.identity.system, None)
+        Checkpoints(state).register(beginner, reading.cursor.identity.system, None)
         beginner.commit()
         purged.result(30)
         assert subject.copies() == [("a", 1), ("a", 2)]
@@ -169,7 +168,9 @@ def test_the_relays_role_may_purge_whatever_the_schema_is_called(foreign: Foreig
             page = journal.read(page.end, settle=True)
         place = attached.position
         cursor = Cursor("shop", "orders", 0, 1, "me", attached.identity, place, page.end, (), 3, 1)
-        outbox = PostgresOutbox(app=app, name=name, url=url, table=table, kept=0, slack=0)
+        outbox = PostgresOutbox(
+            app=app, name=name, url=url, table=table, policy=PurgePolicy(kept=0, slack=0)
+        )
         purge(stack.enter_context(closing(outbox)), cursor)
         health = stack.enter_context(closing(PostgresHealth(app, name, url, table)))
         size = health.outbox(10)

@@ -1,0 +1,75 @@
+"""The ports to `bridge_state`, the table in which relays keep their witnesses and checkpoints.
+
+`Conn` is the backend's connection type. The caller owns the connection and passes it to each call.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from typing import Protocol, TypeVar
+
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.positions import Position
+
+__all__ = ["CheckpointTable", "Conn", "StateChange", "StateTable"]
+
+Conn = TypeVar("Conn", contravariant=True)  # noqa: PLC0105
+
+StateChange = Callable[[Mapping[str, str]], Mapping[str, str]]
+"""Computes the keys to write from the keys that are stored."""
+
+
+class StateTable(Protocol[Conn]):
+    """The rows of one relay, as `bridge.journals.shared.witness` needs them."""
+
+    @property
+    def relay(self) -> tuple[str, str]:
+        """(app, journal)."""
+
+    def identity(self, conn: Conn, expected: JournalIdentity | None, /) -> JournalIdentity:
+        """Return the database's system identifier and timeline, without a witness.
+
+        Raises:
+            BridgeError: the backend has its own reason to reject the database, or `expected`.
+        """
+
+    def read(self, conn: Conn, /) -> Mapping[str, str]:
+        """Return the relay's keys; at least those that start with ``witness``."""
+
+    def update(self, conn: Conn, change: StateChange, /) -> None:
+        """Read the keys and durably write the result of `change`, which may be called again.
+
+        The update is atomic where the store allows that. Otherwise keys are written in order.
+        """
+
+
+class CheckpointTable(Protocol[Conn]):
+    """The rows that `bridge.journals.shared.checkpoints` needs, and the backend's position format.
+
+    Checkpoints are passed as their stored strings.
+    """
+
+    @property
+    def shown(self) -> str:
+        """The journal's name in messages."""
+
+    def locked(self, conn: Conn, /) -> AbstractContextManager[object]:
+        """Start a transaction that excludes purges and other readers' registration."""
+
+    def own_checkpoint(self, conn: Conn, /) -> str | None: ...
+
+    def all_checkpoints(self, conn: Conn, /) -> Sequence[str]:
+        """Return the checkpoints of all relays that read this outbox."""
+
+    def write_checkpoint(self, conn: Conn, checkpoint: str, /) -> None: ...
+
+    def replace_checkpoint(self, conn: Conn, before: str, after: str, /) -> None:
+        """Compare and set the relay's checkpoint."""
+
+    def was_purged(self, conn: Conn, /) -> bool:
+        """Return whether any row was ever purged from the outbox."""
+
+    def released_at(self, position: Position, /) -> str | None:
+        """Encode the rows that are published at a position; None during the backfill."""
+
+    def purged_past(self, released: str, position: Position, /) -> str | None:
+        """Describe `released` if it covers rows that `position` has not published; else None."""

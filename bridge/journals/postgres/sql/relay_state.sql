@@ -1,0 +1,36 @@
+-- The rows of a relay in `bridge_state`. {state} and {purged} are quoted names.
+
+-- name: identity
+SELECT (SELECT system_identifier FROM pg_control_system())::text,
+       ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int::bigint
+
+-- name: witnesses
+SELECT key, value FROM {state}
+WHERE app = %(app)s AND journal = %(journal)s AND starts_with(key, 'witness')
+ORDER BY key
+
+-- name: lock_witnesses
+SELECT key, value FROM {state}
+WHERE app = %(app)s AND journal = %(journal)s AND starts_with(key, 'witness')
+ORDER BY key FOR UPDATE
+
+-- name: get
+SELECT value FROM {state} WHERE app = %(app)s AND journal = %(journal)s AND key = %(key)s
+
+-- name: put
+INSERT INTO {state} (app, journal, key, value) VALUES (%(app)s, %(journal)s, %(key)s, %(value)s)
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
+
+-- name: compare_and_set
+UPDATE {state} SET value = %(value)s
+WHERE app = %(app)s AND journal = %(journal)s AND key = %(key)s AND value = %(before)s
+
+-- name: all_values
+SELECT value FROM {state} WHERE key = %(key)s
+
+-- name: lock_outbox
+-- Keeps a new reader from registering during a purge that has not seen its checkpoint.
+SELECT pg_advisory_xact_lock(hashtextextended('bridge outbox ' || {schema_text}, 0))
+
+-- name: was_purged
+SELECT EXISTS (SELECT FROM {purged})
