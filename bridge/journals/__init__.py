@@ -1,1 +1,1 @@
-"""Journal adapters: databases that hold events, read in an order that agrees with commit order."""
+"""Journal backends: they read a database's events in an order that agrees with commit order."""

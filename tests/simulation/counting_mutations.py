@@ -4,7 +4,7 @@ from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
-from bridge.journals.generic.page_assembly import IdRow
+from bridge.journals.generic.page_assembly import IdPage
 from tests.simulation import generic_link as statements
 from tests.simulation.cluster import CountingDatabase
 from tests.simulation.generic_link import GenericLink
@@ -23,7 +23,7 @@ _MANY_WRITERS = {
 
 
 def _highest_ids_read_last() -> AbstractContextManager[object]:
-    def page(link: GenericLink, above: int, missing: Any, limits: Any, _: int) -> IdRow:
+    def page(link: GenericLink, above: int, missing: Any, limits: Any, _: int) -> IdPage:
         lower = link.among(missing, limits)
         link.network.scheduler.sleep(50.0)  # others commit a cause, and its effect
         return link.above(above, limits).behind(lower, limits)

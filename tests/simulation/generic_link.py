@@ -6,7 +6,7 @@ from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.rows import JournalRow
 from bridge.journals.gaps.database import TransactionHorizon
 from bridge.journals.generic.database import EmptyHorizon
-from bridge.journals.generic.page_assembly import IdRow, page_by_id
+from bridge.journals.generic.page_assembly import IdPage, page_by_id
 from bridge.journals.memory.gaps import MemoryGaps
 from bridge.journals.ports.journal import PageLimits
 from tests.simulation.cluster import SimDatabase
@@ -51,15 +51,15 @@ class GenericLink(MemoryGaps):
         found = page_by_id(self, above, missing, limits, _IDS_AT_ONCE)
         return found.rows, found.more
 
-    def above(self, id_: int, limits: PageLimits) -> IdRow:
+    def above(self, id_: int, limits: PageLimits) -> IdPage:
         self.network.travel()
-        return IdRow(*super().read(id_, NO_IDS, limits))
+        return IdPage(*super().read(id_, NO_IDS, limits))
 
-    def among(self, ids: IdRanges, limits: PageLimits) -> IdRow:
+    def among(self, ids: IdRanges, limits: PageLimits) -> IdPage:
         self.network.travel()
-        return IdRow(*super().read(self._database.highest_ordering, ids, limits))
+        return IdPage(*super().read(self._database.highest_ordering, ids, limits))
 
-    def there(self, ids: IdRanges, limit: int) -> list[int]:
+    def existing_ids(self, ids: IdRanges, limit: int) -> list[int]:
         self.network.travel()
         self._require_connected()
         return [id_ for id_, _ in self._by_id() if id_ in ids][:limit]

@@ -1,1 +1,1 @@
-"""What the stores that are reached through boto3 share."""
+"""Code shared by the backends that use boto3."""

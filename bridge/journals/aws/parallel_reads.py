@@ -1,4 +1,4 @@
-"""Reading events where each entity takes requests of its own: several side by side."""
+"""Read several entities concurrently, in stores where each needs its own requests."""
 
 from collections.abc import Callable, Iterable, Sequence
 
@@ -14,24 +14,24 @@ def read_in_groups(
     limits: PageLimits,
     read: Callable[[Sequence[EventRange], PageLimits], Iterable[EventsRead]],
 ) -> list[EventsRead]:
-    """Answers for the first ranges, until they make a page.
+    """Read the first ranges, until they fill a page.
 
-    What is read beyond a page is thrown away, and paid for again: so ranges are read together only
-    as far as the page has room for their numbers, and they share its bytes.
+    Anything read beyond a page is discarded, and billed again later. So ranges are read together
+    only while the page has room for their sequence numbers, and they share its bytes.
 
     Args:
-        read: answers some ranges side by side, each within the limits that it is given.
+        read: reads some ranges concurrently, each within the given limits.
     """
-    answers: list[EventsRead] = []
+    responses: list[EventsRead] = []
     rows = size = 0
-    while len(answers) < len(ranges) and rows < limits.max_rows and size < limits.max_bytes:
+    while len(responses) < len(ranges) and rows < limits.max_rows and size < limits.max_bytes:
         room = limits.max_rows - rows
-        group = _fitting(ranges[len(answers) : len(answers) + AT_ONCE], room)
-        for answer in read(group, PageLimits(room, limits.max_bytes // len(group))):
-            answers.append(answer)
-            rows += len(answer.rows)
-            size += sum(len(row.payload or b"") for row in answer.rows)
-    return answers
+        group = _fitting(ranges[len(responses) : len(responses) + AT_ONCE], room)
+        for response in read(group, PageLimits(room, limits.max_bytes // len(group))):
+            responses.append(response)
+            rows += len(response.rows)
+            size += sum(len(row.payload or b"") for row in response.rows)
+    return responses
 
 
 def _fitting(ranges: Sequence[EventRange], room: int) -> Sequence[EventRange]:

@@ -1,4 +1,4 @@
-"""Clients of boto3, and the clock of the service that they talk to."""
+"""Create boto3 clients, and estimate the service's clock."""
 
 import time
 from collections.abc import Callable, Mapping
@@ -18,46 +18,42 @@ from bridge.writer.aws_errors import AWS
 __all__ = ["AT_ONCE", "StoreClock", "make_client", "url_options"]
 
 AT_ONCE = 16
-"""Requests side by side."""
+"""Concurrent requests."""
 
 _TRIES = 6
-"""Of each request, with pauses that grow: some ten seconds. Then the relay starts anew, later."""
+"""Attempts for each request, with back-off: some ten seconds. Then the relay reconnects later."""
 
-_ESTIMATED_ANEW_MS = 600_000.0
+_ESTIMATE_LIFE_MS = 600_000.0
 
 
-_making = Lock()
+_session_lock = Lock()
 _session = cache(boto3.session.Session)
-"""One for all: it reads large descriptions of services. Clients are made one after the other."""
+"""One shared session, because it loads large service models. It is not thread-safe."""
 
 
 class StoreClock:
-    """The clock of a service, from the dates of its answers: they have whole seconds.
+    """Estimates a service's clock from the Date headers of its responses, which have whole seconds.
 
-    The estimate is at most a second behind, and mostly much closer.
+    The estimate is at most a second late, and usually much closer.
     """
 
     def __init__(self, clock_ms: Callable[[], float] = lambda: time.monotonic() * 1_000) -> None:
         self._clock_ms = clock_ms
         self._ahead_ms = self._since_ms = float("-inf")
 
-    def heard(self, date: str) -> None:
-        """An answer bore this date."""
+    def on_response(self, date: str) -> None:
+        """Record the Date header of a response."""
         now_ms = self._clock_ms()
-        if now_ms - self._since_ms > _ESTIMATED_ANEW_MS:  # the two clocks may drift
+        if now_ms - self._since_ms > _ESTIMATE_LIFE_MS:  # the two clocks may drift
             self._ahead_ms, self._since_ms = float("-inf"), now_ms
-        said_ms = parsedate_to_datetime(date).timestamp() * 1_000
-        self._ahead_ms = max(self._ahead_ms, said_ms - now_ms)
+        date_ms = parsedate_to_datetime(date).timestamp() * 1_000
+        self._ahead_ms = max(self._ahead_ms, date_ms - now_ms)
 
     def now_ms(self) -> int:
-        """Milliseconds since 1970-01-01 UTC; there was an answer before.
-
-        Raises:
-            SetupError: no answer had a date.
-        """
+        """Return epoch milliseconds; raise `SetupError` if no response so far had a Date header."""
         if self._ahead_ms == float("-inf"):
             raise SetupError(
-                "the store's answers have no header Date",
+                "the store's responses have no Date header",
                 "let its proxy pass it on",
                 code="database-settings",
             )
@@ -65,10 +61,10 @@ class StoreClock:
 
 
 def url_options(url: str, *known: str) -> Mapping[str, str]:
-    """The options of a journal's address.
+    """Return the query options of a journal's URL.
 
     Raises:
-        ConfigError: one is unknown or empty, or the address has credentials or a port.
+        ConfigError: one is unknown or empty, or the URL has credentials or a port.
     """
     parts = urlsplit(url)
     options = dict(parse_qsl(parts.query, keep_blank_values=True))
@@ -83,7 +79,7 @@ def url_options(url: str, *known: str) -> Mapping[str, str]:
 
 
 def make_client(service: str, region: str | None, endpoint: str | None, clock: StoreClock) -> Any:
-    """A client with short time limits, whose answers set `clock`. Threads may share it.
+    """Return a thread-safe client with short time-outs, whose responses update `clock`.
 
     Raises:
         ConfigError: region or endpoint is malformed. Other errors are boto3's.
@@ -95,16 +91,16 @@ def make_client(service: str, region: str | None, endpoint: str | None, clock: S
         retries={"mode": "standard", "total_max_attempts": _TRIES},
     )
     try:
-        with _making:
+        with _session_lock:
             client = _session().client(service, region, endpoint_url=endpoint, config=config)
     except ValueError as e:
         hint = "name a region such as eu-central-1, an endpoint as https://host:port"
         raise ConfigError(f"{service} url: {e}", hint) from e
 
-    def heard(http_response: Any, **_: object) -> None:
+    def on_response(http_response: Any, **_: object) -> None:
         mark_reached(AWS)
         if date := http_response.headers.get("Date"):
-            clock.heard(date)
+            clock.on_response(date)
 
-    client.meta.events.register("after-call", heard)
+    client.meta.events.register("after-call", on_response)
     return client

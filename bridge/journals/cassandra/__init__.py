@@ -1,1 +1,1 @@
-"""Journals in Apache Cassandra."""
+"""The Apache Cassandra backend."""

@@ -1,4 +1,4 @@
-"""Reading events of many entities at once, in bounded memory, and in spite of single failures."""
+"""Read the events of many entities concurrently, in bounded memory, tolerating single failures."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -21,18 +21,18 @@ __all__ = ["CassandraEventReader"]
 _log = structlog.get_logger("bridge.journals.cassandra")
 
 _AT_ONCE = 32
-"""Entities asked for side by side."""
+"""Entities that are queried concurrently."""
 
-_MOST_FETCHED = 1_000
+_MAX_FETCH_SIZE = 1_000
 _TOO_MANY_TOMBSTONES = 1
-"""Among the reasons of a read failure, as the native protocol numbers them."""
+"""The native protocol's code for this reason of a read failure."""
 
 
 class CassandraEventReader:
-    """Reads events by their primary keys over one session.
+    """Reads events by primary key over one session.
 
     Args:
-        serial: the consistency of thorough looks, for a reader that makes those.
+        serial: the consistency level for thorough reads; None for an ordinary reader.
     """
 
     def __init__(self, session: Session, table: CassandraTable, serial: int | None = None) -> None:
@@ -43,46 +43,50 @@ class CassandraEventReader:
         self._fetched = 50
 
     def read(self, ranges: Sequence[EventRange], limits: PageLimits) -> list[EventsRead]:
-        """See :class:`bridge.journals.watermark.store.UnorderedStore`.
+        """Implement `UnorderedStore.read`.
 
-        An entity that replicas refuse to read, as its partition is damaged, has no events for now:
-        it waits, and nobody else does. Replicas that do not answer are an error.
+        An entity whose damaged partition the replicas refuse to read yields no events for now, so
+        that only it waits. Replicas that do not respond are an error.
 
         Raises:
-            SetupError: an event is in a partition where it would not be looked for.
+            SetupError: an event is in a partition that the relay would not read.
         """
-        answers: list[EventsRead] = []
+        responses: list[EventsRead] = []
         rows = size = 0
         for start in range(0, len(ranges), _AT_ONCE):
-            for answer in self._read_some(ranges[start : start + _AT_ONCE], limits):
-                answers.append(answer)
-                rows += len(answer.rows)
-                size += sum([len(row.payload or b"") for row in answer.rows])
+            for response in self._read_some(ranges[start : start + _AT_ONCE], limits):
+                responses.append(response)
+                rows += len(response.rows)
+                size += sum([len(row.payload or b"") for row in response.rows])
                 if rows >= limits.max_rows or size >= limits.max_bytes:
-                    return answers
-        return answers
+                    return responses
+        return responses
 
     def _read_some(self, ranges: Sequence[EventRange], limits: PageLimits) -> Iterator[EventsRead]:
         with cassandra_errors("reading events"):
             deleted = [self._deleted_to(wanted.persistence_id) for wanted in ranges]
-            asked = [self._ask(next(self._table.slices(wanted))) for wanted in ranges]
+            pending = [self._query(next(self._table.slices(wanted))) for wanted in ranges]
             largest = 1
-            for wanted, first, deleted_to in zip(ranges, asked, deleted, strict=True):
-                answer = self._collect(wanted, first, limits)
-                # Few rows at a time where they are large: all entities are asked side by side.
-                largest = max([largest, *(len(row.payload or b"") for row in answer.rows)])
-                self._fetched = max(1, min(_MOST_FETCHED, limits.max_bytes // _AT_ONCE // largest))
-                yield replace(answer, deleted_to=deleted_to) if deleted_to else answer
+            for wanted, first, deleted_to in zip(ranges, pending, deleted, strict=True):
+                response = self._collect(wanted, first, limits)
+                # Fetch fewer rows at a time if they are large: all entities run concurrently.
+                largest = max([largest, *(len(row.payload or b"") for row in response.rows)])
+                self._fetched = max(
+                    1, min(_MAX_FETCH_SIZE, limits.max_bytes // _AT_ONCE // largest)
+                )
+                yield replace(response, deleted_to=deleted_to) if deleted_to else response
 
     def _deleted_to(self, persistence_id: str) -> int:
-        """Asked before the events are: what is missing then is gone."""
+        """Query this before the events, so that any event missing afterwards is known as
+        deleted.
+        """
         if self._serial is None or not self._table.is_akka:
             return 0
         statement = bound(self._session, self._table.statement("deleted"), (persistence_id,))
         found = self._session.execute(statement).one()
         return found[0] or 0 if found else 0
 
-    def _ask(self, part: Slice) -> ResponseFuture:
+    def _query(self, part: Slice) -> ResponseFuture:
         statement = bound(self._session, self._select, part._asdict(), self._serial)
         statement.fetch_size = self._fetched
         return self._session.execute_async(statement)
@@ -102,22 +106,22 @@ class CassandraEventReader:
         return EventsRead(rows, False)
 
     def _require_not_elsewhere(self, wanted: EventRange, rows: Sequence[JournalRow]) -> None:
-        """An event in an unexpected partition looks like one that was claimed and never written."""
+        """Detect an event in an unexpected partition, which would look like an unwritten one."""
         there = {row.sequence_nr for row in rows}
         missing = next(number for number in count(wanted.first) if number not in there)
         if missing > wanted.last or not (part := self._table.elsewhere(wanted[0], missing)):
             return
-        for row in self._of_slice(part, self._ask(part)):
+        for row in self._of_slice(part, self._query(part)):
             problem = self._table.misplaced(row.sequence_nr, part.partition_nr)
             raise SetupError(
                 f"Cassandra: entity {row[0]!r}: {problem}", SET_PARTITION_SIZE, code="journal-unfit"
             )
 
     def _of_entity(self, wanted: EventRange, first: ResponseFuture) -> Iterator[JournalRow]:
-        """One partition after the other: a gap may be at their boundary."""
+        """Read partition after partition: a gap may be at their boundary."""
         reached = wanted.first - 1
         for number, part in enumerate(self._table.slices(wanted)):
-            for row in self._of_slice(part, self._ask(part) if number else first):
+            for row in self._of_slice(part, self._query(part) if number else first):
                 if row.sequence_nr > reached:
                     reached = row.sequence_nr
                     yield row
@@ -126,11 +130,11 @@ class CassandraEventReader:
             if reached >= wanted.last:
                 return
 
-    def _of_slice(self, part: Slice, asked: ResponseFuture) -> Iterator[JournalRow]:
-        """Replicas give up a read that passes too many deleted rows; each half passes fewer."""
+    def _of_slice(self, part: Slice, pending: ResponseFuture) -> Iterator[JournalRow]:
+        """Halve a read that replicas abort for too many tombstones, so that each passes fewer."""
         first = part.first
         try:
-            for row in map(self._table.row, asked.result()):
+            for row in map(self._table.row, pending.result()):
                 first = row.sequence_nr + 1
                 yield row
         except ReadFailure as e:
@@ -138,4 +142,4 @@ class CassandraEventReader:
                 raise
             middle = (first + part.last) // 2
             for half in (part._replace(first=first, last=middle), part._replace(first=middle + 1)):
-                yield from self._of_slice(half, self._ask(half))
+                yield from self._of_slice(half, self._query(half))

@@ -1,7 +1,7 @@
-"""A layout's index by time, read across its partitions.
+"""Read a layout's index by time across its partitions.
 
-A partition holds one *lane* (a slot of layout `bridge`, else a tag) of one *bucket* of time. The
-index only helps to find events soon: what it cannot tell is left to the sweep.
+A partition holds one *lane* (a slot in layout `bridge`, otherwise a tag) of one time *bucket*. The
+index only finds events sooner: the sweep finds any that it misses.
 """
 
 import heapq
@@ -26,13 +26,13 @@ __all__ = ["TagIndex", "TimeIndex"]
 _log = structlog.get_logger("bridge.journals.cassandra")
 
 _BUCKETS_BACK = 48
-"""Buckets that are looked through at most; each costs a request for each lane, also if empty."""
+"""Limit for the buckets to scan; each costs a request for each lane, even if it is empty."""
 
 _MAX_TAGS = 64
-"""Each costs a request at every look, ten times a second."""
+"""Each tag costs a request at every scan, ten times a second."""
 
 _BUCKET_SIZES_MS = (2**62, 24 * HOUR_MS, HOUR_MS, 60_000, 1_000, 1)
-"""What applications may have chosen; the first one stands for no buckets at all."""
+"""The bucket sizes that applications may use; the first stands for no buckets at all."""
 
 _SAMPLE_PERIOD_S = 2.0
 _FETCHED = 1_000
@@ -48,40 +48,42 @@ class TimeIndex:
         self._warned: set[str] = set()
 
     def read(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See :class:`bridge.core.watermark.requests.ReadIndex`."""
-        place = after or (0, "", 0)
+        """Execute a :class:`bridge.core.watermark.requests.ReadIndex`."""
+        start = after or (0, "", 0)
         with cassandra_errors("reading the index by time"):
-            behind = (key for key in self._keys(place[0], until_ms) if key > place)
-            keys = list(islice(behind, limit))
+            later = (key for key in self._keys(start[0], until_ms) if key > start)
+            keys = list(islice(later, limit))
         return IndexRead(keys, keys[-1] if len(keys) == limit else None)
 
     def _lanes(self) -> Iterable[int | str]:
         return range(SLOTS)
 
     def _keys(self, from_ms: int, until_ms: int) -> Iterator[IndexKey]:
-        """Rising, each once: partitions are sorted by time alone, and an event has several tags."""
+        """Yield keys sorted and deduplicated: partitions sort by time only, and tags overlap."""
         lanes = self._lanes()
         size_ms = self._bucket_ms
         first_ms = max(from_ms, until_ms - _BUCKETS_BACK * size_ms) // size_ms * size_ms
         for bucket_ms in range(first_ms, until_ms + 1, size_ms):
-            asked = [self._ask(lane, bucket_ms, from_ms, until_ms) for lane in lanes]
-            merged = heapq.merge(*map(self._answer, asked), key=itemgetter(0))
+            pending = [self._query(lane, bucket_ms, from_ms, until_ms) for lane in lanes]
+            merged = heapq.merge(*map(self._results, pending), key=itemgetter(0))
             for _, of_one_time in groupby(merged, itemgetter(0)):
                 yield from sorted(set(of_one_time))
 
-    def _ask(self, lane: int | str, bucket_ms: int, from_ms: int, until_ms: int) -> ResponseFuture:
+    def _query(
+        self, lane: int | str, bucket_ms: int, from_ms: int, until_ms: int
+    ) -> ResponseFuture:
         partition = {"lane": lane, "bucket_ms": bucket_ms, "hour": bucket_ms // HOUR_MS}
         values = {**partition, "from_ms": from_ms, "until_ms": until_ms}
         statement = bound(self._session, self._table.statement("index"), values)
         statement.fetch_size = _FETCHED
         return self._session.execute_async(statement)
 
-    def _answer(self, asked: ResponseFuture) -> Iterator[IndexKey]:
-        with self._dispensable():
-            yield from asked.result()
+    def _results(self, pending: ResponseFuture) -> Iterator[IndexKey]:
+        with self._ignoring_tombstones():
+            yield from pending.result()
 
     @contextmanager
-    def _dispensable(self) -> Iterator[None]:
+    def _ignoring_tombstones(self) -> Iterator[None]:
         """Tombstones in the index must not stop a journal whose events can be read."""
         try:
             yield
@@ -95,7 +97,7 @@ class TimeIndex:
 
 
 class TagIndex(TimeIndex):
-    """An application's own table of events by tag. Nothing lists its tags, so they are learnt."""
+    """An application's own table of events by tag. Its tags are discovered: nothing lists them."""
 
     def __init__(self, session: Session, table: CassandraTable) -> None:
         super().__init__(session, table)
@@ -103,7 +105,7 @@ class TagIndex(TimeIndex):
         self._sample_at_s = float("-inf")
 
     def learn(self, tags: Iterable[str]) -> None:
-        """Look at these tags, too."""
+        """Add tags to scan."""
         for tag in tags:
             if len(self._tags) < _MAX_TAGS:
                 self._tags.add(tag)
@@ -112,13 +114,13 @@ class TagIndex(TimeIndex):
 
     def _lanes(self) -> Iterable[str]:
         if time.monotonic() >= self._sample_at_s:
-            with self._dispensable():
+            with self._ignoring_tombstones():
                 self._sample()
             self._sample_at_s = time.monotonic() + _SAMPLE_PERIOD_S
         return self._tags
 
     def _sample(self) -> None:
-        """Some partitions show the tags, and by where their buckets begin how long those are."""
+        """Sample partitions for their tags, and infer the bucket size from their start times."""
         found = self._session.execute(bound(self._session, self._table.statement("tags"))).all()
         self.learn(tag for tag, *_ in found)
         starts_ms = {start_ms for _, *bucket in found for start_ms in bucket}

@@ -1,4 +1,4 @@
-"""What is wrong or risky about a journal in Cassandra."""
+"""Check that a Cassandra keyspace is prepared for the relay, and report risks."""
 
 from collections.abc import Iterator
 
@@ -16,12 +16,11 @@ _SAMPLED = 200
 
 
 def inspect(session: Session, table: CassandraTable) -> Inspection:
-    """All findings about a journal."""
     return Inspection(tuple(_findings(session, table)))
 
 
 def wrong_columns(session: Session, table: CassandraTable) -> list[str]:
-    """Why the tables are none of this layout; nothing to say of those that `init` makes."""
+    """Describe how the tables differ from the layout; tables that `init` creates may be absent."""
     wanted = table.columns
     found = {name: _columns(session, table, name) for name in wanted}
     if table.layout == "bridge" and not found[table.table]:
@@ -36,7 +35,6 @@ def wrong_columns(session: Session, table: CassandraTable) -> list[str]:
 
 
 def has_table(session: Session, table: CassandraTable, name: str) -> bool:
-    """Whether the journal's keyspace has a table of this name."""
     return bool(_columns(session, table, name))
 
 
@@ -46,12 +44,12 @@ def _findings(session: Session, table: CassandraTable) -> Iterator[Finding]:
         yield error(problem, "correct keyspace, layout and table in the configuration")
     missing = [name for name in (table.table, "bridge_state") if not _columns(session, table, name)]
     if missing:
-        yield error(f"{' and '.join(missing)}: not there yet", "run `bridge init`")
+        yield error(f"{' and '.join(missing)} not created yet", "run `bridge init`")
     elif table.layout != "bridge" and not problems:
-        yield from _of_foreign(session, table)
+        yield from _third_party_risks(session, table)
 
 
-def _of_foreign(session: Session, table: CassandraTable) -> Iterator[Finding]:
+def _third_party_risks(session: Session, table: CassandraTable) -> Iterator[Finding]:
     sample = f"SELECT partition_nr, sequence_nr FROM {table.full_name} LIMIT {_SAMPLED}"
     for partition, number in session.execute(sample):
         if problem := table.misplaced(number, partition):
@@ -59,7 +57,7 @@ def _of_foreign(session: Session, table: CassandraTable) -> Iterator[Finding]:
             return
     yield from _compaction(session, table)
     yield warning(
-        "an append that fails for the application may be stored all the same, and is published; "
+        "an append that fails for the application may still be stored, and is published; "
         "if it then writes other events under the same numbers, those are not",
         "let the application read an entity again after a failed append",
     )

@@ -1,4 +1,4 @@
-"""Preparing a keyspace for the relay, looking it over, and cleaning it up again."""
+"""The `Installer` for Cassandra."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -15,13 +15,7 @@ __all__ = ["CassandraInstaller"]
 
 
 class CassandraInstaller:
-    """See :class:`bridge.journals.ports.journal.Installer`. A keyspace is made by its owner, never
-    here.
-
-    Args:
-        relay: (app, journal).
-        url: see :class:`bridge.journals.cassandra.session.CassandraUrl`.
-    """
+    """Creates bridge's tables for the relay (app, journal); the keyspace must already exist."""
 
     def __init__(self, relay: tuple[str, str], url: str, table: CassandraTable) -> None:
         self._relay = relay
@@ -59,7 +53,7 @@ class CassandraInstaller:
             if own and not drop_events and session.execute(self._any_event()).one():
                 raise SetupError(
                     f"{self._table.table} holds events; it was not dropped",
-                    "say that the events may be dropped, if they may",
+                    "add --drop-events if the events may be dropped",
                     code="events-present",
                 )
         for statement in self._drops(drop_events=True):
@@ -78,7 +72,7 @@ class CassandraInstaller:
             return inspect(session, self._table)
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """See the port: events are read where writers write them, nothing can pass by."""
+        """Return 0: there is no trigger to bypass."""
         return 0
 
     def _statements(self) -> list[str]:
@@ -106,9 +100,9 @@ class CassandraInstaller:
     def _change(self, statement: str) -> None:
         """Change the schema, and wait until all nodes have it."""
         with self._session() as session:
-            asked = session.execute_async(statement.partition(" --")[0], timeout=60)
-            asked.result()
-            if not asked.is_schema_agreed:
+            pending = session.execute_async(statement.partition(" --")[0], timeout=60)
+            pending.result()
+            if not pending.is_schema_agreed:
                 raise UnavailableError(
                     "Cassandra: the nodes do not agree on the schema yet",
                     "see `nodetool describecluster`; then run the command again",
@@ -128,7 +122,7 @@ class CassandraInstaller:
 def _refuse_role(relay_role: str | None) -> None:
     if relay_role is not None:
         raise SetupError(
-            "rights in Cassandra are not granted here",
+            "bridge does not grant permissions in Cassandra",
             "leave the role out, and grant it SELECT on the keyspace and MODIFY on bridge_state",
             code="unsupported",
         )

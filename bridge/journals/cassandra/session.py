@@ -1,4 +1,4 @@
-"""Sessions on a Cassandra cluster, and what the driver's errors mean."""
+"""Connect to a Cassandra cluster, and translate the driver's errors."""
 
 import logging
 import socket
@@ -38,7 +38,7 @@ from bridge.writer.cassandra_driver import DRIVER_ERRORS
 
 __all__ = ["CassandraSession", "CassandraUrl", "cassandra_errors"]
 
-# The driver logs each failure that it raises as well, and each node that it tries in vain.
+# The driver also logs each failure that it raises, and each node that it cannot reach.
 logging.getLogger("cassandra").setLevel(logging.CRITICAL)
 
 _CONNECT_S = 5.0
@@ -46,10 +46,10 @@ _REQUEST_S = 12.0
 _RECONNECT_S = 10.0
 _HEARTBEAT_S = 10
 _SPECULATE_S = 0.5
-"""A read that is not answered by then goes to another node as well: a frozen one says nothing."""
+"""After this long a read is also sent to another node, because a frozen one never fails it."""
 
 _PROTOCOL = 5
-"""Cassandra speaks it since 4.0."""
+"""The native protocol version of Cassandra 4.0 and later."""
 
 _KEYSPACE = "SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name IN (%s, %s)"
 _NO_REPLICAS = "Unable to perform authentication"
@@ -62,10 +62,10 @@ _LEVELS = {
 
 @dataclass(frozen=True, slots=True)
 class CassandraUrl:
-    """What a url says: ``cassandra://user:password@host,host:port/keyspace?datacenter=…``.
+    """A parsed ``cassandra://user:password@host,host:port/keyspace?datacenter=…``.
 
     Attributes:
-        consistency: ``LOCAL_QUORUM`` or ``QUORUM``: the one that writers use, or a weaker one.
+        consistency: ``LOCAL_QUORUM`` or ``QUORUM``: the writers' level, or a weaker one.
         tls: None: connections are not encrypted.
     """
 
@@ -79,11 +79,7 @@ class CassandraUrl:
 
     @classmethod
     def of(cls, url: str) -> "CassandraUrl":
-        """Read a url.
-
-        Raises:
-            ConfigError: it has an unknown option.
-        """
+        """Parse a URL; raise `ConfigError` for an unknown option."""
         parts = urlsplit(url)
         options = {
             key: values[-1] for key, values in parse_qs(parts.query, keep_blank_values=True).items()
@@ -110,10 +106,10 @@ class CassandraUrl:
 
 
 class CassandraSession:
-    """One connected session; made anew after a failure.
+    """One session on the cluster, which is recreated after a failure.
 
     Attributes:
-        serial: consistency of reads that leave out no write in progress.
+        serial: the consistency level of reads that include writes in progress.
     """
 
     def __init__(self, url: str) -> None:
@@ -125,11 +121,7 @@ class CassandraSession:
         self._session: Session | None = None
 
     def connect(self) -> Session:
-        """The session; connected at first use.
-
-        Raises:
-            UnavailableError, SetupError: it cannot be.
-        """
+        """Return the session, connecting at first use; raise `UnavailableError` or `SetupError`."""
         if self._session is None:
             self.close()
             with cassandra_errors("connecting"):
@@ -141,15 +133,15 @@ class CassandraSession:
                 mark_reached(self._url)
                 self._require_keyspace(session)
             self._session = session
-            # By the relay's clock, one that is behind would write witnesses that nobody can read.
+            # With client timestamps, a relay whose clock is late would write invisible witnesses.
             self._session.use_client_timestamp = False
         return self._session
 
     def close(self) -> None:
-        """End it; it can be connected again."""
+        """Disconnect; `connect` may be called again."""
         cluster, self._cluster, self._session = self._cluster, None, None
         if cluster is not None:
-            # The url's nodes may be the very ones that are down when it is connected again.
+            # Remember the known nodes: those in the URL may be down at the next connect.
             hosts = cluster.metadata.all_hosts()
             nearby = {
                 h.address
@@ -176,7 +168,7 @@ class CassandraSession:
         return network_error(what, reached=was_reached(self._url))
 
     def _new_cluster(self) -> Cluster:
-        """With policies of its own: they remember the nodes of the cluster that they served."""
+        """Create new policies too: they keep state about the cluster that they served."""
         address = self.address
         nearby = DCAwareRoundRobinPolicy(address.datacenter or "")
         profile = ExecutionProfile(
@@ -185,7 +177,7 @@ class CassandraSession:
             serial_consistency_level=self.serial,
             request_timeout=_REQUEST_S,
             speculative_execution_policy=ConstantSpeculativeExecutionPolicy(_SPECULATE_S, 1),
-            row_factory=tuple_factory,  # the usual one makes a class for each answer
+            row_factory=tuple_factory,  # the default creates a class for each response
         )
         auth = None
         if address.user is not None:
@@ -203,13 +195,13 @@ class CassandraSession:
             reconnection_policy=ExponentialReconnectionPolicy(0.5, _RECONNECT_S, max_attempts=None),
             idle_heartbeat_interval=_HEARTBEAT_S,
             idle_heartbeat_timeout=_HEARTBEAT_S,
-            prepare_on_all_hosts=False,  # it would wait for each, frozen or not
+            prepare_on_all_hosts=False,  # it would wait for each host, even a frozen one
         )
 
 
 @contextmanager
 def cassandra_errors(doing: str) -> Iterator[None]:
-    """Turn the driver's errors into those of :mod:`bridge.errors`; `doing` says what failed."""
+    """Translate the driver's errors into those of :mod:`bridge.errors`; `doing` names the task."""
     try:
         yield
     except DRIVER_ERRORS as e:
@@ -224,7 +216,9 @@ def _error(error: Exception, where: str) -> BridgeError:
         return refused("database-privilege", what, "grant the permission to the user")
     if isinstance(error, InvalidRequest):
         return SetupError(
-            what, "run `bridge init`, or correct keyspace, table and rights", code="journal-unfit"
+            what,
+            "run `bridge init`, or correct keyspace, table and permissions",
+            code="journal-unfit",
         )
     return outage(what, "check that enough replicas are up")
 

@@ -1,4 +1,4 @@
-"""Identity of a keyspace's journal, and the witness that a restored copy of it lacks."""
+"""`bridge_state` in Cassandra: a `StateTable`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Cassandra as :class:`bridge.journals.watermark.store.UnorderedStore` describes it."""
+"""The `UnorderedStore` for Cassandra."""
 
 from collections.abc import Iterator, Sequence
 
@@ -28,12 +28,7 @@ __all__ = ["CassandraStore"]
 
 
 class CassandraStore:
-    """Reads one journal, for one shard.
-
-    Args:
-        relay: (app, journal).
-        url: see :class:`bridge.journals.cassandra.session.CassandraUrl`.
-    """
+    """Reads one shard of the journal of `relay`, (app, journal)."""
 
     def __init__(
         self, relay: tuple[str, str], url: str, table: CassandraTable, shard: int = 0
@@ -48,7 +43,7 @@ class CassandraStore:
     def connect(self) -> None:
         """See the protocol."""
         session = self._cluster.connect()
-        self._usual = CassandraEventReader(session, self._table)
+        self._ordinary = CassandraEventReader(session, self._table)
         self._thorough = CassandraEventReader(session, self._table, self._cluster.serial)
         kind = TimeIndex if self._table.layout == "bridge" else TagIndex
         self._index = kind(session, self._table)
@@ -65,9 +60,9 @@ class CassandraStore:
         return self._witness.renew(self._connected(), committed)
 
     def now_ms(self) -> int:
-        """See the protocol; any node's clock may answer."""
+        """Return the clock of any one node."""
         session = self._connected()
-        with cassandra_errors("asking for the time"):
+        with cassandra_errors("reading the clock"):
             found: int = session.execute(bound(session, self._table.state("now"))).one()[0]
             return found
 
@@ -77,7 +72,7 @@ class CassandraStore:
         return self._index.read(after, until_ms, limit)
 
     def entities(self, after: str) -> EntitiesListed:
-        """See the protocol; `after` is a token."""
+        """List entities in token order; `after` is a token."""
         return list_entities(self._connected(), self._table, after)
 
     def read(
@@ -85,20 +80,19 @@ class CassandraStore:
     ) -> Sequence[EventsRead]:
         """See the protocol."""
         self._connected()
-        answers = (self._thorough if thorough else self._usual).read(ranges, limits)
+        responses = (self._thorough if thorough else self._ordinary).read(ranges, limits)
         if self.indexed and isinstance(self._index, TagIndex):
-            self._index.learn({tag for one in answers for row in one.rows for tag in row.tags})
-        return answers
+            self._index.learn({tag for one in responses for row in one.rows for tag in row.tags})
+        return responses
 
     def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
-        """See :class:`bridge.journals.watermark.health.SampledStore`."""
         with cassandra_errors("looking for tags"):
             sample = f"SELECT tags FROM {self._table.full_name} LIMIT {int(row_limit)}"
             for (tags,) in self._connected().execute(sample):
                 yield tags or ()
 
     def interrupt(self) -> None:
-        """See the protocol; every request has a short time limit."""
+        """Do nothing: every request has a short time-out."""
 
     def close(self) -> None:
         """See the protocol."""

@@ -1,4 +1,4 @@
-"""All entities of a journal with their highest numbers, token range by token range."""
+"""List all entities of a journal with their highest sequence numbers, by token range."""
 
 from collections.abc import Sequence
 
@@ -19,20 +19,20 @@ _BEFORE_ALL = -(2**63)
 
 
 def list_entities(session: Session, table: CassandraTable, after: str) -> EntitiesListed:
-    """The next entities in the order of their tokens.
+    """Return the next entities in token order.
 
     Args:
-        after: a token; empty: from the beginning.
+        after: a token; empty to start at the beginning.
 
     Raises:
-        SetupError: an event is in a partition where it would not be looked for.
+        SetupError: an event is in a partition that the relay would not read.
     """
     values = (int(after) if after else _BEFORE_ALL, _LISTED)
     with cassandra_errors("listing entities"):
         rows = session.execute(bound(session, table.statement("entities"), values)).all()
         end = ""
         if len(rows) == _LISTED:
-            # Two keys may have one token: the last one is read whole with the next page.
+            # Two keys may share a token, so the last token is read whole with the next page.
             rows = [row for row in rows if row[2] != rows[-1][2]]
             end = str(rows[-1][2])
         found = [(pid, number or 0) for pid, number, _ in rows]
@@ -42,14 +42,14 @@ def list_entities(session: Session, table: CassandraTable, after: str) -> Entiti
 def _highest(
     session: Session, table: CassandraTable, partitions: Sequence[tuple[str, int]]
 ) -> list[tuple[str, int]]:
-    """Where no table has an entity's last number, each of its partitions is asked for its own."""
+    """Query each partition's last sequence number, for layouts that store none for the entity."""
     highest: dict[str, int] = {}
     select = table.statement("last")
     for start in range(0, len(partitions), _AT_ONCE):
         some = partitions[start : start + _AT_ONCE]
-        asked = [session.execute_async(bound(session, select, key)) for key in some]
-        for (pid, partition), answer in zip(some, asked, strict=True):
-            for (number,) in answer.result():
+        pending = [session.execute_async(bound(session, select, key)) for key in some]
+        for (pid, partition), response in zip(some, pending, strict=True):
+            for (number,) in response.result():
                 if problem := table.misplaced(number, partition):
                     raise SetupError(
                         f"Cassandra: entity {pid!r}: {problem}",

@@ -1,4 +1,4 @@
-"""What to read in Cassandra, and how its rows become events."""
+"""The Cassandra layouts: their tables, partitions, and how their rows become events."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -15,11 +15,11 @@ __all__ = ["SET_PARTITION_SIZE", "CassandraTable", "Slice"]
 _PACKAGE = "bridge.journals.cassandra"
 
 SET_PARTITION_SIZE = "set watermark.partition_size to the application's own value"
-"""What to do about a misplaced event."""
+"""The hint for an event in an unexpected partition."""
 
 
 class Slice(NamedTuple):
-    """Numbers in one partition: the parameters of the statement `events`."""
+    """Sequence numbers in one partition: the parameters of the statement `events`."""
 
     persistence_id: str
     partition_nr: int
@@ -44,7 +44,7 @@ def _actor_ts_row(raw: Sequence[Any]) -> JournalRow:
 
 
 def _akka_row(raw: Sequence[Any]) -> JournalRow:
-    """Headers have the names that the JDBC and R2DBC journals give to the same things."""
+    """Convert a row, with the header names that the JDBC and R2DBC layouts use."""
     pid, number, payload, tags, time_ms, kind, serializer, adapted = raw
     headers = {"adapter_manifest": adapted, "event_ser_id": serializer}
     pairs = tuple((name, str(value)) for name, value in headers.items() if value not in (None, ""))
@@ -54,7 +54,7 @@ def _akka_row(raw: Sequence[Any]) -> JournalRow:
 
 @dataclass(frozen=True, slots=True)
 class _Layout:
-    """Columns are names between spaces: of the journal's table, and of `metadata` beside it."""
+    """A layout; the columns of its journal and metadata tables are space-separated names."""
 
     statements: str
     row: Callable[[Sequence[Any]], JournalRow]
@@ -92,9 +92,9 @@ class CassandraTable:
 
     Attributes:
         layout: ``bridge``, ``actor-ts``, ``akka-cassandra`` or ``pekko-cassandra``.
-        keyspace: where it is, with what relays keep.
-        partition_size: in all but our own layout, how many numbers of an entity make a partition.
-        metadata_name, index_name: other names than the layout's own for the tables beside it.
+        keyspace: holds the table and `bridge_state`.
+        partition_size: in third-party layouts, an entity's events for each partition.
+        metadata_name, index_name: replace the layout's names of its side tables.
     """
 
     layout: str
@@ -111,17 +111,17 @@ class CassandraTable:
 
     @property
     def index_table(self) -> str:
-        """The table that has its events by time, if it exists."""
+        """The name of the table that indexes events by time; it need not exist."""
         return self.index_name or _LAYOUTS[self.layout].index_table
 
     @property
     def metadata_table(self) -> str:
-        """The table in which another framework keeps a number for each entity."""
+        """The table in which a framework keeps one sequence number for each entity."""
         return self.metadata_name or "metadata"
 
     @property
     def columns(self) -> Mapping[str, set[str]]:
-        """Those that it cannot be read without, by table."""
+        """The required columns, by table."""
         layout = _LAYOUTS[self.layout]
         named = {
             self.table: f"sequence_nr {layout.columns}",
@@ -130,31 +130,31 @@ class CassandraTable:
         return {table: {"persistence_id", *some.split()} for table, some in named.items() if some}
 
     def row(self, raw: Sequence[Any]) -> JournalRow:
-        """Make an event of the columns of the statement `events`."""
+        """Convert a row of the statement `events`."""
         return converted(raw[0], raw[1], lambda: _LAYOUTS[self.layout].row(raw))
 
     @property
     def full_name(self) -> str:
-        """As statements name it."""
+        """The name with its keyspace."""
         return f"{self.keyspace}.{self.table}"
 
     def statement(self, name: str) -> str:
-        """A statement of the layout, by its name."""
+        """Return a named statement of the layout."""
         found = named_statements(_PACKAGE, _LAYOUTS[self.layout].statements)
-        beside = {"metadata": self.metadata_table, "index": self.index_table}
-        return found[name].format(keyspace=self.keyspace, table=self.table, **beside)
+        neighbor = {"metadata": self.metadata_table, "index": self.index_table}
+        return found[name].format(keyspace=self.keyspace, table=self.table, **neighbor)
 
     def state(self, name: str) -> str:
-        """A statement about what relays keep, by its name."""
+        """Return a named statement on `bridge_state` or the system tables."""
         return named_statements(_PACKAGE, "state")[name].format(keyspace=self.keyspace)
 
     def slices(self, wanted: EventRange) -> Iterator[Slice]:
-        """Where a range of events can be, in the order of their numbers."""
+        """Yield the partitions that can hold a range of events, in sequence number order."""
         pid, first, last = wanted
         return (Slice(pid, partition, first, last) for partition in self._partitions(first, last))
 
     def misplaced(self, number: int, partition: int) -> str | None:
-        """What is wrong if an event with this number is in this partition; None: nothing."""
+        """Return the problem if this event cannot be in this partition; else None."""
         if partition in self._partitions(number, number):
             return None
         return (
@@ -163,17 +163,17 @@ class CassandraTable:
         )
 
     def elsewhere(self, persistence_id: str, missing: int) -> Slice | None:
-        """Where a number is, with those behind it, if the application has another partition size.
+        """Return where a missing event is if the application uses another partition size.
 
-        Each partition follows the one before, so it is beside the one in which it was looked for.
+        Partitions are consecutive, so it is in the one next to the partition that was read. Returns
         None for layouts whose sweep sees every partition.
         """
         if self.layout != "actor-ts":
             return None
         size = self.partition_size
-        partition, place = divmod(missing - 1, size)
-        beside = partition - 1 if partition and not place else partition + 1
-        return Slice(persistence_id, beside, missing, (partition + 1) * size)
+        partition, offset = divmod(missing - 1, size)
+        neighbor = partition - 1 if partition and not offset else partition + 1
+        return Slice(persistence_id, neighbor, missing, (partition + 1) * size)
 
     def _partitions(self, first: int, last: int) -> range:
         if self.layout == "bridge":

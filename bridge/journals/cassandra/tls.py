@@ -37,7 +37,7 @@ class Tls:
         given = {name: options.pop(name) for name in _NAMES if name in options}
         switch = given.pop("ssl", "true" if given else "false").lower()
         if problem := _problem(switch, given):
-            raise ConfigError(f"cassandra url: {problem}", "correct what follows the question mark")
+            raise ConfigError(f"cassandra url: {problem}", "correct the URL's query string")
         return cls(*map(given.get, _NAMES[1:])) if switch == "true" else None
 
     def context(self) -> ssl.SSLContext:

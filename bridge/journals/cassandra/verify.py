@@ -1,4 +1,4 @@
-"""A journal in Cassandra, read partition by partition."""
+"""The verify source for Cassandra, which reads partition by partition."""
 
 from collections.abc import Iterator
 from itertools import count
@@ -25,12 +25,6 @@ _COLUMNS = {
 
 
 class CassandraSource(UnorderedSource):
-    """See the base.
-
-    Args:
-        url: see :class:`bridge.journals.cassandra.session.CassandraUrl`.
-    """
-
     def __init__(
         self,
         url: str,
@@ -70,10 +64,10 @@ class CassandraSource(UnorderedSource):
             yield pid.encode()
 
     def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:
-        """Return Akka's mark; actor-ts keeps none, only the highest number that it has claimed."""
+        """Return Akka's `deleted_to`; actor-ts stores only its highest reserved number."""
         if self._table.layout == "bridge" or (has_events and not self._table.is_akka):
             return 0
-        return self._noted_number(persistence_id)
+        return self._metadata_number(persistence_id)
 
     def close(self) -> None:
         """See the port."""
@@ -85,10 +79,10 @@ class CassandraSource(UnorderedSource):
         return "persistence_id" + (", partition_nr" if self._table.layout != "bridge" else "")
 
     def _known_partition(self, pid: str) -> int:
-        """One that the entity has reached, though those before it may be empty by now."""
-        return self._noted_number(pid) // self._table.partition_size
+        """Return a partition that the entity has reached; earlier ones may be empty by now."""
+        return self._metadata_number(pid) // self._table.partition_size
 
-    def _noted_number(self, pid: str) -> int:
+    def _metadata_number(self, pid: str) -> int:
         column = "deleted_to" if self._table.is_akka else "max_sequence_nr"
         table = f"{self._table.keyspace}.{self._table.metadata_table}"
         query = f"SELECT {column} FROM {table} WHERE persistence_id = %s"
@@ -105,7 +99,7 @@ class CassandraSource(UnorderedSource):
                 yield self.stored(self._table.row(raw))
 
     def _stream(self, statement: str, params: tuple[object, ...]) -> Iterator[Any]:
-        """Rows, fetched page by page."""
+        """Yield a query's rows, fetching them page by page."""
         with cassandra_errors(f"verifying {self._table.table}"):
             paged = SimpleStatement(statement, fetch_size=_PAGE_ROWS)
             yield from self._cluster.connect().execute(paged, params or None)

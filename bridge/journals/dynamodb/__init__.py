@@ -1,1 +1,1 @@
-"""Journals in Amazon DynamoDB."""
+"""The Amazon DynamoDB backend."""

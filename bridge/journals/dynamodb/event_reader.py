@@ -1,4 +1,4 @@
-"""Reading events of many entities at once, in bounded memory."""
+"""Read the events of many entities concurrently, in bounded memory."""
 
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Executor
@@ -19,11 +19,11 @@ __all__ = ["DynamodbEventReader"]
 
 
 class DynamodbEventReader:
-    """Reads events by their primary keys, always consistently: what was stored is there.
+    """Reads events by primary key, always with strongly consistent reads.
 
     Args:
-        threads: for requests side by side.
-        images: of events that the table no longer has; None: there is no stream.
+        threads: runs concurrent requests.
+        images: provides events that the table no longer has; None without a stream.
     """
 
     def __init__(
@@ -41,7 +41,7 @@ class DynamodbEventReader:
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> list[EventsRead]:
-        """See :class:`bridge.journals.watermark.store.UnorderedStore`."""
+        """Implement `UnorderedStore.read`."""
         compacts = self._table.layout == "actor-ts"
         read = self._read_compacted if thorough and compacts else self._read_one
         with dynamodb_errors("reading events"):
@@ -50,7 +50,7 @@ class DynamodbEventReader:
             )
 
     def _read_compacted(self, limits: PageLimits, wanted: EventRange) -> EventsRead:
-        """Item 0 is read first: what is missing below its mark after that is gone for good."""
+        """Read item 0 first, so that an event missing below its `deletedTo` is known as deleted."""
         metadata = next(self._items(EventRange(wanted.persistence_id, 0, 0), 1), {})
         deleted_to = int(metadata.get("deletedTo", {}).get("N", 0))
         return replace(self._read_one(limits, wanted), deleted_to=deleted_to)
@@ -69,7 +69,7 @@ class DynamodbEventReader:
         return EventsRead(rows, False)
 
     def _items(self, wanted: EventRange, limit: int) -> Iterator[Item]:
-        """Items of one entity; DynamoDB gives at most 1 MB of them at a time."""
+        """Yield the items of one entity; DynamoDB returns at most 1 MB at a time."""
         query = {
             "TableName": self._table.name,
             "ConsistentRead": True,

@@ -1,4 +1,4 @@
-"""Preparing a table for the relay, looking it over, and cleaning it up again."""
+"""The `Installer` for DynamoDB."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -27,11 +27,7 @@ _SAMPLED = 1_000
 
 
 class DynamodbInstaller:
-    """See :class:`bridge.journals.ports.journal.Installer`.
-
-    Args:
-        url: see :class:`bridge.journals.dynamodb.session.DynamodbUrl`.
-    """
+    """Creates the table of layout `bridge`, or enables the stream of a third-party table."""
 
     def __init__(self, url: str, table: DynamodbTable) -> None:
         self._url = url
@@ -62,7 +58,7 @@ class DynamodbInstaller:
             if own and not drop_events and self._has_events(client):
                 raise SetupError(
                     f"{self._table.name} holds events; it was not dropped",
-                    "say that the events may be dropped, if they may",
+                    "add --drop-events if the events may be dropped",
                     code="events-present",
                 )
             self._send(client, changes)
@@ -77,7 +73,7 @@ class DynamodbInstaller:
             return Inspection((*inspection.findings, *self._compaction(client, found)))
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """See the port: events are read where writers write them, nothing can pass by."""
+        """Return 0: there is no trigger to bypass."""
         return 0
 
     def _additions(self, client: Any) -> list[Change]:
@@ -89,7 +85,8 @@ class DynamodbInstaller:
     def _removals(self, client: Any) -> list[Change]:
         if find(client, self._table) is None:
             return []
-        found = describe(client, self._table)  # a table of another layout is somebody else's
+        # raises for a table of another layout, which must not be dropped
+        found = describe(client, self._table)
         if self._table.layout == "bridge":
             return [drop(self._table)]
         tags = client.list_tags_of_resource(ResourceArn=found.arn)["Tags"]
@@ -100,7 +97,7 @@ class DynamodbInstaller:
         return bool(client.scan(TableName=self._table.name, Limit=1, ConsistentRead=True)["Items"])
 
     def _send(self, client: Any, changes: Sequence[Change]) -> None:
-        """Make changes, each once the one before is complete."""
+        """Apply the changes, waiting for each to complete."""
         for change in changes:
             change.send(client)
             gone = change.operation == "delete-table"
@@ -117,13 +114,13 @@ class DynamodbInstaller:
             yield error(wrong, "correct layout and table in the configuration")
         elif self._table.layout == "bridge" and HEADS_INDEX not in found.indexes:
             yield error(
-                f"table {name} has no index {HEADS_INDEX}: it was not made by `bridge init`",
-                "copy the events into a table that `bridge init` makes",
+                f"table {name} has no index {HEADS_INDEX}: it was not created by `bridge init`",
+                "copy the events into a table that `bridge init` creates",
             )
         if found.stream is None:
             yield warning(
-                f"the stream of table {name} is off: events are found by looking through all "
-                "entities, which is slow and dear",
+                f"the stream of table {name} is off: events are found by scanning all "
+                "entities, which is slow and expensive",
                 "run `bridge init`",
             )
 
@@ -146,7 +143,7 @@ class DynamodbInstaller:
     def _client(self, relay_role: str | None) -> Iterator[Any]:
         if relay_role is not None:
             raise SetupError(
-                "rights in DynamoDB are not granted here",
+                "bridge does not grant permissions in DynamoDB",
                 "leave the role out; the manual names the actions that its policy must allow",
                 code="unsupported",
             )

@@ -1,4 +1,4 @@
-"""The address of a table in DynamoDB, and clients for it."""
+"""The URL of a DynamoDB table, and clients for it."""
 
 from dataclasses import dataclass
 from functools import cached_property
@@ -13,11 +13,7 @@ __all__ = ["Clients", "DynamodbUrl"]
 
 @dataclass(frozen=True, slots=True)
 class DynamodbUrl:
-    """What a url says: ``dynamodb://region/table?endpoint=https://…``.
-
-    Attributes:
-        endpoint: another address than that of the region; None: the region's.
-    """
+    """A parsed ``dynamodb://region/table?endpoint=https://…``; `endpoint` is optional."""
 
     region: str
     table: str
@@ -25,17 +21,13 @@ class DynamodbUrl:
 
     @classmethod
     def of(cls, url: str) -> "DynamodbUrl":
-        """Read a url.
-
-        Raises:
-            ConfigError: it has an unknown option, or credentials.
-        """
+        """Parse a URL; raise `ConfigError` for an unknown option or for credentials."""
         parts, endpoint = urlsplit(url), url_options(url, "endpoint").get("endpoint")
         return cls(parts.netloc, parts.path.strip("/"), endpoint)
 
 
 class Clients:
-    """Makes clients for the address; credentials are found as boto3 finds them."""
+    """Creates clients for a URL on first use, with boto3's usual credential chain."""
 
     def __init__(self, url: str) -> None:
         self.address = DynamodbUrl.of(url)
@@ -52,7 +44,7 @@ class Clients:
         return self._client("dynamodbstreams")
 
     def close(self) -> None:
-        """End connections; clients that are used again make new ones."""
+        """Close the connections; a client that is used again reconnects."""
         for name in ("tables", "streams"):
             if name in vars(self):
                 getattr(self, name).close()

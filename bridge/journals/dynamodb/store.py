@@ -1,4 +1,4 @@
-"""DynamoDB as :class:`bridge.journals.watermark.store.UnorderedStore` describes it."""
+"""The `UnorderedStore` for DynamoDB."""
 
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -28,12 +28,7 @@ __all__ = ["DynamodbStore"]
 
 
 class DynamodbStore:
-    """Reads one journal. Nothing is written: a restored table is another one, and says so.
-
-    Args:
-        relay: (app, journal).
-        url: see :class:`bridge.journals.dynamodb.session.DynamodbUrl`.
-    """
+    """Reads the journal of `relay`. It needs no witness: a restored table has a new identity."""
 
     def __init__(self, relay: tuple[str, str], url: str, table: DynamodbTable) -> None:
         self.shown = relay[1]
@@ -46,7 +41,7 @@ class DynamodbStore:
         self._stream: str | None = None
 
     def connect(self) -> None:
-        """See the protocol; a stream is gone on with where it was left."""
+        """Reconnect, resuming the stream where it was left."""
         self.close()
         found = describe(self._clients.tables, self._table)
         if self._stream != found.stream:
@@ -64,13 +59,10 @@ class DynamodbStore:
         """See the protocol."""
         found = JournalIdentity(self._connected().identity, 0, None)
         if named is not None and named != found:
-            raise mismatch(
-                self._relay, f"table {self._table.name} was made anew, or restored, since"
-            )
+            raise mismatch(self._relay, f"table {self._table.name} was recreated or restored")
         return found
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol; there is none to renew."""
         self._connected()
         return committed
 
@@ -99,7 +91,6 @@ class DynamodbStore:
         return self._events.read(ranges, limits, thorough=thorough)
 
     def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
-        """See :class:`bridge.journals.watermark.health.SampledStore`."""
         self._connected()
         with dynamodb_errors("looking for tags"):
             found = self._clients.tables.scan(TableName=self._table.name, Limit=row_limit)
@@ -108,7 +99,7 @@ class DynamodbStore:
                 yield self._table.row(item).tags
 
     def interrupt(self) -> None:
-        """See the protocol; every request has a short time limit."""
+        """Do nothing: every request has a short time-out."""
 
     def close(self) -> None:
         """See the protocol."""

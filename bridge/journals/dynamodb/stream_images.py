@@ -17,7 +17,7 @@ __all__ = ["StreamImages"]
 _EXPIRED = ("TrimmedDataAccessException", "ResourceNotFoundException")
 
 _EMPTY_RESPONSES = 100
-"""A shard may answer without records although it has some; after so many the image is missed."""
+"""A shard may return no records although it has some; after this many the image is missed."""
 
 
 class _Location(NamedTuple):
@@ -26,12 +26,12 @@ class _Location(NamedTuple):
 
 
 class StreamImages:
-    """Remembers where in the stream each event is; the few that are needed are read again.
+    """Indexes each event's position in the stream, and re-reads the few images that are needed.
 
-    Threads may share it. Errors are boto3's.
+    It is thread-safe, and raises boto3's errors.
 
     Args:
-        client: for streams.
+        client: a DynamoDB Streams client.
         arn: of the stream.
     """
 
@@ -78,7 +78,7 @@ class StreamImages:
             return [self._fetched[location]] if location in self._fetched else []
 
     def _fetch(self, location: _Location) -> dict[_Location, Item]:
-        """Read one response from there on: an entity's deleted events are near each other."""
+        """Fetch one response from that position: an entity's deleted events are close together."""
         try:
             iterator = self._client.get_shard_iterator(
                 StreamArn=self._arn,

@@ -1,4 +1,4 @@
-"""The shards of a table's stream, each read behind its parent, several side by side."""
+"""Poll the shards of a DynamoDB stream concurrently, each child after its parent."""
 
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Executor
@@ -21,29 +21,29 @@ __all__ = ["POLL_MS", "StreamShards"]
 _log = structlog.get_logger("bridge.journals.dynamodb")
 
 POLL_MS = 250
-"""Pause between two looks at a shard: it can be asked five times a second, by all its readers."""
+"""Pause between two polls of a shard, which allows five requests a second for all its readers."""
 
 _SHARDS_MS = 10_000
-"""Pause between two looks at which shards there are, unless one of them has ended."""
+"""Pause between two listings of the shards, unless one of them has ended."""
 
 _FRESH_MS = 5_000
-"""A shard whose last record is younger is read to its end, or nearly so."""
+"""A shard whose last record is younger than this counts as caught up."""
 
 _THROTTLED = Backoff(POLL_MS, 10_000.0)
 
 
 @dataclass(slots=True)
 class _Shard:
-    """One that is followed.
+    """A shard that is being followed.
 
     Attributes:
-        begin: where, if no record was read yet.
-        closed: it takes no more records, so its end will be told.
-        iterator: where to go on; None: it has to be asked for.
+        begin: the iterator type to use until a record was read.
+        closed: it takes no more records, so its end will be reported.
+        iterator: where to resume; None: one has to be requested.
         last: sequence number of the last record that was read.
-        behind_ms: up to which time it is read; None: to its end, as it seems.
-        look_at_ms: when it is asked next.
-        refusals: how often in a row it was asked too often.
+        read_up_to_ms: the time up to which it is read; None: it appears to be caught up.
+        poll_at_ms: when it is polled next.
+        throttles: consecutive throttled requests.
     """
 
     name: str
@@ -51,18 +51,18 @@ class _Shard:
     closed: bool = False
     iterator: str | None = None
     last: str | None = None
-    behind_ms: int | None = 0
-    look_at_ms: int = 0
-    refusals: int = 0
+    read_up_to_ms: int | None = 0
+    poll_at_ms: int = 0
+    throttles: int = 0
 
 
 class StreamShards:
-    """Reads the keys of stored events. Times of records are whole seconds; here each is its end.
+    """Reads the keys of stored events. Record times are whole seconds, and are rounded up here.
 
     Errors are boto3's, and `UnavailableError` at the end of a stream that was switched off.
 
     Args:
-        client: for streams.
+        client: a DynamoDB Streams client.
         arn: of the stream.
 
     Attributes:
@@ -79,34 +79,36 @@ class StreamShards:
         self.images = StreamImages(client, arn, table)
 
     @property
-    def behind_ms(self) -> int | None:
-        """Up to which time all of them are read; None: to their ends."""
-        times = [one.behind_ms for one in self._followed.values() if one.behind_ms is not None]
+    def read_up_to_ms(self) -> int | None:
+        """The time up to which all shards are read; None if they are caught up."""
+        times = [
+            one.read_up_to_ms for one in self._followed.values() if one.read_up_to_ms is not None
+        ]
         return min(times, default=None)
 
-    def hear(self, keys: list[IndexKey], threads: Executor, now_ms: int, *, all_: bool) -> None:
-        """Add the next keys of the shards whose turn it is: all, or the ones furthest behind.
+    def poll(self, keys: list[IndexKey], threads: Executor, now_ms: int, *, all_: bool) -> None:
+        """Append the next keys of the shards that are due: all, or only the slowest ones.
 
-        What was read before an error is among the `keys`.
+        Keys that were read before an error stay in `keys`.
         """
         if now_ms >= self._list_at_ms:
             self._list(now_ms)
-        behind_ms = self.behind_ms
-        due = [one for one in self._followed.values() if now_ms >= one.look_at_ms]
-        due = [one for one in due if all_ or one.behind_ms == behind_ms]
+        read_up_to_ms = self.read_up_to_ms
+        due = [one for one in self._followed.values() if now_ms >= one.poll_at_ms]
+        due = [one for one in due if all_ or one.read_up_to_ms == read_up_to_ms]
         list(threads.map(partial(self._read, keys, now_ms), due))
         if not self._ended.isdisjoint(self._followed):
             self._list(now_ms)  # children are next
 
     def skip(self) -> None:
-        """Leave out all that is not read by the next call of `hear`."""
+        """Skip everything up to the next `poll`."""
         listed, _ = self._describe()
         self._ended = {one["ShardId"] for one in listed if _is_closed(one)}
         names = [one["ShardId"] for one in listed if not _is_closed(one)]
         self._followed = {name: _Shard(name, "LATEST") for name in names}
 
     def _describe(self) -> tuple[Sequence[Mapping[str, Any]], str]:
-        """All shards, and the status of the stream."""
+        """Return all shards, and the status of the stream."""
         listed: list[Mapping[str, Any]] = []
         request = {"StreamArn": self._arn}
         while True:
@@ -117,8 +119,8 @@ class StreamShards:
             request["ExclusiveStartShardId"] = found["LastEvaluatedShardId"]
 
     def _list(self, now_ms: int) -> None:
-        """Follow the shards whose parents are read to their ends, or gone."""
-        self._list_at_ms = 0  # should it fail, it comes first next time
+        """Follow the shards whose parents are fully read, or expired."""
+        self._list_at_ms = 0  # if this fails, it is repeated first next time
         listed, status = self._describe()
         self._ended &= {one["ShardId"] for one in listed}
         unread = {one["ShardId"]: one for one in listed if one["ShardId"] not in self._ended}
@@ -139,18 +141,18 @@ class StreamShards:
             shard.iterator = shard.iterator or self._iterator(shard)
             found = self._client.get_records(ShardIterator=shard.iterator)
         except ClientError as e:
-            self._refused(shard, now_ms, e)
+            self._recover(shard, now_ms, e)
             return
-        shard.refusals, shard.look_at_ms = 0, now_ms + POLL_MS
+        shard.throttles, shard.poll_at_ms = 0, now_ms + POLL_MS
         shard.iterator = found.get("NextShardIterator")
-        if not shard.closed:  # there are empty answers in the middle of a shard, too
-            shard.behind_ms = None
+        if not shard.closed:  # empty responses also occur in the middle of a shard
+            shard.read_up_to_ms = None
         for record in found["Records"]:
             entry = record["dynamodb"]
             shard.last = entry["SequenceNumber"]
             stored_ms = (int(entry["ApproximateCreationDateTime"].timestamp()) + 1) * 1_000
             # There may be more of the same second.
-            shard.behind_ms = stored_ms - 1 if stored_ms < now_ms - _FRESH_MS else None
+            shard.read_up_to_ms = stored_ms - 1 if stored_ms < now_ms - _FRESH_MS else None
             persistence_id, number = self._table.key(entry["Keys"])
             if number > 0 and record["eventName"] != "REMOVE":
                 keys.append((stored_ms, persistence_id, number))
@@ -159,20 +161,21 @@ class StreamShards:
             self._ended.add(shard.name)
 
     def _iterator(self, shard: _Shard) -> str:
-        place = {"ShardIteratorType": shard.begin}
+        position = {"ShardIteratorType": shard.begin}
         if shard.last is not None:
-            place = {"ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": shard.last}
-        found = self._client.get_shard_iterator(StreamArn=self._arn, ShardId=shard.name, **place)
-        shard.begin = "TRIM_HORIZON"  # an iterator that expires must not leave out more
+            position = {"ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": shard.last}
+        found = self._client.get_shard_iterator(StreamArn=self._arn, ShardId=shard.name, **position)
+        # if the iterator expires, its replacement must not skip records
+        shard.begin = "TRIM_HORIZON"
         return str(found["ShardIterator"])
 
-    def _refused(self, shard: _Shard, now_ms: int, error: ClientError) -> None:
-        """Go on later, or from another place; raise what a stream does not say at any time."""
+    def _recover(self, shard: _Shard, now_ms: int, error: ClientError) -> None:
+        """Back off or reposition after an expected stream error; raise any other."""
         code = error_code(error)
         if code in THROTTLED:
-            shard.refusals += 1
-            shard.look_at_ms = now_ms + int(_THROTTLED.delay_ms(shard.refusals))
-            _log.warning("stream_throttled", shard=shard.name, pause_ms=shard.look_at_ms - now_ms)
+            shard.throttles += 1
+            shard.poll_at_ms = now_ms + int(_THROTTLED.delay_ms(shard.throttles))
+            _log.warning("stream_throttled", shard=shard.name, pause_ms=shard.poll_at_ms - now_ms)
         elif code == "ExpiredIteratorException":
             shard.iterator = None
         elif code in ("TrimmedDataAccessException", "ResourceNotFoundException"):

@@ -1,4 +1,4 @@
-"""All entities of a table, with the numbers of their last events, without reading all events."""
+"""List all entities of a table with their last sequence numbers, without reading all events."""
 
 import json
 from concurrent.futures import Executor
@@ -17,24 +17,20 @@ __all__ = ["EntityLister"]
 _log = structlog.get_logger("bridge.journals.dynamodb")
 
 _SEGMENTS = 4
-"""Parts of a table that are looked through side by side. A sweep under way may have others."""
+"""Segments of the parallel scan. A sweep in progress keeps the number that it started with."""
 
 _LISTED = 1_000
-"""Items of one page: of an entity with more events the others are left out."""
+"""Items in one page; the remaining events of its last entity are skipped."""
 
-_REFUSALS_MAX = 5
-"""Throttled answers in a row, each of them tried for some ten seconds."""
+_MAX_THROTTLES = 5
+"""Limit for consecutive throttled responses, each of which boto3 retried for some ten seconds."""
 
-_BEHIND_ALL = 2**63 - 1
-"""No event has this number."""
+_AFTER_ALL = 2**63 - 1
+"""No event has this sequence number."""
 
 
-class _Place(NamedTuple):
-    """How far a part of the table was looked through.
-
-    Attributes:
-        after: the last entity; empty at the beginning.
-    """
+class _ScanPosition(NamedTuple):
+    """The progress of one scan segment; `after` is its last entity, and empty at the start."""
 
     segment: int
     segments: int
@@ -42,104 +38,102 @@ class _Place(NamedTuple):
 
 
 class _Listed(NamedTuple):
-    """Entities with their last numbers, and where the next ones begin; None: there are none."""
+    """Entities with their last sequence numbers, and the next page's position, if any."""
 
     entities: list[tuple[str, int]]
-    next: _Place | None
+    next: _ScanPosition | None
 
 
 class EntityLister:
-    """Lists entities, several parts of the table side by side.
+    """Lists entities with a parallel scan.
 
-    A throttled part lists nothing and stays where it is: a sweep that takes longer pauses longer.
-
-    Args:
-        threads: for requests side by side.
+    A throttled segment lists nothing and keeps its position; a slower sweep then pauses longer.
     """
 
     def __init__(self, client: Any, table: DynamodbTable, threads: Executor) -> None:
         self._client = client
         self._table = table
         self._threads = threads
-        self._refusals = 0
+        self._throttles = 0
 
     def list(self, after: str) -> EntitiesListed:
-        """The next entities.
+        """Return the next entities.
 
         Args:
-            after: the place at which the answer before ended; empty at the beginning.
+            after: the end of the previous response; empty at the start.
 
         Raises:
-            UnavailableError: everything was throttled several times in a row.
+            UnavailableError: all segments were throttled several times in a row.
         """
-        places = [_Place(segment, _SEGMENTS, "") for segment in range(_SEGMENTS)]
+        positions = [_ScanPosition(segment, _SEGMENTS, "") for segment in range(_SEGMENTS)]
         if after:
-            places = [_Place(*place) for place in json.loads(after)]
+            positions = [_ScanPosition(*position) for position in json.loads(after)]
         with dynamodb_errors("listing entities"):
-            found = list(self._threads.map(self._page, places))
-            refusals = [one for one in found if isinstance(one, ClientError)]
-            self._refusals = self._refusals + 1 if len(refusals) == len(found) else 0
-            if self._refusals > _REFUSALS_MAX:
-                raise refusals[0]
-        if refusals:
-            _log.warning("sweep_throttled", table=self._table.name, parts=len(refusals))
+            found = list(self._threads.map(self._page, positions))
+            throttles = [one for one in found if isinstance(one, ClientError)]
+            self._throttles = self._throttles + 1 if len(throttles) == len(found) else 0
+            if self._throttles > _MAX_THROTTLES:
+                raise throttles[0]
+        if throttles:
+            _log.warning("sweep_throttled", table=self._table.name, parts=len(throttles))
         pages = [
-            _Listed([], place) if isinstance(page, ClientError) else page
-            for place, page in zip(places, found, strict=True)
+            _Listed([], position) if isinstance(page, ClientError) else page
+            for position, page in zip(positions, found, strict=True)
         ]
         left = [page.next for page in pages if page.next is not None]
         entities = [entity for page in pages for entity in page.entities]
         return EntitiesListed(entities, json.dumps(left, ensure_ascii=False) if left else "")
 
-    def _page(self, place: _Place) -> _Listed | ClientError:
-        """The next page of a part, or why it was throttled."""
+    def _page(self, position: _ScanPosition) -> _Listed | ClientError:
+        """Return a segment's next page, or its throttling error."""
         read = _by_index if self._table.layout == "bridge" else _by_table
         try:
-            return read(self._client, self._table, place)
+            return read(self._client, self._table, position)
         except ClientError as e:
             if error_code(e) not in THROTTLED:
                 raise
             return e
 
 
-def _by_index(client: Any, table: DynamodbTable, place: _Place) -> _Listed:
-    """From the index that has one item for each entity."""
-    request = {**_request(table, place), "IndexName": HEADS_INDEX}
-    if place.after:
-        key = {"head_of": {"S": place.after}, **table.key_of(place.after, 0)}
+def _by_index(client: Any, table: DynamodbTable, position: _ScanPosition) -> _Listed:
+    """Scan the index that has one item for each entity."""
+    request = {**_request(table, position), "IndexName": HEADS_INDEX}
+    if position.after:
+        key = {"head_of": {"S": position.after}, **table.key_of(position.after, 0)}
         request["ExclusiveStartKey"] = key
     page = client.scan(**request)
     found = [(item["head_of"]["S"], int(item["last_sequence_nr"]["N"])) for item in page["Items"]]
     if "LastEvaluatedKey" not in page:
         return _Listed(found, None)
-    return _Listed(found, place._replace(after=page["LastEvaluatedKey"]["head_of"]["S"]))
+    return _Listed(found, position._replace(after=page["LastEvaluatedKey"]["head_of"]["S"]))
 
 
-def _by_table(client: Any, table: DynamodbTable, place: _Place) -> _Listed:
-    """From the events themselves: a scan that leaps over the rest of an entity with many."""
+def _by_table(client: Any, table: DynamodbTable, position: _ScanPosition) -> _Listed:
+    """Scan the events themselves, skipping the rest of an entity that has many."""
     request = {
-        **_request(table, place),
+        **_request(table, position),
         "ConsistentRead": True,
         "ProjectionExpression": "#entity, #number",
         "ExpressionAttributeNames": {"#entity": table.entity, "#number": table.number},
     }
-    if place.after:
-        request["ExclusiveStartKey"] = table.key_of(place.after, _BEHIND_ALL)
+    if position.after:
+        request["ExclusiveStartKey"] = table.key_of(position.after, _AFTER_ALL)
     page = client.scan(**request)
-    last = dict(table.key(item) for item in page["Items"])  # by rising numbers
+    # items come in ascending order, so the last one wins
+    last = dict(table.key(item) for item in page["Items"])
     if "LastEvaluatedKey" not in page:
         return _Listed(list(last.items()), None)
     entity, _ = table.key(page["LastEvaluatedKey"])
     last[entity] = _last_number(client, table, entity)
-    return _Listed(list(last.items()), place._replace(after=entity))
+    return _Listed(list(last.items()), position._replace(after=entity))
 
 
-def _request(table: DynamodbTable, place: _Place) -> dict[str, Any]:
+def _request(table: DynamodbTable, position: _ScanPosition) -> dict[str, Any]:
     return {
         "TableName": table.name,
         "Limit": _LISTED,
-        "Segment": place.segment,
-        "TotalSegments": place.segments,
+        "Segment": position.segment,
+        "TotalSegments": position.segments,
     }
 
 

@@ -1,4 +1,4 @@
-"""What to read in DynamoDB, and how its items become events."""
+"""The DynamoDB layouts, and how their items become events."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -15,7 +15,7 @@ __all__ = ["DynamodbTable"]
 
 @dataclass(frozen=True, slots=True)
 class _Shape:
-    """Names of the attributes that an item is found by, and of its tags."""
+    """A layout's key attributes, and its item converter."""
 
     entity: str
     number: str
@@ -24,11 +24,9 @@ class _Shape:
 
 @dataclass(frozen=True, slots=True)
 class DynamodbTable:
-    """A journal's table. Items with the number 0 are no events, but say something of an entity.
+    """A journal's table, of layout ``bridge`` or ``actor-ts``.
 
-    Attributes:
-        layout: ``bridge`` or ``actor-ts``.
-        name: of the table.
+    An item with sequence number 0 is not an event: it holds its entity's metadata.
     """
 
     layout: str
@@ -36,29 +34,29 @@ class DynamodbTable:
 
     @property
     def entity(self) -> str:
-        """The attribute that has the persistence id, the table's hash key."""
+        """The attribute with the persistence id, the table's hash key."""
         return _SHAPES[self.layout].entity
 
     @property
     def number(self) -> str:
-        """The attribute that has the event's number, the table's range key."""
+        """The attribute with the sequence number, the table's range key."""
         return _SHAPES[self.layout].number
 
     def key(self, item: Item) -> tuple[str, int]:
-        """Persistence id and number of an item."""
+        """Return an item's persistence id and sequence number."""
         return item[self.entity]["S"], int(Decimal(item[self.number]["N"]))
 
     def key_of(self, persistence_id: str, number: int) -> Item:
-        """The other way round."""
+        """Return the primary key for a persistence id and sequence number."""
         return {self.entity: {"S": persistence_id}, self.number: {"N": str(number)}}
 
     def row(self, item: Item) -> JournalRow:
-        """An event from all of its attributes; an `UnreadableRow` if they are none's."""
+        """Convert an item; one that does not fit the layout gives an `UnreadableRow`."""
         return converted(*self.key(item), lambda: _SHAPES[self.layout].row(item))
 
 
 def _optional(item: Item, name: str, kind: str) -> Any:
-    """An attribute's value, or None. One of another type must not pass for none: ValueError."""
+    """Return an attribute's value, or None; raise `ValueError` if it has another type."""
     if name not in item or "NULL" in item[name]:
         return None
     if kind not in item[name]:

@@ -1,4 +1,4 @@
-"""Requests that change a table, as they are sent and as they are shown."""
+"""Requests that change a table, which can be sent or printed as AWS CLI commands."""
 
 import json
 import shlex
@@ -13,28 +13,23 @@ from bridge.writer.dynamodb_items import HEADS_INDEX
 __all__ = ["STREAM_TAG", "Change", "drop", "make", "stream_off", "stream_on"]
 
 STREAM_TAG = "bridge-stream"
-"""On tables whose stream was switched on here: others are left alone."""
+"""Marks tables whose stream `bridge init` enabled; `uninstall` leaves other streams on."""
 
 _STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One request.
-
-    Attributes:
-        operation: as the AWS CLI calls it.
-    """
+    """One request; `operation` is its AWS CLI name."""
 
     operation: str
     request: Mapping[str, Any]
 
     def __str__(self) -> str:
-        """As a command for a shell."""
+        """Return the equivalent shell command."""
         return f"aws dynamodb {self.operation} --cli-input-json {shlex.quote(self._json)}"
 
     def send(self, client: Any) -> None:
-        """Make the change."""
         getattr(client, self.operation.replace("-", "_"))(**self.request)
 
     @property
@@ -43,7 +38,7 @@ class Change:
 
 
 def make(table: DynamodbTable) -> Change:
-    """A table of layout `bridge`, with a stream, paid by request."""
+    """Create a table of layout `bridge`, with a stream and on-demand billing."""
     keys = [(table.entity, "HASH"), (table.number, "RANGE")]
     types = {table.entity: "S", table.number: "N", "head_of": "S"}
     request = {
@@ -69,12 +64,11 @@ def make(table: DynamodbTable) -> Change:
 
 
 def drop(table: DynamodbTable) -> Change:
-    """The end of a table."""
     return Change("delete-table", {"TableName": table.name})
 
 
 def stream_on(table: DynamodbTable, found: TableDescription) -> list[Change]:
-    """Switch the stream of a table on, and remember that it was off."""
+    """Enable a table's stream, and tag the table so that `stream_off` may disable it."""
     tags = [{"Key": STREAM_TAG, "Value": "on"}]
     return [
         Change("tag-resource", {"ResourceArn": found.arn, "Tags": tags}),

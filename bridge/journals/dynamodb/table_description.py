@@ -1,4 +1,4 @@
-"""What DynamoDB says of a journal's table."""
+"""Describe a journal's table through DescribeTable."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -12,15 +12,14 @@ __all__ = ["TableDescription", "describe", "find", "wrong_keys"]
 
 @dataclass(frozen=True, slots=True)
 class TableDescription:
-    """A table as it is.
+    """A table's current state.
 
     Attributes:
-        arn: its name in all of AWS.
-        identity: of this table: one made anew, or restored, has another.
-        keys: attributes by which items are found, with their types: the hash key first.
-        stream: ARN of its stream; None: it is switched off.
-        indexes: names of its global indexes.
-        has_images: its stream carries the items, not only their keys.
+        identity: changes when the table is recreated or restored.
+        keys: the key attributes with their types, the hash key first.
+        stream: the ARN of its stream; None if that is disabled.
+        indexes: names of its global secondary indexes.
+        has_images: its stream carries whole items, not only keys.
     """
 
     arn: str
@@ -32,8 +31,8 @@ class TableDescription:
 
 
 def find(client: Any, table: DynamodbTable) -> TableDescription | None:
-    """The table, or None if there is none."""
-    with dynamodb_errors("asking for the journal's table"):
+    """Describe the table; return None if it does not exist."""
+    with dynamodb_errors("describing the journal's table"):
         try:
             found = client.describe_table(TableName=table.name)["Table"]
         except client.exceptions.ResourceNotFoundException:
@@ -42,10 +41,10 @@ def find(client: Any, table: DynamodbTable) -> TableDescription | None:
     names = [key["AttributeName"] for key in found["KeySchema"]]
     stream = found.get("StreamSpecification", {})
     streams = stream.get("StreamEnabled", False)
-    made_ms = round(found["CreationDateTime"].timestamp() * 1_000)
+    created_ms = round(found["CreationDateTime"].timestamp() * 1_000)
     return TableDescription(
         arn=found["TableArn"],
-        identity=f"{found['TableArn']}@{made_ms}",
+        identity=f"{found['TableArn']}@{created_ms}",
         keys=tuple((name, types[name]) for name in names),
         stream=found["LatestStreamArn"] if streams else None,
         indexes=frozenset(one["IndexName"] for one in found.get("GlobalSecondaryIndexes", ())),
@@ -54,11 +53,7 @@ def find(client: Any, table: DynamodbTable) -> TableDescription | None:
 
 
 def describe(client: Any, table: DynamodbTable) -> TableDescription:
-    """The table.
-
-    Raises:
-        SetupError: there is none, or none of this layout.
-    """
+    """Describe the table; raise `SetupError` if it is missing or has another layout."""
     found = find(client, table)
     if found is None:
         raise SetupError(
@@ -75,9 +70,9 @@ def describe(client: Any, table: DynamodbTable) -> TableDescription:
 
 
 def wrong_keys(found: TableDescription, table: DynamodbTable) -> str | None:
-    """Why the table is none of this layout."""
+    """Return how the table's keys differ from the layout's; None if they match."""
     wanted = ((table.entity, "S"), (table.number, "N"))
     if found.keys == wanted:
         return None
     shown = ", ".join(f"{name} ({kind})" for name, kind in found.keys)
-    return f"table {table.name} has the keys {shown}: it is none of layout {table.layout}"
+    return f"table {table.name} has the keys {shown}: it does not have layout {table.layout}"

@@ -1,4 +1,4 @@
-"""A journal in DynamoDB, read item by item."""
+"""The verify source for DynamoDB, which reads item by item."""
 
 from collections.abc import Iterator
 from decimal import Decimal
@@ -14,12 +14,6 @@ __all__ = ["DynamodbSource"]
 
 
 class DynamodbSource(UnorderedSource):
-    """See the base.
-
-    Args:
-        url: see :class:`bridge.journals.dynamodb.session.DynamodbUrl`.
-    """
-
     def __init__(
         self,
         url: str,
@@ -57,7 +51,7 @@ class DynamodbSource(UnorderedSource):
             before = persistence_id
 
     def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:  # noqa: ARG002
-        """Return the mark in the entity's item 0."""
+        """Return `deletedTo` of the entity's item 0."""
         items = self._items(
             "query",
             KeyConditionExpression="#entity = :entity AND #number = :zero",

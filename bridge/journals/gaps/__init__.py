@@ -1,1 +1,3 @@
-"""Journals whose ids rise with each insert and become visible in any order."""
+"""The `gaps` ordering, for tables whose ids rise with each insert but become visible in any
+order.
+"""

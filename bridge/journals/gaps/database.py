@@ -1,4 +1,4 @@
-"""What the `gaps` ordering needs to know of a database: a few statements, and nothing decided."""
+"""The port that a database implements for the `gaps` ordering: queries only, no decisions."""
 
 from collections.abc import Sequence
 from typing import Protocol
@@ -13,81 +13,74 @@ __all__ = ["GapsDatabase", "TransactionHorizon"]
 
 
 class TransactionHorizon(Protocol):
-    """All transactions that may hold an id of the journal at some moment."""
+    """The in-flight transactions that could hold an id of the journal at one moment."""
 
     def has_passed(self) -> bool:
-        """Ask the database whether the last of them has ended; True once none is left.
-
-        One that is prepared (two-phase commit) has not ended.
-        """
+        """Query whether all of them have ended. A prepared (two-phase) transaction has not."""
 
 
 class GapsDatabase(SentinelStore, Protocol):
-    """One journal table of one server, used by one thread at a time.
+    """One journal table, used by one thread at a time.
 
-    Errors are those of :mod:`bridge.errors`: `UnavailableError` where `connect` anew may help.
+    Methods raise errors of :mod:`bridge.errors`: `UnavailableError` if reconnecting may help.
 
     Attributes:
-        shown: the journal as errors name it.
+        shown: the journal's name in messages.
     """
 
     shown: str
 
     def connect(self) -> None:
-        """Connect anew and refuse a server or table whose ids cannot be read this way.
-
-        They must be unique and greater than 0, and rise with each insert.
-        """
+        """Reconnect, and refuse a table unless its ids are unique, positive and rising."""
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
-        """Make sure that it is the database that a cursor names; without one write a witness.
+        """Check the cursor's identity; without a cursor, write a first witness.
 
-        Where rows are purged, those behind the cursor are claimed, and have to be there.
+        With an outbox, also register the purge checkpoint and check that no needed row is gone.
         """
 
-    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity: ...
 
     def highest(self) -> int | None:
-        """The highest id that was ever handed out, as far as the database knows; 0: none.
+        """Return the highest id ever allocated, as far as the database knows; 0 if none was.
 
-        None when only rows tell, and there is none: they may have been deleted.
+        Returns None if only rows could show it and there are none: they may have been deleted.
         """
 
     def increment(self) -> int:
-        """The steps in which ids are handed out, 1 where that is not known."""
+        """Return the step between ids; 1 if it is unknown."""
 
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
-        """Ranges of ids up to one without a visible row, the highest `limit` of them, in any order.
+        """Return the highest `limit` ranges of ids up to `up_to` without a visible row, unsorted.
 
-        For a relay that starts from now on: some of them may be held by open transactions.
+        A relay with ``start: now`` needs them, because open transactions may hold some.
         """
 
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """Rows with an id greater than `above` or in `missing`, and whether there are more.
+        """Return a page of rows with an id over `above` or in `missing`, and whether more exist.
 
-        By *one* statement, that is one snapshot, in the order of their ids, a page at most. A row's
-        place begins with its id. A row that cannot be converted is an `UnreadableRow`.
+        It must use *one* statement, and so one snapshot. Rows come in id order, and a row's sort
+        key starts with its id. A row that cannot be converted is an `UnreadableRow`.
         """
 
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
-    ) -> tuple[Sequence[JournalRow], bool]:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.read_entity`."""
+    ) -> tuple[Sequence[JournalRow], bool]: ...
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
-        """Events with the highest ids up to one, without some, at most `limit`, oldest first."""
+        """Return the last `limit` events with ids up to `up_to`, except `left_out`, oldest
+        first.
+        """
 
     def make_durable(self) -> None:
-        """Return once a crash of the server cannot take back what was read last."""
+        """Wait until a server crash cannot roll back the rows that were read last."""
 
     def take_fence(self) -> TransactionHorizon | None:
-        """Who may hold an id by now; None where the database does not tell: no id is given up."""
+        """Capture the current horizon; None if the database cannot, so that no gap ever expires."""
 
     def interrupt(self) -> None:
-        """Make a call that another thread is in fail soon."""
+        """Make another thread's running call fail soon."""
 
-    def close(self) -> None:
-        """Release the connections."""
+    def close(self) -> None: ...

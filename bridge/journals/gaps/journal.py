@@ -1,7 +1,7 @@
-"""Any journal with the `gaps` ordering: the position is the highest id and what is missing below.
+"""The reader for the `gaps` ordering: the position is the highest id and the missing ids below it.
 
-Each page is one statement: rows above the highest id, and those that were missing and are there
-now. So a row is published when it becomes visible, whatever its id, and nobody waits for anybody.
+Each page is one statement that selects the rows above the highest id, and the missing rows that
+have appeared. So a row is published when it becomes visible, and no row waits for another.
 """
 
 import time
@@ -32,20 +32,18 @@ from bridge.journals.shared.wrong_ordering import wrong_ordering
 __all__ = ["GapsJournal"]
 
 HORIZON_PERIOD_MS = 100.0
-"""Pause between two questions about who may hold a missing id. No row waits for the answer."""
+"""Pause between two checks of the transaction horizon. No row waits for the result."""
 
-RETIRED_PERIOD_MS = 10_000.0
-"""How often ids that were given up are looked for again, and the journal's numbering is checked."""
+RECHECK_PERIOD_MS = 10_000.0
+"""How often expired gaps are read again, and the table is checked for id reuse."""
 
 
 class GapsJournal:
-    """See :class:`bridge.journals.ports.journal.JournalReader`.
+    """A `JournalReader` over any `GapsDatabase`.
 
     Args:
-        database: where the rows are.
-        limits: bounds of a page.
-        start: ``beginning`` or ``now``: where to begin without a cursor.
-        clock_ms: a clock that does not jump.
+        start: ``beginning`` or ``now``: where to start without a cursor.
+        clock_ms: a monotonic clock.
     """
 
     def __init__(
@@ -59,18 +57,18 @@ class GapsJournal:
         self._limits = limits
         self._start = start
         self._clock_ms = clock_ms
-        self._retirement = GapExpiry(HORIZON_PERIOD_MS)
-        self._fence: TransactionHorizon | None = None
-        self._look_back_at_ms = 0.0
-        self._numbering: IdReuseDetector | None = None
+        self._expiry = GapExpiry(HORIZON_PERIOD_MS)
+        self._horizon: TransactionHorizon | None = None
+        self._recheck_at_ms = 0.0
+        self._id_reuse: IdReuseDetector | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
         """See the protocol."""
         self.close()
         self._database.connect()
         identity = self._database.establish(cursor)
-        self._retirement, self._fence = GapExpiry(HORIZON_PERIOD_MS), None
-        self._look_back_at_ms = self._clock_ms()
+        self._expiry, self._horizon = GapExpiry(HORIZON_PERIOD_MS), None
+        self._recheck_at_ms = self._clock_ms()
         position = self._first_position() if cursor is None else cursor.position
         recent: Sequence[RowKey] = ()
         begun = False
@@ -79,20 +77,17 @@ class GapsJournal:
             left_out = position.left_out(position.highest)
             recent = self._database.recent(position.highest, left_out, RECENT_EVENTS)
             begun = cursor is not None and position.highest > 0
-        numbering = IdReuseDetector(self._database.shown, self._database, begun=begun)
-        numbering.check()
-        self._numbering = numbering
+        id_reuse = IdReuseDetector(self._database.shown, self._database, begun=begun)
+        id_reuse.check()
+        self._id_reuse = id_reuse
         return Attached(identity, position, recent)
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
-        """See the protocol.
-
-        Settling costs nothing: without rows the highest id stays that of a row delivered before.
-        """
+        """`settle` needs no work: an empty page keeps the highest id of an earlier, durable row."""
         self._require_attached()
         if not isinstance(position, GapsPosition):
             raise wrong_ordering(self._database.shown, position)
-        wanted = position.missing | self._retired_to_look_at(position)
+        wanted = position.missing | self._expired_to_recheck(position)
         rows, more = self._database.read(position.highest, wanted, self._limits)
         if rows:
             self._database.make_durable()
@@ -116,20 +111,18 @@ class GapsJournal:
 
     def close(self) -> None:
         """See the protocol."""
-        self._numbering = None
+        self._id_reuse = None
         self._database.close()
-
-    # --- a page ----------------------------------------------------------------------------
 
     def _page(self, position: GapsPosition, rows: list[JournalRow], more: bool) -> Page:
         ids = [int(row.place[0]) for row in rows]
         count = rows_within_gap_limit(position, ids)
         end = position.having_taken(ids[:count])
         not_there = end.missing - IdRanges.of(ids[count:])
-        end = end.without(self._retirement.read(not_there, ids[-1] if more else None))
+        end = end.without(self._expiry.read(not_there, ids[-1] if more else None))
         if len(end.missing.ranges) > MANY_MISSING:
             end = end.without(never_allocated(end.missing, self._database.increment()))
-        self._ask_fence()
+        self._check_horizon()
         return Page(
             rows[:count],
             replace(position, page_end=end),
@@ -141,33 +134,31 @@ class GapsJournal:
 
     def _stalled(self, position: GapsPosition) -> str:
         return (
-            f"journal {self._database.shown}: rows behind id {position.highest} wait, for they "
+            f"journal {self._database.shown}: rows after id {position.highest} wait, because they "
             f"would leave more than {MAX_MISSING} ranges of ids missing; `bridge status` names the "
-            "transactions that may hold them, where the database tells"
+            "transactions that may hold them, if the database shows them"
         )
 
-    def _ask_fence(self) -> None:
-        """Take or ask the fence, after the read: whoever slips in now took an id that is higher."""
+    def _check_horizon(self) -> None:
+        """Capture or check the horizon. After the read, so that later writers get higher ids."""
         now_ms = self._clock_ms()
-        if self._retirement.wants_horizon(now_ms):
-            self._fence = self._database.take_fence()
-            if self._fence is None:
-                self._retirement.horizon_pending(now_ms)
+        if self._expiry.wants_horizon(now_ms):
+            self._horizon = self._database.take_fence()
+            if self._horizon is None:
+                self._expiry.horizon_pending(now_ms)
                 return
-            self._retirement.horizon_taken(now_ms)
-        if self._fence is not None and self._retirement.wants_horizon_check(now_ms):
-            if self._fence.has_passed():
-                self._retirement.horizon_passed(now_ms)
+            self._expiry.horizon_taken(now_ms)
+        if self._horizon is not None and self._expiry.wants_horizon_check(now_ms):
+            if self._horizon.has_passed():
+                self._expiry.horizon_passed(now_ms)
             else:
-                self._retirement.horizon_pending(now_ms)
+                self._expiry.horizon_pending(now_ms)
 
-    # --- looking back ----------------------------------------------------------------------
-
-    def _retired_to_look_at(self, position: GapsPosition) -> IdRanges:
+    def _expired_to_recheck(self, position: GapsPosition) -> IdRanges:
         now_ms = self._clock_ms()
-        if now_ms < self._look_back_at_ms:
+        if now_ms < self._recheck_at_ms:
             return NO_IDS
-        self._look_back_at_ms = now_ms + RETIRED_PERIOD_MS
+        self._recheck_at_ms = now_ms + RECHECK_PERIOD_MS
         self._require_not_reset(position)
         self._require_attached().check()
         return position.retired
@@ -179,23 +170,23 @@ class GapsJournal:
         gaps = sorted(self._database.newest_gaps(highest, MAX_MISSING // 2))
         self._database.make_durable()
         if gaps and gaps[-1][1] == highest:
-            # Ids behind the last row need not outlive a restart: MariaDB hands them out again.
+            # Ids after the last row may not survive a restart: MariaDB allocates them again.
             highest = gaps.pop()[0] - 1
         return GapsPosition(highest, IdRanges(tuple(gaps)))
 
     def _require_not_reset(self, position: GapsPosition) -> None:
-        """Ids that begin anew would be below the cursor, and never read."""
+        """Refuse ids that have restarted: they would be below the cursor, and never be read."""
         highest = self._database.highest()
         if highest is not None and highest < position.highest:
             raise OperatorError(
-                f"journal {self._database.shown}: its ids go up to {highest}, the cursor stands "
-                f"behind {position.highest}",
-                "the table was made anew, its numbering was reset, or the database was restored; "
+                f"journal {self._database.shown}: its ids go up to {highest}, but the cursor is "
+                f"after id {position.highest}",
+                "the table was recreated, its sequence was reset, or the database was restored; "
                 f"{REANCHOR}",
                 code="ids-reused",
             )
 
     def _require_attached(self) -> IdReuseDetector:
-        if self._numbering is None:
+        if self._id_reuse is None:
             raise not_connected(self._database.shown)
-        return self._numbering
+        return self._id_reuse

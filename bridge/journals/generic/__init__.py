@@ -1,1 +1,1 @@
-"""Journals on any database that SQLAlchemy speaks to: nothing in here is particular to one."""
+"""The generic backend: a journal in any database that has a SQLAlchemy dialect."""

@@ -1,8 +1,8 @@
-"""A journal on any database that SQLAlchemy speaks to, as the `gaps` ordering sees it.
+"""The `gaps` ordering's queries in portable SQL, through SQLAlchemy.
 
-Who may hold a missing id is not known here. So none is ever given up: it is looked for by each
-poll, and at the bound the relay reads nothing that would leave more of them. Where ids are counted,
-nobody can hold one behind a row that is there: what is missing was deleted.
+This backend cannot see which transactions may hold a missing id. So no gap ever expires: each poll
+looks for it, and at the limit the relay reads nothing that would add more. With the `counter`
+ordering no transaction can hold an id below a visible row, so a missing id was deleted.
 """
 
 from collections.abc import Callable, Sequence
@@ -32,9 +32,7 @@ _FLUSHED = "flushed"
 
 
 class EmptyHorizon:
-    """The fence where ids are counted: see
-    :class:`bridge.journals.gaps.database.TransactionHorizon`.
-    """
+    """The `TransactionHorizon` of the `counter` ordering, which has always passed."""
 
     def has_passed(self) -> bool:
         """See the protocol."""
@@ -42,14 +40,11 @@ class EmptyHorizon:
 
 
 class GenericDatabase:
-    """See :class:`bridge.journals.gaps.database.GapsDatabase`.
+    """A `GapsDatabase` on the primary.
 
     Args:
-        relay: (app, journal) of the configuration.
-        url: address of the server that is written to.
-        tables: what to read.
-        token: makes witnesses; only tests give another one.
-        shard: whose witness is kept.
+        relay: (app, journal).
+        token: creates witnesses; only tests replace it.
     """
 
     def __init__(
@@ -101,7 +96,7 @@ class GenericDatabase:
         return self._newest_keys(true(), limit)
 
     def handed_out(self) -> int | None:
-        """See the protocol; only a counter tells."""
+        """Return the counter's value; None without a counter."""
         if self._tables.counter is None:
             return None
         with self._live().transaction() as connection:
@@ -125,8 +120,8 @@ class GenericDatabase:
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
         """See the protocol."""
         id_ = self._tables.events.c.ordering
-        behind: ColumnElement[int] = literal_column(str(up_to + 1))
-        ids = union_all(select(id_.label("id")).where(id_ < behind), select(behind)).subquery()
+        end: ColumnElement[int] = literal_column(str(up_to + 1))
+        ids = union_all(select(id_.label("id")).where(id_ < end), select(end)).subquery()
         below = func.coalesce(func.lag(ids.c.id).over(order_by=ids.c.id), literal(0))
         steps = select(ids.c.id, below.label("below")).subquery().c
         gaps = select(steps.below + 1, steps.id - 1).where(steps.id > steps.below + 1)
@@ -137,7 +132,7 @@ class GenericDatabase:
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """See the protocol; `bridge.journals.generic.pages` says what stands for one snapshot."""
+        """Use several statements; `page_assembly` explains why that equals one snapshot."""
         return self._pages().by_id(above, missing, limits)
 
     def read_entity(
@@ -152,10 +147,7 @@ class GenericDatabase:
         return [RowKey(pid, nr) for id_, pid, nr in reversed(rows) if id_ not in left_out]
 
     def make_durable(self) -> None:
-        """See the protocol.
-
-        A commit of our own: it is on the disk when the server says so, and all before it with it.
-        """
+        """Commit a write: when it is acknowledged, all earlier commits are on disk too."""
         self._state.write(self._live(), _FLUSHED, self._token())
 
     def take_fence(self) -> TransactionHorizon | None:

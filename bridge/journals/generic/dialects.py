@@ -1,4 +1,4 @@
-"""What has to be said to some servers, or asked, for them to do what others do by themselves."""
+"""The settings that particular SQL dialects need for consistent reads and durable commits."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -9,15 +9,15 @@ __all__ = ["Server", "server_of"]
 
 @dataclass(frozen=True)
 class Server:
-    """How one kind of server differs.
+    """The settings for one kind of server.
 
     Attributes:
-        driver: taken when an address names none.
-        isolation: level at which a reader does not wait for writers, and sees a table as it was at
-            one moment; None: the default is one.
-        on_connect: makes our own commits wait for the disk, or lifts time limits of statements.
-        on_begin: does the same for one transaction, where a pooler may share the session.
-        flushes: tells by a true value that each commit is on the disk; None: it always is.
+        driver: used if a URL names none.
+        isolation: a level at which a reader sees one snapshot without waiting for writers; None if
+            the default is such a level.
+        on_connect: SQL that makes the relay's commits durable, or lifts statement time-outs.
+        on_begin: the same for one transaction, where a pooler may share the session.
+        flushes: a query that is true if every commit is flushed to disk; None if it always is.
     """
 
     driver: str | None = None
@@ -45,5 +45,5 @@ _SERVERS: Final[Mapping[str, Server]] = {
 
 
 def server_of(dialect: str) -> Server:
-    """By the name that SQLAlchemy gives to the kind of database."""
+    """Return the settings for a SQLAlchemy dialect name."""
     return _SERVERS.get(dialect, Server())

@@ -1,4 +1,4 @@
-"""A journal on any database as :class:`bridge.journals.ports.health.JournalHealth` describes it."""
+"""The health queries of a journal, in portable SQL."""
 
 from collections.abc import Sequence
 from itertools import chain, islice
@@ -25,7 +25,7 @@ _MAX_TAG_BYTES = 65_536
 
 
 class GenericHealth:
-    """Looks at `bridge_events` over a connection of its own."""
+    """A `JournalHealth` for `bridge_events`, over its own connection."""
 
     def __init__(self, app: str, name: str, url: str, tables: BridgeTables) -> None:
         self._url = url
@@ -46,7 +46,6 @@ class GenericHealth:
         return None
 
     def purge_problem(self, position: Position) -> str | None:  # noqa: ARG002
-        """See the port; there is no outbox here."""
         return None
 
     def lag(self, position: Position | None, limit: int) -> Lag:
@@ -65,7 +64,7 @@ class GenericHealth:
         return Lag(rows, rows >= limit, min(times, default=None), max(times, default=None))
 
     def blockers(self) -> None:
-        """See the port; nothing is known of transactions here."""
+        """Return None: this backend cannot see other transactions."""
         return
 
     def outbox(self, limit: int) -> None:  # noqa: ARG002
@@ -104,5 +103,5 @@ class GenericHealth:
     def _connected(self) -> GenericSession:
         if self._session is None:
             shown = self._tables.events.fullname
-            self._session = GenericSession(self._url, f"looking at journal {shown}")
+            self._session = GenericSession(self._url, f"querying journal {shown}")
         return self._session

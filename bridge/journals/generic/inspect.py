@@ -1,4 +1,4 @@
-"""Is a database prepared for the relay? Only what SQLAlchemy can tell of any of them."""
+"""Check that a database is prepared for the relay, as far as SQLAlchemy's reflection shows."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -18,23 +18,23 @@ __all__ = ["inspect_journal"]
 
 
 def inspect_journal(session: GenericSession, tables: BridgeTables) -> Inspection:
-    """Look at everything that the relay depends on, as far as it can be seen; changes nothing."""
+    """Check what can be checked portably, without changing anything."""
     with session.transaction() as connection:
         inspector: Inspector = sqlalchemy.inspect(connection)
         found = [*_check_server(session, connection), *_check_tables(inspector, tables)]
         if not any(finding.severity == "error" for finding in found):
-            found += _check_owner(connection, tables)
+            found += _check_entities(connection, tables)
     if tables.counter is None:
-        found.append(_no_fence(session.dialect))
+        found.append(_gaps_never_expire(session.dialect))
     return Inspection(tuple(found))
 
 
 def _check_server(session: GenericSession, connection: Connection) -> Iterator[Finding]:
-    question = session.server.flushes
-    if question is not None and not connection.execute(text(question)).scalar():
+    query = session.server.flushes
+    if query is not None and not connection.execute(text(query)).scalar():
         yield error(
-            "the server does not flush each commit to the disk: a crash takes back what was "
-            f"published ({question.removeprefix('SELECT ')} is not so)",
+            "the server does not flush each commit to disk: a crash can roll back published "
+            f"events ({query.removeprefix('SELECT ')} is false)",
             "let it flush each commit",
         )
 
@@ -63,27 +63,27 @@ def _check_id(
     if key != ["ordering"] and ["ordering"] not in unique:
         yield error(
             f"{events.fullname}: column ordering has no unique index of its own",
-            "make one: of two rows with one id the second could be passed over",
+            "create one: the second of two rows with one id could be skipped",
         )
     by_itself = found.get("default") or found.get("identity") or found.get("autoincrement") is True
     if counted and by_itself:
         yield error(
-            f"{events.fullname}: the database hands out ids, so whoever does not take them from "
+            f"{events.fullname}: the database generates ids, so a writer that does not use "
             "bridge_counter gets one out of order",
-            "the table was made for another ordering: name that, or take the default away",
+            "the table was created for another ordering: configure that, or drop the default",
         )
 
 
-def _no_fence(dialect: str) -> Finding:
+def _gaps_never_expire(dialect: str) -> Finding:
     return warning(
-        f"{dialect}: bridge does not know who may hold a missing id here: ids of events that were "
-        "rolled back are looked for again and again, until there are too many of them",
+        f"{dialect}: bridge cannot see open transactions here: ids of events that were "
+        "rolled back are polled for indefinitely, until there are too many of them",
         "keep rollbacks few; `bridge status` shows how many ids are missing",
     )
 
 
-def _check_owner(connection: Connection, tables: BridgeTables) -> Iterator[Finding]:
-    """What the application does with its entities."""
+def _check_entities(connection: Connection, tables: BridgeTables) -> Iterator[Finding]:
+    """Warn of deleted events, and of ids that compare case-insensitively."""
     events, state = tables.events.c, tables.state.c
     first = func.min(events.sequence_nr).label("first_nr")
     heads = select(events.persistence_id, first).group_by(events.persistence_id)
@@ -92,10 +92,10 @@ def _check_owner(connection: Connection, tables: BridgeTables) -> Iterator[Findi
     cut = select(pid, some.first_nr).where(some.first_nr > 1).limit(1)
     if row := connection.execute(cut).first():
         entity, number = shortened(repr(as_text(row[0]))), shortened(str(row[1]))
-        yield compacted(tables.events.fullname, f"entity {entity} begins with event {number}")
+        yield compacted(tables.events.fullname, f"entity {entity} starts with event {number}")
     if connection.execute(select(state.key).where(state.key == "SYSTEM")).first():
         yield warning(
-            "the database takes texts for equal that differ in case only: to the application such "
+            "the database treats strings as equal that differ in case only: to the application such "
             "ids are one entity, to bridge they are two",
             "let the application use ids that differ otherwise",
         )

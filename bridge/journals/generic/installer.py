@@ -1,4 +1,4 @@
-"""The installer port for any database: the tables of our own, and nothing else."""
+"""The generic `Installer`: it creates bridge's own tables, and nothing else."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -17,8 +17,6 @@ __all__ = ["GenericInstaller"]
 
 
 class GenericInstaller:
-    """See :class:`bridge.journals.ports.journal.Installer`."""
-
     def __init__(self, app: str, name: str, url: str, tables: BridgeTables) -> None:
         self._relay = (app, name)
         self._url = url
@@ -65,7 +63,7 @@ class GenericInstaller:
                 ):
                     raise SetupError(
                         f"{events.fullname} holds rows; it was not dropped",
-                        "say that the events may be dropped, if they may",
+                        "add --drop-events if the events may be dropped",
                         code="events-present",
                     )
                 events.drop(connection)
@@ -84,7 +82,7 @@ class GenericInstaller:
             return inspect_journal(session, self._tables)
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """See the port: the journal itself is read, so nothing gets past it."""
+        """Return 0: there is no trigger to bypass."""
         return 0
 
     def _begin_counting(self, connection: Connection) -> None:
@@ -106,7 +104,7 @@ class GenericInstaller:
 def _refuse_role(relay_role: str | None) -> None:
     if relay_role is not None:
         raise SetupError(
-            "bridge does not know how this database grants rights",
+            "bridge does not know how this database grants privileges",
             "leave the role out, and grant it SELECT on bridge_events, and SELECT, INSERT and "
             "UPDATE on bridge_state",
             code="unsupported",

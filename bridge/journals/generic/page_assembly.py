@@ -1,9 +1,9 @@
-"""Pages of rows with ids in many ranges, on databases that take no list of ranges.
+"""Assemble a page from several statements, for databases that cannot take a list of id ranges.
 
-A statement holds a limited number of ids, so a page may take several, each with a snapshot of its
-own. They begin with the highest ids. Whatever a row depends on has a lower id, and was
-committed before it: so it is in the same snapshot, or in a later one. The rows are given in the
-order of their ids, and none comes before what it depends on.
+A statement holds a limited number of ids, so a page may need several, each with its own snapshot.
+They start with the highest ids. Any row that a row depends on has a lower id and was committed
+earlier, so the same snapshot or a later one sees it. Rows are returned in id order, and none comes
+before a row that it depends on.
 """
 
 from collections.abc import Iterator
@@ -15,21 +15,21 @@ from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
 
-__all__ = ["IDS_AT_ONCE", "IdRow", "PageQueries", "page_by_id", "portions"]
+__all__ = ["IDS_AT_ONCE", "IdPage", "PageQueries", "page_by_id", "portions"]
 
 IDS_AT_ONCE: Final = 500
-"""Missing ids in one statement: Oracle takes 1,000."""
+"""Missing ids in one statement; Oracle allows 1,000."""
 
 
 @dataclass(frozen=True)
-class IdRow:
+class IdPage:
     """Rows in the order of their ids, and whether more follow."""
 
     rows: list[JournalRow]
     more: bool
 
-    def behind(self, lower: "IdRow", limits: PageLimits) -> "IdRow":
-        """These rows behind those with lower ids."""
+    def after(self, lower: "IdPage", limits: PageLimits) -> "IdPage":
+        """Append these rows to a page with lower ids, within the limits."""
         if lower.more:
             return lower
         rows = lower.rows + self.rows
@@ -37,8 +37,8 @@ class IdRow:
         for count, row in enumerate(rows):
             room -= _size(row)
             if count and (room < 0 or count == limits.max_rows):
-                return IdRow(rows[:count], more=True)
-        return IdRow(rows, self.more)
+                return IdPage(rows[:count], more=True)
+        return IdPage(rows, self.more)
 
 
 def _size(row: JournalRow) -> int:
@@ -47,16 +47,16 @@ def _size(row: JournalRow) -> int:
 
 
 class PageQueries(Protocol):
-    """What a database is asked for a page; each answer is a snapshot of its own."""
+    """The queries for a page; each runs in its own snapshot."""
 
-    def above(self, id_: int, limits: PageLimits) -> IdRow:
-        """Rows with a greater id."""
+    def above(self, id_: int, limits: PageLimits) -> IdPage:
+        """Select the rows with a greater id."""
 
-    def among(self, ids: IdRanges, limits: PageLimits) -> IdRow:
-        """Rows with one of these ids, which are a portion."""
+    def among(self, ids: IdRanges, limits: PageLimits) -> IdPage:
+        """Select the rows with one of these ids, which are one of `portions`."""
 
     def there(self, ids: IdRanges, limit: int) -> list[int]:
-        """The lowest of these ids, a portion, that have a row; in rising order."""
+        """Select the lowest of these ids that have a row, in ascending order."""
 
 
 def page_by_id(
@@ -65,19 +65,19 @@ def page_by_id(
     missing: IdRanges,
     limits: PageLimits,
     at_once: int = IDS_AT_ONCE,
-) -> IdRow:
-    """Rows with an id greater than `above` or in `missing`; `at_once` is for `portions`."""
+) -> IdPage:
+    """Return a page of the rows with an id greater than `above` or in `missing`."""
     found = statements.above(above, limits)
     there: list[int] = []
-    for ids in portions(missing, at_once):  # mostly none is there, and rows would cost more
+    for ids in portions(missing, at_once):  # usually none exists, and ids are cheaper than rows
         there = statements.there(ids, limits.max_rows + 1) + there
     for ids in portions(IdRanges.of(there[: limits.max_rows + 1]), at_once):
-        found = found.behind(statements.among(ids, limits), limits)
+        found = found.after(statements.among(ids, limits), limits)
     return found
 
 
 def portions(ids: IdRanges, at_once: int = IDS_AT_ONCE) -> Iterator[IdRanges]:
-    """Ids in portions, the highest first: `at_once` of them at most, or a single larger range."""
+    """Split ids into groups of at most `at_once` or a single larger range, the highest first."""
     taken: list[IdRange] = []
     room = at_once
     for one in reversed(ids.ranges):

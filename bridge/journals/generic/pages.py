@@ -1,4 +1,4 @@
-"""The statements of a page; `bridge.journals.generic.page_assembly` makes it of what they find."""
+"""The portable queries from which `page_assembly` builds a page."""
 
 from collections.abc import Iterator, Sequence
 from functools import cache, partial
@@ -10,7 +10,7 @@ from sqlalchemy.sql.elements import ColumnElement
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow
-from bridge.journals.generic.page_assembly import IDS_AT_ONCE, IdRow, page_by_id, portions
+from bridge.journals.generic.page_assembly import IDS_AT_ONCE, IdPage, page_by_id, portions
 from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_bytes, as_text, size_of, unparsed
@@ -21,7 +21,7 @@ from bridge.journals.shared.row_mapper import RawRow, row_maker
 __all__ = ["GenericPageReader", "lookups"]
 
 _FETCHED_AT_ONCE: Final = 50
-"""Rows in memory before they are judged: each may be large."""
+"""Rows that are buffered before their sizes are checked; each may be large."""
 
 _TEXTS: Final = ("tags", "event_type", "content_type", "metadata")
 
@@ -38,24 +38,23 @@ class GenericPageReader:
     def by_id(
         self, above: int, missing: IdRanges, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """See :meth:`bridge.journals.gaps.database.GapsDatabase.read`."""
+        """Implement `GapsDatabase.read`."""
         found = page_by_id(self, above, missing, limits)
         return found.rows, found.more
 
     def entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """Events of one entity in the order of their numbers, and whether there are more."""
+        """Return a page of an entity's events in sequence number order, and whether more follow."""
         number = self._events.sequence_nr
         wanted = (self._events.persistence_id == persistence_id) & number.between(first, last)
         found = self._read(wanted, number, limits)
         return found.rows, found.more
 
-    def above(self, id_: int, limits: PageLimits) -> IdRow:
-        """See :class:`bridge.journals.generic.page_assembly.PageQueries`."""
+    def above(self, id_: int, limits: PageLimits) -> IdPage:
         return self._read(self._events.ordering > id_, self._events.ordering, limits)
 
-    def among(self, ids: IdRanges, limits: PageLimits) -> IdRow:
+    def among(self, ids: IdRanges, limits: PageLimits) -> IdPage:
         """See the protocol."""
         id_ = self._events.ordering
         return self._read(_is_one_of(id_, ids), id_, limits)
@@ -69,12 +68,12 @@ class GenericPageReader:
 
     def _read(
         self, wanted: ColumnElement[bool], order: ColumnElement[Any], limits: PageLimits
-    ) -> IdRow:
+    ) -> IdPage:
         while True:
             found = self._raw_rows(wanted, order, limits)
             rows, used = take_page(found, self._make, partial(self._content, limits.event), limits)
             if len(rows) == used:  # else a row was deleted meanwhile
-                return IdRow(rows, more=used < len(found))
+                return IdPage(rows, more=used < len(found))
 
     def _raw_rows(
         self, wanted: ColumnElement[bool], order: ColumnElement[Any], limits: PageLimits
@@ -132,15 +131,15 @@ def _as_content(selected: Sequence[Any]) -> Content:
 
 
 def lookups(id_: ColumnElement[int], ids: IdRanges) -> Iterator[ColumnElement[bool]]:
-    """Conditions that together stand for ids, the highest first.
+    """Yield conditions that together cover the ids, the highest first.
 
-    Each is one that every database answers by its index, whatever it believes of the table.
+    Every database uses its index for each of them, whatever its statistics say.
     """
     return (_is_one_of(id_, portion) for portion in portions(ids))
 
 
 def _is_one_of(id_: ColumnElement[int], ids: IdRanges) -> ColumnElement[bool]:
-    """With the numbers written out: hundreds of parameters cost the driver more than the look."""
+    """Use literals: hundreds of parameters cost the driver more than the lookup itself."""
     if ids.size > IDS_AT_ONCE:
         [(first, last)] = ids.ranges
         return id_.between(first, last)

@@ -1,4 +1,4 @@
-"""One connection through SQLAlchemy, and the errors of whatever driver as ours."""
+"""One connection through SQLAlchemy, with any driver's errors translated."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -29,36 +29,36 @@ __all__ = ["GenericSession"]
 
 
 class GenericSession:
-    """Used by one thread at a time; a `transaction` sees what is committed when it begins.
+    """A connection for one thread at a time; a `transaction` sees what was committed at its start.
 
     Args:
-        url: as SQLAlchemy reads it, perhaps behind ``generic+``.
-        doing: what it is for, as errors say it.
+        url: a SQLAlchemy URL, optionally prefixed with ``generic+``.
+        doing: names the task in errors.
 
     Attributes:
-        server: what is particular to it.
+        server: the dialect's settings.
     """
 
     def __init__(self, url: str, doing: str) -> None:
         self._url = url
         self._doing = doing
-        address = sqlalchemy_url(url.removeprefix(GENERIC_PREFIX), "the journal's URL")
-        self.server = server = server_of(address.get_backend_name())
-        if server.driver and "+" not in address.drivername:
-            address = address.set(drivername=f"{address.drivername}+{server.driver}")
+        parsed = sqlalchemy_url(url.removeprefix(GENERIC_PREFIX), "the journal's URL")
+        self.server = server = server_of(parsed.get_backend_name())
+        if server.driver and "+" not in parsed.drivername:
+            parsed = parsed.set(drivername=f"{parsed.drivername}+{server.driver}")
         options = {"isolation_level": server.isolation} if server.isolation else {}
-        require_extra(address)
+        require_extra(parsed)
         try:
-            self._engine = create_engine(address, poolclass=NullPool, **options)
+            self._engine = create_engine(parsed, poolclass=NullPool, **options)
         except (ImportError, NoSuchModuleError) as e:
             raise ConfigError(
-                f"the driver of {address.drivername} is not installed: {e}",
+                f"the driver of {parsed.drivername} is not installed: {e}",
                 "install it beside bridge, or name another one in the journal's url",
                 code="extra-missing",
             ) from None
         except (ArgumentError, ValueError) as e:
             raise ConfigError(
-                f"the journal's URL: {redact(str(e))}", "correct what follows the question mark"
+                f"the journal's URL: {redact(str(e))}", "correct the URL's query string"
             ) from None
         limit_waits(self._engine)
         if self._engine.dialect.name == "sqlite":
@@ -84,15 +84,15 @@ class GenericSession:
 
     @contextmanager
     def transaction(self) -> Iterator[Connection]:
-        """A transaction of its own; rolled back when its body fails."""
+        """Run the block in a transaction, which is rolled back if the block raises."""
         with self._errors(), self._connection.begin():
             if self.server.on_begin is not None:
                 self._connection.exec_driver_sql(self.server.on_begin)
             yield self._connection
 
     def interrupt(self) -> None:
-        """Make a statement that another thread executes here fail soon."""
-        with suppress(Exception):  # whatever the driver thinks of it: the session is given up
+        """Make the statement that another thread is running fail soon."""
+        with suppress(Exception):  # the session is discarded, whatever the driver raises
             driver: Any = self._connection.connection.driver_connection
             for name in ("interrupt", "cancel", "close"):
                 if hasattr(driver, name):
@@ -100,7 +100,6 @@ class GenericSession:
                     return
 
     def close(self) -> None:
-        """Release the connection."""
         with suppress(DBAPIError):  # it is broken already
             self._connection.close()
         self._engine.dispose()
@@ -110,14 +109,14 @@ class GenericSession:
         try:
             yield
         except IntegrityError:
-            raise  # whoever writes knows what it means
+            raise  # the writing caller handles it
         except DBAPIError as e:
             doing = f"{self._engine.dialect.name}: {self._doing}"
             raise _error(e, doing, reached=was_reached(self._url)) from None
 
 
 def _begin(connection: Connection) -> None:
-    """Python's driver for SQLite begins no transaction by itself before it writes."""
+    """Begin explicitly: `sqlite3` does so only before a write."""
     connection.exec_driver_sql("BEGIN")
 
 
@@ -131,7 +130,7 @@ def _error(error: DBAPIError, doing: str, *, reached: bool) -> BridgeError:
     if isinstance(error, ProgrammingError):
         return SetupError(
             what,
-            "run `bridge init`, or give the user the right named in the message",
+            "run `bridge init`, or grant the user the privilege named in the message",
             code="journal-unfit",
         )
     return OperatorError(

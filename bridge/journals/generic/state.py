@@ -1,7 +1,7 @@
-"""What is remembered in `bridge_state`, and with it the identity of a database.
+"""`bridge_state` in portable SQL: a `StateTable`.
 
-A database has no identifier that every server tells, so it gets a random one. A copy has that, too:
-only the missing witness tells it.
+No identifier is available on every server, so the database gets a random one. A restored copy has
+the same one, and only the missing witness reveals it.
 """
 
 from collections.abc import Callable, Mapping
@@ -43,7 +43,7 @@ class GenericState:
             self._put(connection, self.relay, change(self._all(connection, self.relay)))
 
     def system(self, session: GenericSession) -> str:
-        """The database's own id, which it gets when it has none."""
+        """Return the database's identifier, creating it if necessary."""
         with session.transaction() as connection:
             found = self._all(connection, self._about).get(_SYSTEM)
         if found is not None:
@@ -55,34 +55,31 @@ class GenericState:
             pass
         return self.system(session)
 
-    def read(
-        self,
-        session: GenericSession,
-    ) -> Mapping[str, str]:
+    def read(self, session: GenericSession) -> Mapping[str, str]:
         with session.transaction() as connection:
             return self._all(connection, self.relay)
 
     def write(self, session: GenericSession, key: str, value: str) -> None:
-        """Remember something for the relay."""
+        """Store one value for the relay."""
         with session.transaction() as connection:
             self._put(connection, self.relay, {key: value})
 
-    def _all(self, connection: Connection, whose: tuple[str, str]) -> dict[str, str]:
+    def _all(self, connection: Connection, owner: tuple[str, str]) -> dict[str, str]:
         state = self._table.c
-        mine = (state.app == whose[0]) & (state.journal == whose[1])
+        mine = (state.app == owner[0]) & (state.journal == owner[1])
         found = connection.execute(select(state.key, state.value).where(mine))
         return {str(key): str(value) for key, value in found}
 
     def _put(
-        self, connection: Connection, whose: tuple[str, str], values: Mapping[str, str]
+        self, connection: Connection, owner: tuple[str, str], values: Mapping[str, str]
     ) -> None:
-        app, journal = whose
+        app, journal = owner
         for key, value in values.items():
-            change = update(self._table).where(self._row(whose, key)).values(value=value)
+            change = update(self._table).where(self._row(owner, key)).values(value=value)
             if not connection.execute(change).rowcount:
                 row = {"app": app, "journal": journal, "key": key, "value": value}
                 connection.execute(insert(self._table), row)
 
-    def _row(self, whose: tuple[str, str], key: str) -> ColumnElement[bool]:
+    def _row(self, owner: tuple[str, str], key: str) -> ColumnElement[bool]:
         state = self._table.c
-        return (state.app == whose[0]) & (state.journal == whose[1]) & (state.key == key)
+        return (state.app == owner[0]) & (state.journal == owner[1]) & (state.key == key)

@@ -1,4 +1,4 @@
-"""The tables of our own, in SQLAlchemy's terms; each dialect makes its own types of them."""
+"""Bridge's own tables as SQLAlchemy metadata; each dialect maps the types."""
 
 from typing import Final
 
@@ -35,16 +35,16 @@ def _counted_id() -> "Column[int]":
 
 
 class BridgeTables:
-    """What `bridge init` makes.
+    """The tables that `bridge init` creates.
 
     Args:
-        schema: where they are; None: the server's default.
-        counted: ids are taken from a counter, which only one transaction holds at a time.
+        schema: None for the server's default.
+        counted: ids come from a counter row, which only one transaction can lock at a time.
 
     Attributes:
         events: the journal of layout `bridge`.
-        state: what the relay remembers.
-        counter: one row with the last id; None where the database hands out ids.
+        state: `bridge_state`.
+        counter: one row with the last id; None if the database generates ids.
     """
 
     def __init__(self, schema: str | None, *, counted: bool = False) -> None:

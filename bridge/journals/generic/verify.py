@@ -1,7 +1,7 @@
-"""A journal on any database that SQLAlchemy speaks to, as `bridge verify` sees it.
+"""The verify source in portable SQL.
 
-Rows are read by their ids, page by page. What is committed while they are read is told by the
-cursor: it has not taken their ids, so nobody expects them.
+Rows are read by id, page by page, without one snapshot. A row that is committed meanwhile has an id
+that the cursor has not read, so it counts as pending.
 """
 
 from collections.abc import Iterator, Sequence
@@ -35,12 +35,7 @@ _INLINE_BYTES = 16_384
 
 
 class GenericSource:
-    """See :class:`bridge.journals.ports.verify.VerifySource`.
-
-    Args:
-        url: address of the server that is written to.
-        cursor: where the relay stands; None: it never committed anything.
-    """
+    """A `VerifySource` on the primary; `cursor` is None if the relay has never committed."""
 
     has_outbox = False
 
@@ -92,7 +87,6 @@ class GenericSource:
         yield from ((pid.encode(), nr) for pid, nr in found if pid.encode() in wanted)
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:  # noqa: ARG002
-        """See the port; there is no outbox here."""
         return iter(())
 
     def close(self) -> None:
@@ -124,7 +118,7 @@ class GenericSource:
     def _read(
         self, wanted: ColumnElement[bool], after: int, *, contents: bool = True
     ) -> Iterator[tuple[int, SourceEvent]]:
-        """Rows with an id greater than `after`, and their ids."""
+        """Yield the rows with an id greater than `after`, with their ids."""
         events = self._events.c
         position, origin = (
             (self._cursor.position, self._cursor.origin) if self._cursor else (None,) * 2

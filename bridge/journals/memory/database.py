@@ -1,7 +1,7 @@
-"""A database in memory whose transactions behave as PostgreSQL's: open, prepared, undone, lost.
+"""An in-memory database with PostgreSQL's transaction semantics: open, prepared, aborted, lost.
 
-It exists so that tests and simulations can stage what a real server does only by chance. Times,
-ids and crashes are the caller's to choose; nothing happens by itself.
+Tests and simulations use it to stage interleavings that a real server produces only by chance. The
+caller chooses times, ids and crashes; nothing happens by itself.
 """
 
 from collections.abc import Iterator, Mapping
@@ -28,7 +28,7 @@ class StoredRow:
 
 @dataclass(frozen=True, slots=True)
 class _Ended:
-    """The end of a transaction as the log has it; of a rolled-back one there are no rows."""
+    """A transaction's end in the log; a rolled-back one has no rows."""
 
     txid: int
     rows: tuple[StoredRow, ...]
@@ -36,11 +36,11 @@ class _Ended:
 
 
 class MemoryDatabase:
-    """Rows, open transactions and the log behind them.
+    """Rows, open transactions and the write-ahead log.
 
     Attributes:
-        system, timeline: identity of the database.
-        lives: grows with each crash; a connection made in an earlier life is dead.
+        system, timeline: the database's identity.
+        lives: counts crashes; a connection from before the last one is dead.
     """
 
     def __init__(self, system: str = "memory", timeline: int = 1) -> None:
@@ -57,36 +57,36 @@ class MemoryDatabase:
         self._flushed = 0
 
     def begin(self) -> "MemoryTransaction":
-        """A transaction; it takes its id with its first write."""
+        """Start a transaction; it gets its id with its first write."""
         return MemoryTransaction(self, self.lives)
 
     def snapshot(self) -> PgSnapshot:
-        """What has ended by now, as ``pg_current_snapshot()`` tells it."""
+        """Return the equivalent of ``pg_current_snapshot()``."""
         with self.lock:
             xmax = self._latest_ended + 1
             xip = frozenset(txid for txid in self._open if txid < xmax)
             return PgSnapshot(min(xip, default=xmax), xmax, xip)
 
     def open_transactions(self) -> frozenset[int]:
-        """Ids of the transactions that have taken one and have not ended."""
+        """Return the ids of the transactions that have one and have not ended."""
         with self.lock:
             return frozenset(self._open)
 
     @property
     def highest_ordering(self) -> int:
-        """The number that was handed out last to a row; 0: none."""
+        """The last allocated row id; 0 if there is none."""
         return self._next_ordering - 1
 
     def rows(self) -> Iterator[StoredRow]:
-        """All committed rows."""
+        """Yield all committed rows."""
         return (stored for ended in self._log for stored in ended.rows)
 
     def durable(self) -> list[tuple[StoredRow, ...]]:
-        """The rows of each transaction whose end no crash can take back, in the log's order."""
+        """Return the rows of each flushed transaction, in log order."""
         return [ended.rows for ended in self._log[: self._flushed]]
 
     def state(self) -> dict[tuple[str, str, str], str]:
-        """`bridge_state`: (app, journal, key) → value."""
+        """Return `bridge_state` as (app, journal, key) → value."""
         found: dict[tuple[str, str, str], str] = {}
         for ended in self._log:
             found.update(ended.state)
@@ -98,22 +98,22 @@ class MemoryDatabase:
             self.end(self.take_txid(), (), values, durable=True)
 
     def repeat(self, row: JournalRow) -> None:
-        """The row's insert trigger fires again: it stands there twice, the second one later."""
+        """Insert a row a second time, as when its insert trigger fires again."""
         with self.lock:
             txid = self.take_txid()
             place = (self.take_ordering(), row.persistence_id, row.sequence_nr)
             self._finish(txid, (StoredRow(txid, row._replace(place=place)),), {})
 
     def flush(self) -> None:
-        """Make all that has ended durable."""
+        """Make all ended transactions durable."""
         with self.lock:
             self._flushed = len(self._log)
 
     def crash(self) -> None:
-        """Lose what is not durable: open transactions, and ends that were not flushed.
+        """Lose open transactions, and commits that were not flushed.
 
-        Their ids are handed out again, as a real server does it; row numbers are not. Prepared
-        transactions stay.
+        Their transaction ids are reused, as on a real server; row ids are not. Prepared
+        transactions survive.
         """
         with self.lock:
             self.lives += 1
@@ -124,7 +124,7 @@ class MemoryDatabase:
 
     @contextmanager
     def restored_later(self) -> Iterator[None]:
-        """At the end of the block the log is again what it was at its beginning."""
+        """Restore the log at the end of the block to its state at the start."""
         with self.lock:
             kept = list(self._log)
         yield
@@ -134,7 +134,7 @@ class MemoryDatabase:
             self.lives += 1
 
     def take_txid(self) -> int:
-        """The id of a transaction that begins to write."""
+        """Allocate the id of a transaction that starts to write."""
         with self.lock:
             txid = self._next_txid
             self._next_txid += 1
@@ -148,11 +148,11 @@ class MemoryDatabase:
             self.flush()
 
     def is_prepared(self, txid: int | None) -> bool:
-        """Whether a transaction is prepared, and has not ended."""
+        """Return whether a transaction is prepared, and has not ended."""
         return txid in self._prepared
 
     def take_ordering(self) -> int:
-        """The number of a row that is being inserted; never handed out again."""
+        """Allocate the id of a new row; it is never reused."""
         with self.lock:
             self._next_ordering += 1
             return self._next_ordering - 1
@@ -165,9 +165,9 @@ class MemoryDatabase:
         """
         with self.lock:
             taken = {stored.row[:2] for stored in self.rows()}
-            double = next((stored.row for stored in rows if stored.row[:2] in taken), None)
-            if double is not None:
-                raise OperatorError(f"event {double[0]!r}/{double[1]} exists already")
+            duplicate = next((stored.row for stored in rows if stored.row[:2] in taken), None)
+            if duplicate is not None:
+                raise OperatorError(f"event {duplicate[0]!r}/{duplicate[1]} exists already")
             self._finish(txid, rows, state)
             if durable or txid in self._prepared:
                 self._prepared.discard(txid)
@@ -194,7 +194,7 @@ class MemoryTransaction:
         self.txid: int | None = None
 
     def take_id(self) -> int:
-        """Take the transaction's id now, before anything is written."""
+        """Allocate the transaction's id now, before anything is written."""
         self._require_alive()
         if self.txid is None:
             self.txid = self._database.take_txid()
@@ -229,25 +229,25 @@ class MemoryTransaction:
         self._rows.append(StoredRow(txid, row))
 
     def savepoint(self) -> int:
-        """A mark to go back to."""
+        """Return a savepoint for `rollback_to`."""
         return len(self._rows)
 
     def rollback_to(self, mark: int) -> None:
-        """Undo all that was inserted since `savepoint` gave this mark."""
+        """Undo all inserts since a savepoint."""
         self._require_alive()
         del self._rows[mark:]
 
     def prepare(self) -> None:
-        """From now on only `commit` or `rollback` ends it, and durably."""
+        """Prepare the transaction: it survives crashes until `commit` or `rollback`."""
         self._database.prepare(self.take_id())
         self._prepared = True
 
     def commit(self, *, durable: bool = True) -> None:
-        """Make the rows visible; without `durable` a crash may take them back."""
+        """Make the rows visible; without `durable` a crash may roll them back."""
         self._end(tuple(self._rows), durable)
 
     def rollback(self) -> None:
-        """End without rows; as on a real server, nothing waits for this to be durable."""
+        """Abort; as on a real server, this is not flushed."""
         self._end((), durable=False)
 
     def _end(self, rows: tuple[StoredRow, ...], durable: bool) -> None:
@@ -259,4 +259,4 @@ class MemoryTransaction:
     def _require_alive(self) -> None:
         survived = self._prepared and self._database.is_prepared(self.txid)
         if self._life != self._database.lives and not survived:
-            raise RuntimeError("the transaction has ended, by its own or by a crash")
+            raise RuntimeError("the transaction has ended, normally or by a crash")

@@ -1,4 +1,4 @@
-"""A database in memory as the `gaps` ordering sees it: the number of a row is its id."""
+"""The `gaps` ordering's queries on an in-memory database."""
 
 from collections.abc import Callable, Sequence
 
@@ -18,7 +18,7 @@ __all__ = ["MemoryFence", "MemoryGaps"]
 
 
 class MemoryFence:
-    """The transactions that were open when it was taken."""
+    """A `TransactionHorizon`: the transactions that are open when it is created."""
 
     def __init__(self, database: MemoryDatabase) -> None:
         self._database = database
@@ -30,7 +30,7 @@ class MemoryFence:
 
 
 class MemoryGaps:
-    """See :class:`bridge.journals.gaps.database.GapsDatabase`."""
+    """A `GapsDatabase` over a `MemoryDatabase`."""
 
     def __init__(
         self,
@@ -124,7 +124,7 @@ class MemoryGaps:
         return MemoryFence(self._database)
 
     def interrupt(self) -> None:
-        """See the protocol; nothing here takes time."""
+        """Do nothing: no call blocks."""
 
     def close(self) -> None:
         """See the protocol."""

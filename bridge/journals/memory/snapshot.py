@@ -1,4 +1,4 @@
-"""A journal in memory, with the `snapshot` ordering of PostgreSQL; see `memory_database`."""
+"""The `snapshot` ordering on an in-memory database."""
 
 from collections.abc import Callable
 
@@ -19,13 +19,11 @@ __all__ = ["MemoryJournal"]
 
 
 class MemoryJournal:
-    """Reads a :class:`MemoryDatabase` as :class:`bridge.journals.ports.journal.JournalReader`
-    describes it.
+    """A `JournalReader` over a :class:`MemoryDatabase`.
 
     Args:
-        limits: bounds of a page.
-        start: ``beginning`` or ``now``: where to begin without a cursor.
-        token: makes witnesses.
+        start: ``beginning`` or ``now``: where to start without a cursor.
+        token: creates witnesses.
     """
 
     def __init__(
@@ -48,7 +46,6 @@ class MemoryJournal:
         self._own_window: WindowPosition | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.attach`."""
         self._life = self._database.lives
         self._own_window = None
         identity = self._identity.establish(cursor.identity if cursor else None)
@@ -57,12 +54,11 @@ class MemoryJournal:
         return Attached(identity, cursor.position, self._recent(cursor.position))
 
     def read(self, position: Position, *, settle: bool) -> Page:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.read`."""
         with self._database.lock:
             self._require_attached()
             if not isinstance(position, WindowPosition):
                 raise OperatorError(
-                    f"journal {self._name} in memory cannot go on from {position}",
+                    f"journal {self._name} in memory cannot resume from {position}",
                     "the cursor was written for another journal",
                     code="ordering-changed",
                 )
@@ -71,7 +67,7 @@ class MemoryJournal:
                 if settle:
                     self._database.flush()
                 return Page((), position, position, drained=True)
-            rows, more = self._cut(self._behind(window))
+            rows, more = self._cut(self._remaining(window))
             if rows or settle:
                 self._database.flush()
             done = WindowPosition(window.new or window.old)
@@ -82,7 +78,6 @@ class MemoryJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.read_entity`."""
         with self._database.lock:
             self._require_attached()
             rows = [s.row for s in self._database.rows() if s.row.persistence_id == persistence_id]
@@ -90,17 +85,13 @@ class MemoryJournal:
             return self._cut(sorted(found, key=lambda row: row.sequence_nr))
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
         self._require_attached()
         return self._identity.renew(committed)
 
     def interrupt(self) -> None:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.interrupt`; nothing here takes
-        time.
-        """
+        """Do nothing: no call blocks."""
 
     def close(self) -> None:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.close`."""
         self._life = None
 
     def _first_position(self) -> WindowPosition:
@@ -117,15 +108,15 @@ class MemoryJournal:
             return None
         if not snapshot.follows(position.old):
             raise OperatorError(
-                f"journal {self._name}: snapshot {snapshot} lies before the cursor's "
+                f"journal {self._name}: snapshot {snapshot} is older than the cursor's "
                 f"{position.old}",
-                "the database was restored or is another one",
+                "the database was restored or replaced",
                 code="database-changed",
             )
         self._own_window = WindowPosition(position.old, snapshot)
         return self._own_window
 
-    def _behind(self, window: WindowPosition) -> list[JournalRow]:
+    def _remaining(self, window: WindowPosition) -> list[JournalRow]:
         new = window.new or window.old
         rows = [s.row for s in self._database.rows() if in_window(s.txid, window.old, new)]
         after = window.after
@@ -139,8 +130,8 @@ class MemoryJournal:
     def _recent(self, position: Position) -> list[RowKey]:
         if not isinstance(position, WindowPosition):
             return []
-        # By place, not by key: a row that stands there twice is published by its first one.
-        waiting = {row.place for row in self._behind(position)} if position.new else set()
+        # Compare sort keys, not event keys: a duplicated row is published by its first copy.
+        waiting = {row.place for row in self._remaining(position)} if position.new else set()
         until = position.new or position.old
         seen = sorted(
             (s.txid, s.row.place, s.row) for s in self._database.rows() if until.sees(s.txid)

@@ -1,4 +1,4 @@
-"""A database in memory as a store without an order: events are found by their times, if at all."""
+"""An in-memory store without an order, whose index by time may lag or miss events."""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -22,37 +22,37 @@ from bridge.journals.shared.witness import new_token
 __all__ = ["MemoryFeed", "MemoryUnorderedStore"]
 
 _LISTED = 3
-"""Entities of one answer of a sweep: few, so that tests see what is between two."""
+"""Entities in one page of a sweep; few, so that tests can write between two pages."""
 
 
 class MemoryFeed:
-    """See :class:`bridge.journals.watermark.store.ChangeFeed`; a place counts durable events."""
+    """A `ChangeFeed` whose position is the count of durable events."""
 
     def __init__(self, database: MemoryDatabase) -> None:
         self._database = database
 
     def end(self) -> str:
         """See the protocol."""
-        return f"{len(self._told()):012}"
+        return f"{len(self._events()):012}"
 
     def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
         """See the protocol."""
-        rows, more = cut_page(self._told()[int(after) :], limits)
+        rows, more = cut_page(self._events()[int(after) :], limits)
         return FeedRead(rows, f"{int(after) + len(rows):012}", drained=not more)
 
-    def _told(self) -> list[JournalRow]:
+    def _events(self) -> list[JournalRow]:
         with self._database.lock:
             self._database.flush()
             return [stored.row for stored in self._database.rows()]
 
 
 class MemoryUnorderedStore:
-    """See :class:`bridge.journals.watermark.store.UnorderedStore`.
+    """An `UnorderedStore` over a `MemoryDatabase`.
 
     Args:
         now_ms: the store's clock.
-        indexes: whether the index shows an event by now. The event itself is always found.
-        claimed: persistence id → highest number that a writer took, whether it wrote it or not.
+        indexes: whether the index shows an event yet. A read by key always finds it.
+        claimed: persistence id → highest sequence number that a writer reserved, written or not.
     """
 
     def __init__(
@@ -92,7 +92,6 @@ class MemoryUnorderedStore:
         return self._identity.renew(committed)
 
     def change_feed(self) -> MemoryFeed | None:
-        """See :class:`bridge.journals.watermark.store.StoreWithFeed`."""
         return self._feed
 
     def now_ms(self) -> int:
@@ -114,10 +113,10 @@ class MemoryUnorderedStore:
         last = dict(self._claimed)
         for row in self._rows():
             last[row.persistence_id] = max(last.get(row.persistence_id, 0), row.sequence_nr)
-        behind = sorted(pid for pid in last if pid > after)
-        found = behind[:_LISTED]
+        remaining = sorted(pid for pid in last if pid > after)
+        found = remaining[:_LISTED]
         return EntitiesListed(
-            [(pid, last[pid]) for pid in found], found[-1] if len(behind) > _LISTED else ""
+            [(pid, last[pid]) for pid in found], found[-1] if len(remaining) > _LISTED else ""
         )
 
     def read(
@@ -130,17 +129,17 @@ class MemoryUnorderedStore:
         """See the protocol."""
         rows = self._rows()
         self._database.flush()
-        answers, count = [], 0
+        responses, count = [], 0
         for pid, first, last in ranges:
             found = [r for r in rows if r.persistence_id == pid and first <= r.sequence_nr <= last]
-            answers.append(EventsRead(*cut_page(sorted(found, key=lambda r: r[1]), limits)))
+            responses.append(EventsRead(*cut_page(sorted(found, key=lambda r: r[1]), limits)))
             count += len(found)
             if count >= limits.max_rows:
                 break
-        return answers
+        return responses
 
     def interrupt(self) -> None:
-        """See the protocol; nothing here takes time."""
+        """Do nothing: no call blocks."""
 
     def close(self) -> None:
         """See the protocol."""

@@ -1,4 +1,4 @@
-"""Journals in memory that are read from their log, as the orderings `wal` and `binlog` read it."""
+"""The `wal` and `binlog` orderings on an in-memory database."""
 
 from collections.abc import Callable, Iterator
 
@@ -19,13 +19,11 @@ __all__ = ["MemoryBinlogJournal", "MemoryWalJournal"]
 
 
 class MemoryWalJournal:
-    """See :class:`bridge.journals.ports.journal.JournalReader`; a transaction's place is its number
-    in the log.
+    """A `JournalReader` for which a transaction's LSN is its index in the log.
 
     Args:
-        limits: bounds of a page.
-        start: ``beginning`` or ``now``: where to begin without a cursor.
-        token: makes witnesses.
+        start: ``beginning`` or ``now``: where to start without a cursor.
+        token: creates witnesses.
     """
 
     def __init__(
@@ -55,17 +53,17 @@ class MemoryWalJournal:
             if cursor is None:
                 begin = len(self._database.durable()) if self._start == "now" else 0
                 return Attached(identity, self._after(begin), ())
-            position = self._require_place(cursor.position)
+            position = self._require_position(cursor.position)
             passed = [RowKey(*row[:2]) for row in self._rows() if position.took(row.place)]
             return Attached(identity, position, passed[-RECENT_EVENTS:])
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
-        """See the protocol; only what is durable is in the log that is read."""
+        """`settle` needs no work: only the flushed log is read."""
         with self._database.lock:
             self._require_attached()
-            here = self._require_place(position)
-            behind = [row for row in self._rows() if not here.took(row.place)]
-            rows, more = cut_page(behind, self._limits)
+            here = self._require_position(position)
+            unread = [row for row in self._rows() if not here.took(row.place)]
+            rows, more = cut_page(unread, self._limits)
             end = self._after(len(self._database.durable()))
             return Page(rows, here, here.behind(rows[-1].place) if more else end, drained=not more)
 
@@ -85,30 +83,30 @@ class MemoryWalJournal:
         return self._identity.renew(committed)
 
     def interrupt(self) -> None:
-        """See the protocol; nothing here takes time."""
+        """Do nothing: no call blocks."""
 
     def close(self) -> None:
         """See the protocol."""
         self._life = None
 
     def _rows(self) -> Iterator[JournalRow]:
-        """Durable rows in the order of their commits, each with its place there."""
+        """Yield the durable rows in commit order, each with its sort key."""
         for lsn, stored in enumerate(self._database.durable()):
             for number, one in enumerate(stored, start=1):
-                yield one.row._replace(place=self._place(lsn, number))
+                yield one.row._replace(place=self._sort_key(lsn, number))
 
     def _after(self, transactions: int) -> WalPosition | BinlogPosition:
         return WalPosition(transactions)
 
-    def _place(self, transactions: int, number: int) -> SortKey:
-        """Of a row, by the transactions before its own and its number there."""
+    def _sort_key(self, transactions: int, number: int) -> SortKey:
+        """Return a row's sort key from its transaction's index, and its own index in that."""
         return (transactions, number)
 
-    def _require_place(self, position: Position) -> WalPosition | BinlogPosition:
+    def _require_position(self, position: Position) -> WalPosition | BinlogPosition:
         kind = type(self._after(0))
         if not isinstance(position, kind):
             raise OperatorError(
-                f"journal {self._name} in memory cannot go on from {position}",
+                f"journal {self._name} in memory cannot resume from {position}",
                 "the cursor was written for another journal",
                 code="ordering-changed",
             )
@@ -120,12 +118,12 @@ class MemoryWalJournal:
 
 
 class MemoryBinlogJournal(MemoryWalJournal):
-    """Places are global transaction ids; transactions take turns between two domains."""
+    """The same with GTIDs as positions; transactions alternate between two domains."""
 
     def _after(self, transactions: int) -> BinlogPosition:
         numbers = ((transactions + 1) // 2, transactions // 2)
         last = tuple(Gtid(domain, 1, number) for domain, number in enumerate(numbers) if number)
         return BinlogPosition(GtidState(last))
 
-    def _place(self, transactions: int, number: int) -> SortKey:
+    def _sort_key(self, transactions: int, number: int) -> SortKey:
         return (str(self._after(transactions).taken), number)

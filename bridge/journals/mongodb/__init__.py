@@ -1,1 +1,1 @@
-"""Journals in MongoDB."""
+"""The MongoDB backend."""

@@ -1,4 +1,4 @@
-"""Reading events of many entities with few requests, in bounded memory."""
+"""Read the events of many entities with few queries, in bounded memory."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -19,50 +19,50 @@ _log = structlog.get_logger("bridge.journals.mongodb")
 
 _HIGHEST = 2**63 - 1
 
-_MOST_AT_ONCE = 128
-"""Entities of one request."""
+_MAX_AT_ONCE = 128
+"""Entities in one query."""
 
 
 class MongodbEventReader:
-    """Reads events by entity and number.
+    """Reads events by entity and sequence number.
 
     Args:
-        replicated: there may be a primary that does not know yet that it is none any more. A
-            thorough look makes it find out first.
+        replicated: the server may be a deposed primary that does not know it yet. A thorough read
+            is then linearizable, which makes it find out.
     """
 
     def __init__(
         self, documents: Documents, collection: MongodbCollection, *, replicated: bool
     ) -> None:
-        self._usual = self._thorough = documents
+        self._ordinary = self._thorough = documents
         if replicated:
             self._thorough = documents.with_options(read_concern=ReadConcern("linearizable"))
         self._collection = collection
-        self._at_once = _MOST_AT_ONCE
+        self._at_once = _MAX_AT_ONCE
 
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
-        """See :class:`bridge.journals.watermark.store.UnorderedStore`.
+        """Implement `UnorderedStore.read`.
 
-        An entity with a document whose numbers are unusable has no events from there on: it waits,
-        and nobody else does.
+        An entity yields no events from a document with invalid sequence numbers on, so only it
+        waits.
         """
-        documents = self._thorough if thorough else self._usual
+        documents = self._thorough if thorough else self._ordinary
         with mongodb_errors("reading events"):
             while True:
                 some = self._some(ranges, limits.max_rows)
                 if len(some) == 1:
-                    self._at_once = min(2 * self._at_once, _MOST_AT_ONCE)
+                    self._at_once = min(2 * self._at_once, _MAX_AT_ONCE)
                     return [self._read_one(documents, some[0], limits)]
-                answers = self._read_together(documents, some, limits)
-                if answers:
-                    self._at_once = min(self._at_once + 1, _MOST_AT_ONCE)
-                    return answers
+                responses = self._read_together(documents, some, limits)
+                if responses:
+                    self._at_once = min(self._at_once + 1, _MAX_AT_ONCE)
+                    return responses
                 self._at_once = max(1, len(some) // 4)  # the events are large
 
     def _some(self, ranges: Sequence[EventRange], max_rows: int) -> Sequence[EventRange]:
-        """The first ranges that together cannot have more rows than a page, one at least."""
+        """Return the first ranges that together cannot exceed a page; at least one."""
         count = numbers = 0
         for wanted in ranges[: self._at_once]:
             numbers += wanted.last - wanted.first + 1
@@ -91,7 +91,7 @@ class MongodbEventReader:
     def _read_together(
         self, documents: Documents, ranges: Sequence[EventRange], limits: PageLimits
     ) -> list[EventsRead]:
-        """Everything in the ranges, or nothing if it is too large for one answer."""
+        """Return all events in the ranges, or nothing if they exceed a page's bytes."""
         rows: dict[str, list[JournalRow]] = defaultdict(list)
         broken: set[str] = set()
         size = 0
@@ -105,19 +105,19 @@ class MongodbEventReader:
             size += sum([len(row.payload or b"") for row in events])
             if size > limits.max_bytes:
                 return []
-        answers = []
+        responses = []
         for wanted in ranges:
             found = sorted(_within(rows[wanted.persistence_id], wanted), key=lambda row: row[1])
             ends = fields.first == fields.last or (found and found[-1].sequence_nr == wanted.last)
             if wanted.persistence_id in broken or not ends:
-                answers.append(self._read_one(documents, wanted, limits))
+                responses.append(self._read_one(documents, wanted, limits))
             else:
-                answers.append(EventsRead(found, False))
-        return answers
+                responses.append(EventsRead(found, False))
+        return responses
 
 
 def events_of(collection: MongodbCollection, document: dict[str, Any]) -> list[JournalRow] | None:
-    """The events of a document; None, and an error in the log, if its key is unusable."""
+    """Return a document's events; if its key is invalid, log an error and return None."""
     try:
         return list(collection.rows(document))
     except (ArithmeticError, KeyError, TypeError, ValueError) as e:

@@ -1,4 +1,4 @@
-"""The indexes that the relay reads by."""
+"""Check for the indexes that the relay's queries need."""
 
 from collections.abc import Sequence
 
@@ -8,7 +8,7 @@ __all__ = ["is_indexed"]
 
 
 def is_indexed(documents: Documents, keys: Sequence[tuple[str, int]]) -> bool:
-    """Whether there is an index with exactly these keys."""
-    with mongodb_errors("looking at the indexes"):
+    """Return whether there is an index with exactly these keys."""
+    with mongodb_errors("listing the indexes"):
         found = documents.index_information().values()
     return any(list(index["key"]) == list(keys) for index in found)

@@ -1,4 +1,4 @@
-"""What is wrong or risky about a journal in MongoDB."""
+"""Check that a MongoDB collection is prepared for the relay, and report risks."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -14,14 +14,13 @@ __all__ = ["foreign_problem", "inspect"]
 
 
 def inspect(database: Database[dict[str, Any]], collection: MongodbCollection) -> Inspection:
-    """All findings about a journal."""
     return Inspection(tuple(_findings(database, collection)))
 
 
 def foreign_problem(
     database: Database[dict[str, Any]], collection: MongodbCollection
 ) -> str | None:
-    """Why a collection is none of this layout; None also for one that `init` makes."""
+    """Return why a collection does not fit the layout; one that `init` creates may be absent."""
     event = database[collection.name].find_one()
     if event is None:
         if collection.layout == "bridge" or _exists(database, collection.name):
@@ -30,7 +29,7 @@ def foreign_problem(
     try:
         list(collection.rows(event))
     except (AttributeError, KeyError, TypeError, ValueError) as e:
-        return f"collection {collection.name} has none of {collection.layout}'s documents: {e!r}"
+        return f"collection {collection.name} does not have layout {collection.layout}: {e!r}"
     return None
 
 
@@ -45,11 +44,11 @@ def _findings(
     if not is_indexed(events, collection.entity_index):
         yield error(
             f"{collection.name} has no index by entity and number",
-            "run `bridge init`; with layout actor-ts the application makes it",
+            "run `bridge init`; with layout actor-ts the application creates it",
         )
     elif not is_indexed(events, collection.time_index):
         yield warning(
-            f"{collection.name} has no index by time: events are found by looking at every entity",
+            f"{collection.name} has no index by time: events are found by scanning every entity",
             "run `bridge init`",
         )
     if collection.layout == "actor-ts":

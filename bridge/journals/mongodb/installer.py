@@ -1,4 +1,4 @@
-"""Preparing a database for the relay, looking it over, and cleaning it up again."""
+"""The `Installer` for MongoDB."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -21,13 +21,7 @@ _TIME_INDEX = "bridge_by_time"
 
 
 class MongodbInstaller:
-    """See :class:`bridge.journals.ports.journal.Installer`. It makes indexes; collections come with
-    them.
-
-    Args:
-        relay: (app, journal).
-        url: see :class:`bridge.journals.mongodb.client.MongodbClient`.
-    """
+    """Creates the indexes for the relay (app, journal); collections are created implicitly."""
 
     def __init__(self, relay: tuple[str, str], url: str, collection: MongodbCollection) -> None:
         self._relay = relay
@@ -78,7 +72,7 @@ class MongodbInstaller:
             elif not drop_events and events.find_one() is not None:
                 raise SetupError(
                     f"{self._collection.name} holds events; it was not dropped",
-                    "say that the events may be dropped, if they may",
+                    "add --drop-events if the events may be dropped",
                     code="events-present",
                 )
             else:
@@ -93,11 +87,11 @@ class MongodbInstaller:
             return inspect(database, self._collection)
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """See the port: events are read where writers write them, nothing can pass by."""
+        """Return 0: there is no trigger to bypass."""
         return 0
 
     def _missing(self, database: Database[dict[str, Any]]) -> dict[str, list[tuple[str, int]]]:
-        """Indexes to make: name → keys."""
+        """Return the keys of the indexes to create, by name."""
         problem = foreign_problem(database, self._collection)
         if problem is not None:
             raise SetupError(
@@ -124,7 +118,7 @@ class MongodbInstaller:
 def _refuse_role(relay_role: str | None) -> None:
     if relay_role is not None:
         raise SetupError(
-            "rights in MongoDB are not granted here",
+            "bridge does not grant privileges in MongoDB",
             "leave the role out, and grant it readWrite on the journal's database",
             code="unsupported",
         )

@@ -1,4 +1,4 @@
-"""Identity of a journal in MongoDB, and the witness that a restored copy of it lacks."""
+"""`bridge_state` in MongoDB: a `StateTable`."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -41,20 +41,20 @@ class MongodbState:
                 database[STATE].update_one(self._key, {"$set": values}, upsert=True)
 
     def require_unchanged(self, database: Database[dict[str, Any]]) -> None:
-        """Raise unless the collection is the one that was established last."""
+        """Raise unless the collection is the one that `identity` saw last."""
         if self._system(database) != self._established:
             raise UnavailableError(
                 f"MongoDB: another collection has taken the name {self._events}",
-                "the relay compares it with its cursor, and says what to do",
+                "the relay reconnects and checks it against its cursor",
                 code="database-unavailable",
             )
 
     def _system(self, database: Database[dict[str, Any]]) -> str:
-        """The id of the journal's collection: another one when it was made anew.
+        """Return the collection's UUID, which changes when it is recreated.
 
-        Servers that only speak the protocol may have none; then the witness alone tells.
+        Compatible servers may have none; then only the witness detects a replacement.
         """
-        with mongodb_errors("asking for the journal's collection"):
+        with mongodb_errors("looking up the journal's collection"):
             found = list(database.list_collections(filter={"name": self._events}))
         if not found:
             raise SetupError(

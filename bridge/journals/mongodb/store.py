@@ -1,4 +1,4 @@
-"""MongoDB as :class:`bridge.journals.watermark.store.UnorderedStore` describes it."""
+"""The `UnorderedStore` for MongoDB."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -33,21 +33,19 @@ from bridge.journals.shared.witness import Witness
 __all__ = ["MongodbStore"]
 
 _LISTED = 5_000
-"""Keys of one answer of a sweep; an entity has at least one."""
+"""Keys in one page of a sweep; an entity has at least one."""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 _EARLIEST_MS = -(2**62)
-"""Events with a time below, such as minus infinity, are left to the sweep."""
+"""Events with an earlier time, such as minus infinity, are left to the sweep."""
 
 
 class MongodbStore:
-    """Reads one journal, for one shard.
+    """Reads one shard of the journal of `relay`, (app, journal).
 
     Args:
-        relay: (app, journal).
-        url: see :class:`bridge.journals.mongodb.client.MongodbClient`.
-        ordering: ``change_stream``, ``watermark``, or ``auto``: the first if the server offers it.
+        ordering: ``change_stream``, ``watermark``, or ``auto`` for the first if it is offered.
     """
 
     indexed = False
@@ -89,11 +87,7 @@ class MongodbStore:
         return self._witness.renew(self._connected(), committed)
 
     def change_feed(self) -> ChangeStream | None:
-        """See :class:`bridge.journals.watermark.store.StoreWithFeed`.
-
-        Raises:
-            SetupError: one was asked for by name, and the server has none.
-        """
+        """Return the change stream; raise `SetupError` if it is required and not offered."""
         if self._ordering != "watermark" and self._stream.is_offered():
             return self._stream
         if self._ordering == "change_stream":
@@ -105,7 +99,7 @@ class MongodbStore:
         return None
 
     def now_ms(self) -> int:
-        """See the protocol; it is the primary's clock."""
+        """Return the primary's clock."""
         self._connected()
         time: datetime = self._client.hello()["localTime"]
         return int((time.replace(tzinfo=UTC) - _EPOCH).total_seconds() * 1_000)
@@ -126,7 +120,7 @@ class MongodbStore:
         return IndexRead(keys, keys[-1] if len(keys) == limit else None)
 
     def entities(self, after: str) -> EntitiesListed:
-        """See the protocol; `after` is the last entity before, with a mark in front of it."""
+        """List entities; `after` is the previous page's last one, prefixed with ``=``."""
         pid, last = (key for key, _ in self._collection.entity_index)
         with mongodb_errors("listing entities"):
             events = self._documents()
@@ -137,7 +131,7 @@ class MongodbStore:
             known = dict(map(self._key, keys))
             if len(keys) < _LISTED:
                 return EntitiesListed(list(known.items()), "")
-            end = keys[-1][pid]  # it may have more: they are skipped
+            end = keys[-1][pid]  # it may have more keys, which the next page skips
             highest = events.find({pid: end}, {"_id": 0, last: 1}).sort(last, -1).limit(1)
             known.update((end, int(one[last])) for one in highest)
         return EntitiesListed(list(known.items()), f"={end}")
@@ -147,15 +141,15 @@ class MongodbStore:
     ) -> Sequence[EventsRead]:
         """See the protocol."""
         self._connected()
-        deleted = self._deleted(ranges) if thorough else {}  # first: what is missing then is gone
-        answers = self._events.read(ranges, limits, thorough=thorough)
+        # first, so that a missing event is known as deleted
+        deleted = self._deleted(ranges) if thorough else {}
+        responses = self._events.read(ranges, limits, thorough=thorough)
         return [
-            replace(answer, deleted_to=deleted.get(wanted.persistence_id, 0))
-            for wanted, answer in zip(ranges, answers, strict=False)
+            replace(response, deleted_to=deleted.get(wanted.persistence_id, 0))
+            for wanted, response in zip(ranges, responses, strict=False)
         ]
 
     def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
-        """See :class:`bridge.journals.watermark.health.SampledStore`."""
         newest = [(key, -1) for key, _ in self._collection.time_index]
         with mongodb_errors("looking for tags"):
             found = self._documents().find({}, {"tags": 1, "events.tags": 1})
@@ -164,16 +158,16 @@ class MongodbStore:
             yield from chain.from_iterable(map(self._collection.tags, found.limit(row_limit)))
 
     def _deleted(self, ranges: Sequence[EventRange]) -> Mapping[str, int]:
-        """Up to which number the application has deleted the events of entities."""
+        """Return the sequence number up to which the application has deleted each entity."""
         if self._collection.layout != "actor-ts":
             return {}
         entities = [wanted.persistence_id for wanted in ranges]
-        with mongodb_errors("asking for deleted events"):
+        with mongodb_errors("querying deleted events"):
             found = self._connected()[self._collection.metadata].find({"_id": {"$in": entities}})
             return {one["_id"]: int(one.get("deletedTo") or 0) for one in found}
 
     def interrupt(self) -> None:
-        """See the protocol; every request has a time limit."""
+        """Do nothing: every request has a time-out."""
 
     def close(self) -> None:
         """See the protocol."""
@@ -182,7 +176,7 @@ class MongodbStore:
         self._client.close()
 
     def _key(self, document: Document) -> tuple[str, int]:
-        """The entity and the last number of a document; without them nobody knows who waits."""
+        """Return a document's entity and last sequence number; without them it cannot be parked."""
         pid, last = self._collection.fields.persistence_id, self._collection.fields.last
         entity, number = document.get(pid), document.get(last)
         is_number = isinstance(number, int | float) and abs(number) < 2**63

@@ -1,4 +1,4 @@
-"""A journal in MongoDB, read document by document."""
+"""The verify source for MongoDB, which reads document by document."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -13,12 +13,6 @@ __all__ = ["MongodbSource"]
 
 
 class MongodbSource(UnorderedSource):
-    """See the base.
-
-    Args:
-        url: see :class:`bridge.journals.mongodb.client.MongodbClient`.
-    """
-
     def __init__(
         self,
         url: str,
@@ -45,7 +39,7 @@ class MongodbSource(UnorderedSource):
                 yield pid.encode()
 
     def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:  # noqa: ARG002
-        """Return the entity's mark in actor-ts's metadata collection."""
+        """Return the entity's `deletedTo` from the metadata collection of actor-ts."""
         if self._collection.layout != "actor-ts":
             return 0
         wanted = {"_id": persistence_id, "deletedTo": {"$gt": 0, "$lt": 2**63 - 1}}

@@ -1,1 +1,1 @@
-"""Journals in MySQL and MariaDB, read by their ids with the `gaps` ordering."""
+"""The MySQL and MariaDB backend: orderings `gaps` and `binlog`."""

@@ -1,4 +1,4 @@
-"""What an inspection can say."""
+"""The results of inspecting a journal's database."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -21,11 +21,11 @@ Severity = Literal["error", "warning"]
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing that is not as it must be (error: the relay must not start) or that bears a risk.
+    """An error, with which the relay must not start, or a warning about a risk.
 
     Attributes:
-        what: what was found and where.
-        hint: what to do about it.
+        what: the problem and its location.
+        hint: how to fix it.
     """
 
     severity: Severity
@@ -35,28 +35,26 @@ class Finding:
 
 @dataclass(frozen=True)
 class Inspection:
-    """All findings about one journal, in the order in which they should be looked at."""
+    """All findings about one journal, in the order in which to fix them."""
 
     findings: tuple[Finding, ...]
 
     @property
     def errors(self) -> tuple[Finding, ...]:
-        """The findings with which the relay must not start."""
         return tuple(finding for finding in self.findings if finding.severity == "error")
 
     @property
     def warnings(self) -> tuple[Finding, ...]:
-        """The findings that only bear a risk."""
         return tuple(finding for finding in self.findings if finding.severity == "warning")
 
 
 def error(what: str, hint: str) -> Finding:
-    """A finding with which the relay must not start."""
+    """Return a finding with which the relay must not start."""
     return Finding("error", what, hint)
 
 
 def warning(what: str, hint: str) -> Finding:
-    """A finding that bears a risk."""
+    """Return a finding about a risk."""
     return Finding("warning", what, hint)
 
 

@@ -1,4 +1,4 @@
-"""The port for looking at a journal from outside the relay: it reads, and never writes."""
+"""The port for read-only health queries, which `status` and the service port use."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -12,13 +12,13 @@ __all__ = ["Blocker", "JournalHealth", "Lag", "OutboxSize", "RetainedLog"]
 
 @dataclass(frozen=True, slots=True)
 class Lag:
-    """Committed rows behind a position.
+    """The committed rows after a position.
 
     Attributes:
-        rows: how many, counted up to a limit.
-        at_least: the limit was reached: there may be more.
-        oldest_ms, newest_ms: least and greatest event time of the counted rows, milliseconds since
-            1970; None when there are none.
+        rows: their count, up to a limit.
+        at_least: the limit was reached, so there may be more.
+        oldest_ms, newest_ms: lowest and highest event time among them, in epoch milliseconds; None
+            if there are no rows.
     """
 
     rows: int
@@ -29,15 +29,15 @@ class Lag:
 
 @dataclass(frozen=True, slots=True)
 class Blocker:
-    """An open transaction that has written to the journal: it holds back its own rows, no others.
+    """An open transaction that has written to the journal. It delays only its own rows.
 
     Attributes:
-        transaction: its number.
-        pid: process of its session; None for a prepared transaction.
-        prepared: name of a prepared transaction.
-        application, user: whose it is.
-        state: what the session does, e.g. ``idle in transaction``; None where it may not be seen.
-        age_s: seconds since the transaction began; None where it may not be seen.
+        transaction: its id.
+        pid: its session's process; None for a prepared transaction.
+        prepared: the name of a prepared transaction.
+        application, user: its session's.
+        state: e.g. ``idle in transaction``; None without the privilege to see it.
+        age_s: seconds since it started; None without the privilege to see it.
     """
 
     transaction: int
@@ -51,14 +51,13 @@ class Blocker:
 
 @dataclass(frozen=True, slots=True)
 class OutboxSize:
-    """How much is in the outbox, published or not.
+    """The size of the outbox, including published rows.
 
     Attributes:
-        rows: how many, counted up to a limit.
-        at_least: the limit was reached: there may be more.
-        bytes: what it takes on the disk, with indexes and notes of purged events; None where that
-            cannot be told.
-        readers: who reads it, as app/journal: a row stays until all of them have published it.
+        rows: the count, up to a limit.
+        at_least: the limit was reached, so there may be more.
+        bytes: disk usage, with indexes and `bridge_purged`; None if it is unknown.
+        readers: as app/journal; a row stays until all of them have published it.
     """
 
     rows: int
@@ -69,13 +68,13 @@ class OutboxSize:
 
 @dataclass(frozen=True, slots=True)
 class RetainedLog:
-    """The transaction log that a server keeps for the relays.
+    """The WAL that a server retains for the relays.
 
     Attributes:
-        bytes: how much.
-        left: how much more it may become before the server drops what relays still need; None: it
-            grows until the disk is full.
-        problem: why relays cannot go on with it, None if they can.
+        bytes: its size.
+        left: how much it may grow before the server drops WAL that relays need; None if it grows
+            until the disk is full.
+        problem: why relays cannot resume from it; None if they can.
     """
 
     bytes: int
@@ -84,7 +83,7 @@ class RetainedLog:
 
 
 class JournalHealth(Protocol):
-    """One journal as it is now, asked by queries of its own, not by those of the relay.
+    """Queries about a journal's current state, independent of the reader's queries.
 
     All methods raise errors of :mod:`bridge.errors`; the first call connects.
     """
@@ -93,33 +92,27 @@ class JournalHealth(Protocol):
         """Make one cheap round trip to the database."""
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        """Why this is not the database that a cursor names; None if it is."""
+        """Return why the database does not have a cursor's identity; None if it has."""
 
     def purge_problem(self, position: Position) -> str | None:
-        """Why rows of the outbox behind a position may be purged; None if they are all there."""
+        """Return why outbox rows after a position may have been purged; None if none was."""
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        """Committed rows behind `position`, at most `limit`; None means the journal's beginning."""
+        """Count the committed rows after `position` (None: from the start), up to `limit`."""
 
     def blockers(self) -> Sequence[Blocker] | None:
-        """Open transactions with rows that nobody can see yet, the oldest first.
+        """Return the open transactions that have written events, oldest first.
 
-        None where the user may not see the transactions of others.
+        Returns None if the user lacks the privilege to see other sessions' transactions.
         """
 
     def outbox(self, limit: int) -> OutboxSize | None:
-        """The size of the outbox, at most `limit` rows counted; None where there is none."""
+        """Measure the outbox, counting at most `limit` rows; None if there is no outbox."""
 
     def kept_log(self) -> RetainedLog | None:
-        """What is kept of the server's log; None where the journal is not read from it."""
+        """Measure the retained WAL; None if the journal is not read from it."""
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
-        """Distinct tags of some of the rows, the newest among them.
+        """Return up to `tag_limit` distinct tags of up to `row_limit` rows, the newest included."""
 
-        Args:
-            row_limit: how many rows are looked at, at most.
-            tag_limit: how many tags are returned, at most.
-        """
-
-    def close(self) -> None:
-        """Release the connection."""
+    def close(self) -> None: ...

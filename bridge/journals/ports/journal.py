@@ -1,4 +1,4 @@
-"""The port that every journal adapter implements."""
+"""The two main ports of a backend: the reader and the installer."""
 
 from collections.abc import Sequence
 from typing import Protocol
@@ -13,72 +13,72 @@ from bridge.journals.ports.findings import Inspection
 __all__ = ["RECENT_EVENTS", "Installer", "JournalReader", "PageLimits"]
 
 RECENT_EVENTS = 20_000
-"""Published events looked at when attaching, so that the inversion guard knows recent entities."""
+"""Published events that `attach` loads, so that the relay can detect out-of-order events."""
 
 
 class JournalReader(Protocol):
-    """One journal, read by one thread at a time.
+    """Reads one journal; used by one thread at a time.
 
-    All methods raise :class:`~bridge.errors.UnavailableError` when trying again may help; then
-    `attach` is called anew before anything else. Other errors need a human.
+    Methods raise :class:`~bridge.errors.UnavailableError` if a retry may help; the caller then
+    calls `attach` again before anything else. Other errors need an operator.
     """
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """Connect, make sure that this is the journal `cursor` was written for, find the position.
+        """Connect, check that `cursor` was written for this database, and return the position.
 
-        Without a cursor the position is the configured start, and a first witness is written.
+        Without a cursor, the position is the configured start, and a first witness is written.
         """
 
     def read(self, position: Position, *, settle: bool) -> Page:
-        """Rows that became visible behind `position`, a page of them, in publishing order.
+        """Return a page of the rows that became visible after `position`, in publishing order.
 
-        Whatever the page holds is durable in the database: a crash cannot take it back. With
-        `settle` this is so for the resulting position of an empty page, too.
+        The rows are durable: a database crash cannot roll them back. With `settle`, that also holds
+        for the end position of an empty page.
         """
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
-        """Events of one entity with numbers from `first` to `last`, in the order of their numbers.
+        """Return a page of an entity's events `first` to `last`, and whether more may follow.
 
-        A page of them at most; and whether there may be more behind them. Places of these rows mean
-        nothing. It is for events that `read` has delivered before: others may be among them.
+        Rows come in sequence number order, and their sort keys have no meaning. The method is for
+        events that `read` has returned before, but may return others too.
 
         Raises:
-            OperatorError: the first of them cannot be read; later ones end the page before them.
+            OperatorError: the first event cannot be read; a later unreadable one ends the page.
         """
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """Write a fresh witness, durably, beside the one that a committed cursor names."""
+        """Durably write a new witness; the one in the committed cursor stays valid."""
 
     def interrupt(self) -> None:
-        """Make a call that another thread is in fail soon; for stopping in bounded time."""
+        """Make another thread's running call fail soon, so that a relay stops in bounded time."""
 
     def close(self) -> None:
         """Release connections; the journal may be attached again."""
 
 
 class Installer(Protocol):
-    """Prepares a journal's database for the relay, looks it over, and cleans it up again."""
+    """Prepares a journal's database for the relay, inspects it, and removes the installation."""
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """The statements that `install` would execute now."""
+        """Return the statements that `install` would execute now."""
 
     def install(self, relay_role: str | None) -> None:
-        """Prepare the database; may run again at any time and while writers write.
+        """Prepare the database. It is idempotent, and safe while the application writes.
 
         Args:
-            relay_role: gets the rights that the relay needs, where the database has roles.
+            relay_role: is granted the relay's privileges, if the database has roles.
         """
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """The statements that `uninstall` would execute."""
+        """Return the statements that `uninstall` would execute."""
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """Remove all that `install` made; events of our own layout only if told so."""
+        """Remove everything that `install` created; `bridge_events` only with `drop_events`."""
 
     def inspect(self) -> Inspection:
-        """What is wrong or risky about the journal."""
+        """Return the errors and risks in the database's set-up."""
 
     def bypassed(self, limit: int) -> int:
-        """Rows inserted since the installation that it did not see, counted up to `limit`."""
+        """Count the rows that were inserted past the installed trigger, up to `limit`."""

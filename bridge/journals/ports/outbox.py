@@ -24,17 +24,18 @@ ParkedRange = tuple[str, int, int]
 
 @dataclass(frozen=True, slots=True)
 class PurgeCheckpoint:
-    """What one reader of the outbox needs no more.
+    """The outbox rows that one reader no longer needs. The field names are a stored format.
 
     Attributes:
-        life: random, another one for each beginning: who knows an earlier one has to ask again.
-        system: identifier of the database that it speaks of: in another one, into which this was
-            restored, its places mean nothing.
-        released: a place in the adapter's own words: all rows before it are published, and were
-            kept as long as wanted; None: every row is needed.
-        waiting: parked events before that place; their rows are still needed.
-        later, later_at_ms: the next place to be released, and since when everything before it is
-            published, milliseconds since 1970-01-01 UTC.
+        life: the incarnation: a random id that changes whenever the reader starts without a cursor,
+            so that an update based on an earlier incarnation fails its compare-and-set.
+        system: the database's identifier. After a restore into another database, the positions have
+            no meaning.
+        released: a position in the backend's format; all rows before it are published and past
+            their retention. None: every row is needed.
+        waiting: parked events before that position, whose rows are still needed.
+        later, later_at_ms: the next position to release, and since when (epoch milliseconds) all
+            rows before it are published.
     """
 
     life: str
@@ -46,60 +47,59 @@ class PurgeCheckpoint:
 
     @classmethod
     def parse(cls, text: str) -> "PurgeCheckpoint":
-        """Read what `text` gave."""
+        """Decode a stored checkpoint."""
         fields = json.loads(text)
         return cls(**{**fields, "waiting": tuple((p, f, n) for p, f, n in fields["waiting"])})
 
     @property
     def text(self) -> str:
-        """As it is stored; equal claims have equal texts."""
+        """The stored form; equal checkpoints have equal strings."""
         return json.dumps(asdict(self))
 
     def moved(
-        self, place: str, parked: Iterable[ParkedEntity], now_ms: int, retention_ms: int
+        self, position: str, parked: Iterable[ParkedEntity], now_ms: int, retention_ms: int
     ) -> "PurgeCheckpoint":
-        """The claim once everything before `place` is published but what is parked.
+        """Return the checkpoint after all rows before `position` were published or parked.
 
-        Published rows are kept for `retention_ms` at least, for twice as long at most.
+        Published rows are kept for at least `retention_ms`, and at most twice as long.
         """
         waiting = tuple(sorted((one.persistence_id, one.first, one.last) for one in parked))
         if retention_ms == 0:
-            return PurgeCheckpoint(self.life, self.system, place, waiting)
+            return PurgeCheckpoint(self.life, self.system, position, waiting)
         if self.later is None or now_ms < self.later_at_ms:  # the clock was set back
-            return replace(self, later=place, later_at_ms=now_ms)
+            return replace(self, later=position, later_at_ms=now_ms)
         if now_ms - self.later_at_ms < retention_ms:
             return self
-        return PurgeCheckpoint(self.life, self.system, self.later, waiting, place, now_ms)
+        return PurgeCheckpoint(self.life, self.system, self.later, waiting, position, now_ms)
 
 
 class Outbox(Protocol):
-    """The copies that `install: outbox` makes, and their end; used by one thread at a time.
+    """Purges one journal's outbox; used by one thread at a time.
 
-    All methods raise errors of :mod:`bridge.errors`; after one, nothing but `close` may follow.
+    All methods raise errors of :mod:`bridge.errors`; after one, only `close` may be called.
     """
 
     def claim(self) -> PurgeCheckpoint | None:
-        """What this reader has released; None while there is too little to purge.
+        """Return this reader's checkpoint; None while there is too little to purge.
 
-        It has to be asked for before the cursors are read that `release` is called with.
+        Call it before reading the cursors that are passed to `release`.
         """
 
     def release(
-        self, claim: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity], /
+        self, checkpoint: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity], /
     ) -> None:
-        """Note what is needed no more; nothing is noted when the claim has changed meanwhile.
+        """Advance the checkpoint, unless it has changed in the meantime.
 
         Args:
-            claim: as it was before `cursor` was read.
-            cursor: committed, and behind or at that of every shard.
+            checkpoint: as it was before `cursor` was read.
+            cursor: committed, and not ahead of any shard's.
             parked: the entities that were parked when `cursor` was read, or later.
         """
 
     def purge(self) -> bool:
-        """Delete some rows that no reader needs; True when there may be more of them.
+        """Delete a batch of rows that no reader needs; return whether there may be more.
 
-        Nothing is deleted before `release` has made sure which database this is.
+        Nothing is deleted until `release` has checked the database's identity.
         """
 
-    def close(self) -> None:
-        """Release the connection."""
+    def close(self) -> None: ...

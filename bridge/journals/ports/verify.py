@@ -1,4 +1,4 @@
-"""The journal's side of the comparison."""
+"""The port through which `bridge verify` reads a journal."""
 
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
@@ -21,16 +21,15 @@ __all__ = [
 
 
 Numbers = tuple[bytes, int, int]
-"""Events of one entity: persistence id, first and last number."""
+"""A range of one entity's events: persistence id, first and last sequence number."""
 
 
 class RowState(IntEnum):
-    """Whether a row's records must be there, going by the cursor; the stronger claim is lower.
+    """Whether the cursor says that a row must be in Kafka. Lower values are stronger statements.
 
-    `PURGED`: published, but the journal does not say when; it may have been after the cursor.
-
-    A row of a table without sequence numbers has a number only through its copy. `NOT_COPIED`: no
-    copy ever had the row's identity. `UNIDENTIFIED`: it is unknown which copy was the row's.
+    `PURGED`: published, but at an unknown time, possibly after the cursor was read. In a table
+    without sequence numbers, a row gets its number from its outbox copy. `NOT_COPIED`: no copy ever
+    had the row's identity. `UNIDENTIFIED`: it is unknown which copy was the row's.
     """
 
     EXPECTED = 0
@@ -42,7 +41,9 @@ class RowState(IntEnum):
 
 
 def state_by_id(id_: int, position: Position | None, origin: Position | None) -> RowState:
-    """State of a row in a journal that is read by its ids, going by position and origin."""
+    """Return a row's state in a journal that is read by id, from the cursor's position and
+    origin.
+    """
     if isinstance(origin, GapsPosition) and origin.took(id_):
         return RowState.BEFORE_START
     taken = isinstance(position, GapsPosition) and position.took(id_)
@@ -54,9 +55,9 @@ class SourceRow(NamedTuple):
 
     Attributes:
         persistence_id: UTF-8, as in record keys.
-        tags: tags in any order, possibly repeated.
+        tags: in any order, possibly repeated.
         state: a value of :class:`RowState`.
-        gone: True when the owner has deleted the row and only bridge's copy of it is left.
+        gone: the application has deleted the row, and only the outbox copy is left.
     """
 
     persistence_id: bytes
@@ -94,11 +95,11 @@ def source_event(
 
 
 class VerifySource(Protocol):
-    """A journal as one consistent snapshot shows it, taken when the source is opened.
+    """One consistent snapshot of a journal, taken when the source is opened.
 
-    It is opened with a cursor, which decides the state of each row. All queries are its own, none
-    is the relay's. Rows come in any order and in bounded memory, whichever method gives them.
-    Methods raise errors of :mod:`bridge.errors`.
+    The cursor that it is opened with decides the state of each row. It shares no query with the
+    reader, so that a fault there cannot hide itself. All methods stream rows in any order and in
+    bounded memory, and raise errors of :mod:`bridge.errors`.
 
     If it is opened with `max_payload_bytes`, rows with a payload up to that size have content.
     """
@@ -108,28 +109,28 @@ class VerifySource(Protocol):
         """Whether the relay publishes copies of the rows."""
 
     def rows(self) -> Iterator[SourceEvent]:
-        """Every event."""
+        """Yield every event."""
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
-        """The events whose state was `PENDING` by an earlier cursor; by an index, where it can."""
+        """Yield the events that were `PENDING` at an earlier cursor, by an index if possible."""
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
-        """Every event of some entities, by the journal's primary key."""
+        """Yield every event of the entities, by the journal's primary key."""
 
     def entities(self) -> Iterator[bytes]:
-        """Every persistence id that has events, possibly repeated."""
+        """Yield every persistence id that has events, possibly repeated."""
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
-        """For each of some entities the number below which its owner has deleted events.
+        """Yield the sequence number below which the application has deleted each entity's events.
 
-        Entities of which nothing is known are left out.
+        Entities for which that is unknown are left out.
         """
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
-        """Events of some entities that were published, and whose copies in the outbox were purged.
+        """Yield the entities' published events whose outbox copies were purged.
 
         Args:
-            with_rows: also those whose rows their owner has not deleted.
+            with_rows: include events that the application's table still has.
         """
 
     def close(self) -> None:
@@ -137,7 +138,7 @@ class VerifySource(Protocol):
 
 
 def text_of(persistence_id: bytes) -> str | None:
-    """The id as a journal holds it; None for a record key that is no text, so in no journal."""
+    """Decode a record key; None if it is not UTF-8, and so cannot be in any journal."""
     try:
         return persistence_id.decode()
     except UnicodeDecodeError:

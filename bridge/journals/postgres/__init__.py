@@ -1,1 +1,1 @@
-"""PostgreSQL journals."""
+"""The PostgreSQL backend: orderings `snapshot`, `gaps` and `wal`."""

@@ -1,1 +1,1 @@
-"""Journals in object storage, through the S3 API."""
+"""The object storage backend, through the S3 API."""

@@ -1,4 +1,4 @@
-"""How the object of an append becomes events."""
+"""Parse the object that one append has written into events."""
 
 from base64 import b64decode
 from typing import Annotated
@@ -31,9 +31,9 @@ class _Append(BaseModel, strict=True):
 
 
 def read_append(objects: JournalObjects, name: str, first: int) -> list[JournalRow] | None:
-    """The events of an entity's append that begins with a number; empty if there is no such.
+    """Return the events of an entity's append that starts at `first`; none if it does not exist.
 
-    None if the object is no append; the log says why.
+    Returns None, and logs why, if the object is not a valid append.
     """
     key = append_key(name, first)
     found = objects.get(key)
@@ -54,7 +54,7 @@ def _rows(body: bytes, name: str, first: int) -> list[JournalRow]:
     if entity_name(append.persistence_id) != name:
         raise ValueError(f"it has events of another entity, {append.persistence_id!r}")
     if len(append.events) != len(body) % SIZE_UNIT:
-        raise ValueError(f"its size, {len(body)}, does not tell of {len(append.events)} events")
+        raise ValueError(f"its size, {len(body)}, does not encode {len(append.events)} events")
     return [
         JournalRow(
             append.persistence_id,

@@ -1,7 +1,9 @@
-"""Which entities may have new events: by the index, and by a listing of all of them."""
+"""Find the entities that may have new events, by the index and by a full listing."""
 
 from collections.abc import Iterable, Mapping
 from itertools import islice, takewhile
+
+from cachetools import LRUCache
 
 from bridge.core.watermark.requests import EntitiesListed, IndexKey, IndexRead
 from bridge.journals.s3.appends import read_append
@@ -19,34 +21,34 @@ from bridge.writer.s3_objects import LISTED_MAX
 __all__ = ["S3Discovery"]
 
 _LONG_IDS_KEPT = 20_000
-"""Ids that keys have only the hash of: each takes two requests to learn, and 1 KB at most."""
+"""Cached ids whose keys hold only a hash; each costs two requests to resolve, and up to 1 KB."""
 
 
 class S3Discovery:
-    """Lists keys. Its places name entities as keys do. Errors are boto3's."""
+    """Lists keys; its positions name entities as the keys do. Raises boto3's errors."""
 
     def __init__(self, session: S3Session) -> None:
         self._objects = session.objects
         self._threads = session.threads
-        self._long_ids: dict[str, str] = {}
+        self._long_ids: LRUCache[str, str] = LRUCache(_LONG_IDS_KEPT)
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See :class:`ReadIndex`; an append has one key, its last."""
+        """Execute a `ReadIndex`; an append has one key, that of its last event."""
         limit = min(limit, LISTED_MAX)
-        behind = "" if after is None else IndexEntry(*after).key
-        listed = self._objects.listed(IndexEntry.of, INDEX, behind, limit)
+        start_after = "" if after is None else IndexEntry(*after).key
+        listed = self._objects.listed(IndexEntry.of, INDEX, start_after, limit)
         entries = list(takewhile(lambda one: one.time_ms <= until_ms, islice(listed, limit)))
         ids = self._ids(one.name for one in entries)
         keys = sorted((time_ms, ids[name], last) for time_ms, name, last in entries if name in ids)
         return IndexRead(keys, entries[-1][:] if len(entries) == limit else None)
 
     def entities(self, after: str) -> EntitiesListed:
-        """See :class:`bridge.core.watermark.requests.ListEntities`.
+        """Execute a `ListEntities`.
 
-        An entity's first key tells its last number, so the next request leaps over its other ones.
+        An entity's first key shows its last sequence number, so the next request skips its others.
         """
-        behind = append_key(after, 0) if after else ""
-        listed = self._objects.listed(ListedAppend.of, EVENTS, behind, LISTED_MAX)
+        start_after = append_key(after, 0) if after else ""
+        listed = self._objects.listed(ListedAppend.of, EVENTS, start_after, LISTED_MAX)
         appends = list(islice(listed, LISTED_MAX))
         last: dict[str, int] = {}
         for one in appends:
@@ -55,11 +57,9 @@ class S3Discovery:
         return EntitiesListed(entities, appends[-1].name if len(appends) == LISTED_MAX else "")
 
     def _ids(self, names: Iterable[str]) -> Mapping[str, str]:
-        """Name → persistence id, without hashed names that no object explains."""
+        """Map names in keys to persistence ids, leaving out hashes that no object resolves."""
         ids = {name: persistence_id_of(name) or self._long_ids.get(name) for name in names}
         unknown = [name for name, pid in ids.items() if pid is None]
-        if len(self._long_ids) + len(unknown) > _LONG_IDS_KEPT:
-            self._long_ids.clear()
         for name, pid in zip(unknown, self._threads.map(self._stored_id, unknown), strict=True):
             if pid is not None:
                 ids[name] = self._long_ids[name] = pid

@@ -1,4 +1,4 @@
-"""Reading events of many entities at once, with few requests and in bounded memory."""
+"""Read the events of many entities concurrently, with few requests and in bounded memory."""
 
 from collections import deque
 from collections.abc import Iterator, Sequence
@@ -17,13 +17,13 @@ from bridge.writer.s3_keys import ListedAppend, append_key, entity_folder, entit
 __all__ = ["S3EventReader"]
 
 
-class _Begun(NamedTuple):
-    """The reading of one range.
+class _PendingRead(NamedTuple):
+    """A read of one range that is in progress.
 
     Attributes:
-        rows: of the append that begins where the range does, if there is one.
-        coming: those of further appends, by rising numbers.
-        more: there are appends behind these.
+        rows: of the append that starts where the range does, if there is one.
+        coming: the rows of further appends, in ascending order.
+        more: further appends follow these.
     """
 
     rows: list[JournalRow]
@@ -31,7 +31,7 @@ class _Begun(NamedTuple):
     more: bool
 
     def finish(self) -> tuple[list[JournalRow], bool]:
-        """Wait for all rows; and whether more can be read."""
+        """Wait for all rows; return them, and whether more can be read."""
         rows = list(self.rows)
         for further in [one.result() for one in self.coming]:
             if further is None:
@@ -41,10 +41,9 @@ class _Begun(NamedTuple):
 
 
 class S3EventReader:
-    """Reads appends by their keys. Errors are boto3's.
+    """Reads appends by their keys; raises boto3's errors.
 
-    An entity with an object that is no append has no events from there on: it waits, and nobody
-    else does.
+    An entity yields no events from an invalid object on, so only it waits.
     """
 
     def __init__(self, session: S3Session) -> None:
@@ -52,7 +51,7 @@ class S3EventReader:
         self._threads = session.threads
 
     def read(self, ranges: Sequence[EventRange], limits: PageLimits) -> list[EventsRead]:
-        """See :class:`bridge.journals.watermark.store.UnorderedStore`."""
+        """Implement `UnorderedStore.read`."""
         return read_in_groups(ranges, limits, self._read_group)
 
     def _read_group(self, ranges: Sequence[EventRange], limits: PageLimits) -> Iterator[EventsRead]:
@@ -63,34 +62,35 @@ class S3EventReader:
             page, left_over = cut_page(within, limits)
             yield EventsRead(page, more or left_over)
 
-    def _begin(self, limits: PageLimits, wanted: EventRange) -> _Begun:
-        """Mostly one append is wanted, and its key is known: a listing costs twelve times as much.
+    def _begin(self, limits: PageLimits, wanted: EventRange) -> _PendingRead:
+        """Try a GET first: usually one append with a known key is wanted, and a LIST costs 12 GETs.
 
-        This runs in one of the threads, so it must not wait for what it gives them to do.
+        This runs in the thread pool, so it must not wait for the tasks that it submits.
         """
         name = entity_name(wanted.persistence_id)
         read = partial(read_append, self._objects, name)
         rows = read(wanted.first)
         if rows is None:
-            return _Begun([], [], False)
+            return _PendingRead([], [], False)
         first, room = wanted.first + len(rows), limits.max_rows - len(rows)
         room_bytes = limits.max_bytes - sum(len(row.payload or b"") for row in rows)
         if first > wanted.last or room <= 0:
-            return _Begun(rows, [], first <= wanted.last)
+            return _PendingRead(rows, [], first <= wanted.last)
         coming: list[Future[list[JournalRow] | None]] = []
         for one in self._appends(name, first, wanted.last, room + 1):
             if room <= 0 or room_bytes < 0:
-                return _Begun(rows, coming, True)
+                return _PendingRead(rows, coming, True)
             coming.append(self._threads.submit(read, one.first))
             room -= one.last - max(one.first, first) + 1
             room_bytes -= one.size
-        return _Begun(rows, coming, False)
+        return _PendingRead(rows, coming, False)
 
     def _appends(self, name: str, first: int, last: int, count: int) -> Sequence[ListedAppend]:
-        """Rising appends with numbers from `first` to `last`: all, or enough for `count` events.
+        """List the appends from `first` to `last` in ascending order: all, or `count` events'
+        worth.
 
-        Listings run from high numbers to low ones. So this one begins `count` numbers further on,
-        and at the range's end only where some of those are missing.
+        Keys sort from high sequence numbers to low ones. So the listing starts `count` numbers
+        ahead, and at the range's end only if some of those are missing.
         """
         near = min(last, first + count - 1)
         found = self._lowest(name, first, near, count)

@@ -1,4 +1,4 @@
-"""Making a journal in a bucket, looking it over, and removing it again."""
+"""The `Installer` for object storage."""
 
 import json
 import uuid
@@ -25,12 +25,7 @@ _log = structlog.get_logger("bridge.s3")
 
 
 class S3Installer:
-    """See :class:`bridge.journals.ports.journal.Installer`. The bucket itself is neither made nor
-    removed.
-
-    Args:
-        url: see :class:`bridge.journals.s3.session.S3Session`.
-    """
+    """Creates a journal under a prefix; the bucket itself is neither created nor removed."""
 
     def __init__(self, url: str) -> None:
         self._url = url
@@ -43,7 +38,7 @@ class S3Installer:
             return ([make] if _is_new(objects) else []) + rules.commands(rules.with_expiry())
 
     def install(self, relay_role: str | None) -> None:
-        """See the port. Writers ask for the manifest, so none writes to a server that is unfit."""
+        """Probe before writing the manifest: writers require it, so none uses an unfit server."""
         with self._objects(relay_role) as objects:
             new = _is_new(objects)
             probe(objects)
@@ -68,7 +63,7 @@ class S3Installer:
         return [one if drop_events else f"{one} # only if there are no events" for one in commands]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port. The manifest says that the folders are ours, so it goes last."""
+        """Delete the manifest last, because it proves that the folders are bridge's."""
         with self._objects(relay_role) as objects:
             if not _is_journal(objects):
                 return
@@ -77,7 +72,7 @@ class S3Installer:
             elif any(objects.keys(EVENTS, at_once=1)):
                 raise SetupError(
                     f"{objects.url()} holds events; nothing was deleted",
-                    "say that the events may be dropped, if they may",
+                    "add --drop-events if the events may be dropped",
                     code="events-present",
                 )
             _empty(objects, INDEX)
@@ -97,14 +92,14 @@ class S3Installer:
             return Inspection((error(e.what, e.hint or ""),))
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """See the port: sweeps list the very objects that writers write."""
+        """Return 0: there is no trigger to bypass."""
         return 0
 
     @contextmanager
     def _objects(self, relay_role: str | None) -> Iterator[JournalObjects]:
         if relay_role is not None:
             raise SetupError(
-                "rights in object storage are not granted here",
+                "bridge does not grant permissions in object storage",
                 "leave the role out; the manual names the actions that its policy must allow",
                 code="unsupported",
             )
@@ -118,15 +113,15 @@ def _manifest() -> str:
 
 
 def _is_journal(objects: JournalObjects) -> bool:
-    """Whether there is a manifest; one of something else is refused."""
+    """Return whether there is a manifest; raise if it is not bridge's."""
     return objects.get(MANIFEST) is not None and bool(objects.journal_id())
 
 
 def _is_new(objects: JournalObjects) -> bool:
-    """Whether the journal has to be made; objects of others must not expire or go with it."""
+    """Return whether to create the journal; refuse other objects, which would expire with it."""
     keys = (key for folder in _FOLDERS for key, _ in objects.keys(folder, at_once=10))
     taken = next((key for key in keys if not key.startswith(PROBES)), None)
-    if _is_journal(objects):  # asked last: another `init` may have been faster
+    if _is_journal(objects):  # checked last: another `init` may have been faster
         return False
     if taken is not None:
         raise SetupError(

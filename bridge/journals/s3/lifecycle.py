@@ -1,4 +1,4 @@
-"""The bucket's lifecycle rules: one lets the index expire, and none may take events away."""
+"""The bucket's lifecycle rules: one expires the index, and none may remove events."""
 
 import json
 import shlex
@@ -17,17 +17,17 @@ __all__ = ["Lifecycle"]
 _Rule = Mapping[str, Any]
 
 _INDEX_DAYS = 7
-"""A relay that was away for longer finds the older events by its first sweep."""
+"""A relay that was down for longer finds the older events by its first sweep."""
 
 _ARCHIVES = ("GLACIER", "DEEP_ARCHIVE")
 _MINIMUM_SIZE = "TransitionDefaultMinimumObjectSize"
 
 
 class Lifecycle:
-    """The rules as they are now. They can only be replaced all together, those of others too.
+    """The bucket's current rules. S3 can only replace all of them together.
 
     Attributes:
-        refusal: why they cannot be read, if so; then nothing is to be changed.
+        refusal: why they cannot be read, if so; then nothing is changed.
     """
 
     def __init__(self, objects: JournalObjects) -> None:
@@ -47,7 +47,9 @@ class Lifecycle:
         self._kept = {_MINIMUM_SIZE: found[_MINIMUM_SIZE]} if _MINIMUM_SIZE in found else {}
 
     def with_expiry(self) -> Sequence[_Rule] | None:
-        """Rules by which the index expires; None: nothing is to be changed."""
+        """Return the rules with an expiry for the index; None if no change is needed or
+        possible.
+        """
         if self.refusal is not None or self._index_expires():
             return None
         ours = {
@@ -60,11 +62,11 @@ class Lifecycle:
         return [*self._others, ours]
 
     def without_expiry(self) -> Sequence[_Rule] | None:
-        """The rules of others; None: there are no more than these."""
+        """Return the rules without bridge's own; None if it has none."""
         return self._others if len(self._others) < len(self._rules) else None
 
     def commands(self, rules: Sequence[_Rule] | None) -> list[str]:
-        """What `replace` does, for a shell."""
+        """Return the shell commands that are equivalent to `replace`."""
         if rules is None:
             return []
         operation, request = self._request(rules)
@@ -72,23 +74,23 @@ class Lifecycle:
         return [f"aws s3api {operation.replace('_', '-')} --cli-input-json {text}"]
 
     def replace(self, rules: Sequence[_Rule] | None) -> None:
-        """Make these the bucket's rules, unless they are None."""
+        """Replace the bucket's rules, unless `rules` is None."""
         if rules is not None:
             operation, request = self._request(rules)
             getattr(self._objects.client, operation)(**request)
 
     def findings(self) -> Iterator[Finding]:
-        """What is risky about them."""
+        """Yield the risks in the rules."""
         index = self._objects.url(INDEX)
         if self.refusal is not None:
             yield warning(
                 f"the lifecycle rules of {self._objects.bucket} cannot be read: {self.refusal}",
-                f"see to it that objects in {index} are deleted after some days, and no others",
+                f"ensure that objects in {index} are deleted after some days, and no others",
             )
         elif not self._index_expires():
-            yield warning(f"no rule lets {index} expire: it grows for ever", "run `bridge init`")
+            yield warning(f"no rule lets {index} expire: it grows forever", "run `bridge init`")
         needed = [self._objects.root + part for part in (EVENTS, STATE, MANIFEST)]
-        for rule in filter(_takes_away, self._rules):
+        for rule in filter(_removes_objects, self._rules):
             prefix = _prefix(rule)
             if any(key.startswith(prefix) or prefix.startswith(key) for key in needed):
                 yield warning(
@@ -99,7 +101,7 @@ class Lifecycle:
 
     def _index_expires(self) -> bool:
         index = self._objects.root + INDEX
-        return any(_takes_away(rule) and _prefix(rule) == index for rule in self._rules)
+        return any(_removes_objects(rule) and _prefix(rule) == index for rule in self._rules)
 
     def _request(self, rules: Sequence[_Rule]) -> tuple[str, Mapping[str, Any]]:
         bucket = {"Bucket": self._objects.bucket}
@@ -110,12 +112,12 @@ class Lifecycle:
 
 
 def _prefix(rule: _Rule) -> str:
-    """It has one of three places."""
+    """Return a rule's prefix, which S3 allows in three places."""
     chosen = rule.get("Filter", rule)
     return str(chosen.get("And", chosen).get("Prefix", ""))
 
 
-def _takes_away(rule: _Rule) -> bool:
+def _removes_objects(rule: _Rule) -> bool:
     expires = any(key in rule.get("Expiration", ()) for key in ("Days", "Date"))
     archives = any(one.get("StorageClass") in _ARCHIVES for one in rule.get("Transitions", ()))
     return rule["Status"] == "Enabled" and (expires or archives)

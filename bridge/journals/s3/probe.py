@@ -1,4 +1,4 @@
-"""Trying out what a journal relies on: servers that speak the S3 API differ, and do not say so."""
+"""Test the S3 features that a journal relies on: compatible servers differ, without saying so."""
 
 import uuid
 
@@ -9,10 +9,10 @@ from bridge.writer.s3_objects import JournalObjects
 __all__ = ["PROBES", "probe"]
 
 PROBES = f"{STATE}probe."
-"""What the keys of its objects begin with."""
+"""The key prefix of the probe objects."""
 
 _NAMES = "cadb"
-"""Of the objects, as they are written: neither rising nor falling."""
+"""The objects' names in the order of writing, which is neither ascending nor descending."""
 
 
 def probe(objects: JournalObjects) -> None:

@@ -1,4 +1,4 @@
-"""The address of a journal in object storage, and a connection to it."""
+"""A client for a journal in object storage."""
 
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
@@ -14,14 +14,14 @@ class S3Session:
     """A client for one journal; nothing is sent before it is used.
 
     Args:
-        url: ``s3://bucket/prefix?region=…&endpoint=https://…``; what it leaves out, and the
-            credentials, are found as boto3 finds them.
+        url: ``s3://bucket/prefix?region=…&endpoint=https://…``; credentials and absent options come
+            from boto3's usual sources.
 
     Attributes:
-        threads: for requests side by side.
+        threads: runs concurrent requests.
 
     Raises:
-        ConfigError: the url cannot be used.
+        ConfigError: the URL is invalid.
     """
 
     def __init__(self, url: str) -> None:
@@ -33,6 +33,6 @@ class S3Session:
         self.threads = ThreadPoolExecutor(AT_ONCE, "s3")
 
     def close(self) -> None:
-        """End its threads and connections."""
+        """Stop the threads, and close the connections."""
         self.threads.shutdown(cancel_futures=True)
         self.objects.client.close()

@@ -1,4 +1,4 @@
-"""Identity of a journal in object storage, and the witness that a restored copy of it lacks."""
+"""The witnesses of a journal in object storage: a `StateTable` in one JSON object."""
 
 import json
 
@@ -13,7 +13,7 @@ from bridge.writer.s3_objects import JournalObjects
 __all__ = ["S3State"]
 
 _TRIES = 10
-"""Of a renewal. One fails only when another shard has just renewed its own witness."""
+"""Attempts at an update; one fails only if another shard has just renewed its own witness."""
 
 _WITNESSES = TypeAdapter(dict[str, str])
 

@@ -1,4 +1,4 @@
-"""Object storage as :class:`bridge.journals.watermark.store.UnorderedStore` describes it."""
+"""The `UnorderedStore` for object storage."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -27,12 +27,7 @@ _SAMPLE_BYTES = 8_388_608
 
 
 class S3Store:
-    """Reads one journal, for one shard.
-
-    Args:
-        relay: (app, journal).
-        url: see :class:`bridge.journals.s3.session.S3Session`.
-    """
+    """Reads one shard of the journal of `relay`, (app, journal)."""
 
     indexed = True
 
@@ -47,32 +42,32 @@ class S3Store:
         self.close()
         self._session = S3Session(self._url)
         self._discovery = S3Discovery(self._session)
-        with self._asking("connecting") as session:
+        with self._request("connecting") as session:
             session.objects.journal_id()
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
         """See the protocol."""
-        with self._asking("reading the witness") as session:
+        with self._request("reading the witness") as session:
             return self._witness.establish(session.objects, named)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         """See the protocol."""
-        with self._asking("writing a witness") as session:
+        with self._request("writing a witness") as session:
             return self._witness.renew(session.objects, committed)
 
     def now_ms(self) -> int:
         """See the protocol."""
-        with self._asking("reading the clock") as session:
+        with self._request("reading the clock") as session:
             return session.clock.now_ms()
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
         """See the protocol."""
-        with self._asking("reading the index by time"):
+        with self._request("reading the index by time"):
             return self._discovery.index(after, until_ms, limit)
 
     def entities(self, after: str) -> EntitiesListed:
         """See the protocol."""
-        with self._asking("listing entities"):
+        with self._request("listing entities"):
             return self._discovery.entities(after)
 
     def read(
@@ -80,20 +75,20 @@ class S3Store:
         ranges: Sequence[EventRange],
         limits: PageLimits,
         *,
-        thorough: bool,  # noqa: ARG002 - every look is
+        thorough: bool,  # noqa: ARG002 - every read is consistent
     ) -> Sequence[EventsRead]:
         """See the protocol."""
-        with self._asking("reading events") as session:
+        with self._request("reading events") as session:
             return S3EventReader(session).read(ranges, limits)
 
     def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
-        """See :class:`bridge.journals.watermark.health.SampledStore`; those of one listing."""
+        """Sample the entities of one listing."""
         ranges = [EventRange(pid, 1, last) for pid, last in self.entities("").entities]
         limits = PageLimits(min(row_limit, LISTED_MAX), _SAMPLE_BYTES)
         return (row.tags for one in self.read(ranges, limits, thorough=False) for row in one.rows)
 
     def interrupt(self) -> None:
-        """See the protocol; every request has a short time limit."""
+        """Do nothing: every request has a short time-out."""
 
     def close(self) -> None:
         """See the protocol."""
@@ -102,7 +97,7 @@ class S3Store:
             session.close()
 
     @contextmanager
-    def _asking(self, doing: str) -> Iterator[S3Session]:
+    def _request(self, doing: str) -> Iterator[S3Session]:
         if self._session is None:
             raise not_connected(self.shown)
         with s3_errors(f"journal {self.shown}: {doing}"):

@@ -1,4 +1,4 @@
-"""A journal in object storage, read object by object: neither index nor sizes are believed."""
+"""The verify source for object storage: it reads every object, and trusts no index or size."""
 
 import json
 from base64 import b64decode
@@ -28,19 +28,13 @@ from bridge.writer.s3_objects import LISTED_MAX
 __all__ = ["S3Source"]
 
 _BLOCK = 100
-"""Appends that are read side by side."""
+"""Appends that are read concurrently."""
 
 _BLOCK_BYTES = EventLimits().payload_bytes
 """Their size together, unless there is only one."""
 
 
 class S3Source(UnorderedSource):
-    """See the base.
-
-    Args:
-        url: see :class:`bridge.journals.s3.session.S3Session`.
-    """
-
     def __init__(
         self, url: str, heads: HeadsView | None, max_payload_bytes: int | None = None
     ) -> None:
@@ -48,7 +42,7 @@ class S3Source(UnorderedSource):
         self._objects = self._session.objects
         self._doing = f"verifying {self._objects.url()}"
         with s3_errors(self._doing):
-            self._objects.journal_id()  # a mistyped prefix is no empty journal
+            self._objects.journal_id()  # a mistyped prefix must not look like an empty journal
         super().__init__(self._objects.url(), heads, max_payload_bytes)
 
     def all_events(self) -> Iterator[StoredEvent]:
@@ -69,7 +63,7 @@ class S3Source(UnorderedSource):
                     yield from (pid.encode() for pid, *_ in self._read(next(appends))[:1])
 
     def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:  # noqa: ARG002
-        """Return 0: the layout keeps no mark."""
+        """Return 0: the layout does not record deletions."""
         return 0
 
     def close(self) -> None:
@@ -102,8 +96,8 @@ class S3Source(UnorderedSource):
             return [self.stored(row) for row in rows]
         except (KeyError, RecursionError, TypeError, ValueError) as e:
             raise OperatorError(
-                f"{self._objects.url(key)} is no append of layout bridge: {type(e).__name__}: {e}",
-                "restore the object, or delete it if no writer of the journal made it",
+                f"{self._objects.url(key)} is not an append of layout bridge: {type(e).__name__}: {e}",
+                "restore the object, or delete it if no writer of the journal created it",
                 code="event-unreadable",
             ) from None
 

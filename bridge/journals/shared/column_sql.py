@@ -1,7 +1,6 @@
-"""A foreign journal's columns as SQL expressions with names of our own, for each database.
+"""Translate a third-party layout into SQL expressions with bridge's column names.
 
-What differs between databases are the fragments in the `source.sql` of each, and how names and
-values are quoted.
+Databases differ only in the fragments of their `source.sql`, and in how they quote.
 """
 
 from collections.abc import Callable, Mapping
@@ -14,12 +13,12 @@ __all__ = ["ColumnSql"]
 
 @dataclass(frozen=True)
 class ColumnSql:
-    """Makes the expressions.
+    """Builds the expressions for one SQL dialect.
 
     Attributes:
-        fragments: named texts; `{column}` and others in braces are filled in.
-        quoted: an identifier as SQL text.
-        literal: a text, a boolean or a list of texts as SQL text.
+        fragments: named SQL templates, with placeholders such as `{column}`.
+        quoted: quotes an identifier.
+        literal: renders a string, a boolean or a list of strings as a SQL literal.
     """
 
     fragments: Mapping[str, str]
@@ -29,15 +28,16 @@ class ColumnSql:
     def columns(
         self, layout: Layout, raw: str, beside: Callable[[str], str] | None = None
     ) -> dict[str, str]:
-        """Expressions by our names; those that the layout lacks are NULL.
+        """Return an expression for each of bridge's columns; NULL for those the layout lacks.
 
-        They are `persistence_id`, `sequence_nr`, `payload` (text or bytes), `tags` (JSON, or joined
-        by commas), `timestamp` (ms), `event_type`, `metadata` (JSON) and `moment`, by which the
-        history is sorted: the layout's rising id, else the time.
+        They are `persistence_id`, `sequence_nr`, `payload` (string or bytes), `tags` (JSON, or
+        joined by commas), `timestamp` (ms), `event_type`, `metadata` (JSON) and `moment`, the sort
+        key of the backfill: the layout's rising id, or else its time.
 
         Args:
-            raw: prefix of the journal's columns.
-            beside: qualified name of another table of the journal's schema; None: the name alone.
+            raw: the alias of the journal's table.
+            beside: qualifies the name of another table in the journal's schema; None: only quote
+                it.
         """
 
         def column(name: str) -> str:
@@ -61,7 +61,7 @@ class ColumnSql:
         }
 
     def wanted(self, layout: Layout, raw: str) -> str:
-        """Whether a row is an event."""
+        """Return the condition that a row is an event."""
         if layout.skip is None:
             return self.fragments["every"]
         column, value = layout.skip

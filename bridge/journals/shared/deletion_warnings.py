@@ -1,25 +1,20 @@
-"""What to say of a journal whose owner deletes old events, where there is no copy of them."""
+"""The warning for a journal without an outbox whose application deletes old events."""
 
 from bridge.journals.ports.findings import Finding, warning
 
 __all__ = ["LOOKED_AT", "compacted"]
 
 LOOKED_AT = 100
-"""Entities whose first event is looked at."""
+"""Entities that are sampled for a missing first event."""
 
 
-_HINT = "let it delete published events only: `bridge status` tells how far the relay is"
+_HINT = "delete only published events: `bridge status` shows how far the relay is"
 
 
 def compacted(shown: str, evidence: str, hint: str = _HINT) -> Finding:
-    """The warning about a journal that is read in its own table.
-
-    Args:
-        evidence: what shows that events were deleted.
-        hint: what to do about it.
-    """
+    """Return the warning; `evidence` says what shows that events were deleted."""
     return warning(
         f"{shown} is compacted ({evidence}): an event that is deleted before it was relayed is "
-        "lost, and nobody notices",
+        "lost undetected",
         hint,
     )

@@ -1,12 +1,12 @@
-"""Events that come into the outbox a second time, after their first copy was purged.
+"""Drop events that reach the outbox a second time, after their first copy was purged.
 
-That happens when a row of the journal is moved between partitions, or deleted and inserted anew.
-Where there are many writers at a time it can only be seen when the copy is read. To ask the
-database about each event would cost as much as reading it, so it is asked about each entity once:
-after its first new event, a higher number than any that came is a new event again.
+That happens when a journal row moves between partitions, or is deleted and inserted again. With
+concurrent writers it can only be detected when the copy is read. One query for each event would
+cost as much as reading it, so there is one for each entity: after an entity's first new event, any
+sequence number higher than all seen so far is new as well.
 
-An entity whose numbers were committed out of order can deceive this. It is remembered by the
-inversion guard, as long as that remembers it.
+An entity whose events were committed out of order can defeat this. The relay's dedupe window covers
+that case for as long as it holds the entity.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -17,43 +17,43 @@ from bridge.core.model.rows import JournalRow
 __all__ = ["DuplicateFilter", "PurgedEvents"]
 
 MAX_ENTITIES = 40_000
-"""Entities that are known at a time; then everything is asked for anew."""
+"""Limit for tracked entities; beyond it, all are forgotten and queried again."""
 
 EventKey = tuple[str, int]
-"""Persistence id and number."""
+"""Persistence id and sequence number."""
 
 
 class PurgedEvents(Protocol):
-    """What the database knows of purged events."""
+    """Queries of `bridge_purged`."""
 
     def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
-        """The highest purged number of entities that have any."""
+        """Return the highest purged sequence number of each entity that has one."""
 
     def among(self, events: Collection[EventKey]) -> Collection[EventKey]:
-        """Those of the events that were purged."""
+        """Return the events that were purged."""
 
 
 class DuplicateFilter:
-    """Finds them among the rows that one reader gets from its attachment on."""
+    """Filters the rows of one reader, from its `attach` on."""
 
     def __init__(self, purged: PurgedEvents) -> None:
         self._purged = purged
         self._heads: dict[str, int] = {}
 
     def without(self, rows: Sequence[JournalRow]) -> Sequence[JournalRow]:
-        """The rows whose events had no copy before; `rows` itself when that is so of all."""
+        """Return the rows whose events were not purged before; `rows` itself if none was."""
         heads = self._heads
         if len(heads) > MAX_ENTITIES:
             heads.clear()
-        strange = {row[0] for row in rows if row[0] not in heads}
-        purged = self._purged.up_to(strange) if strange else {}
-        doubtful = []
+        unknown = {row[0] for row in rows if row[0] not in heads}
+        purged = self._purged.up_to(unknown) if unknown else {}
+        candidates = []
         for row in rows:
             pid, number = row[:2]
             if number > heads.get(pid, purged.get(pid, -1)):
                 heads[pid] = number
             else:
-                doubtful.append((pid, number))
-        if not doubtful or not (repeated := set(self._purged.among(doubtful))):
+                candidates.append((pid, number))
+        if not candidates or not (repeated := set(self._purged.among(candidates))):
             return rows
         return [row for row in rows if row[:2] not in repeated]

@@ -1,14 +1,13 @@
-"""Noticing that ids were handed out a second time while nobody was looking.
+"""Detect that row ids were allocated a second time while no relay was running.
 
-A table that is emptied or made anew begins its ids anew. While they are below the cursor, that
-shows. Once as many rows were written as before it does not: the new ones up to the cursor would
-never be published. So with each witness it is noted which events have the newest ids, and they are
-compared later.
+A table that is truncated or recreated restarts its ids. That is obvious while they are below the
+cursor, but not after as many rows have been written as before: the new rows up to the cursor would
+never be published. So with each witness the relay stores which events have the newest ids, the
+sentinels, and compares them later. It also stores the sequence's last value, because a sequence can
+be reset while rows with higher ids exist.
 
-A sequence can be set back while rows with higher ids are there, too. So its last value is noted.
-
-What cannot be known: that ids began anew after all noted events had been deleted, and had passed
-the cursor by the next look.
+One case is undetectable: all sentinels were deleted, the ids restarted, and they passed the cursor
+before the next check.
 """
 
 import json
@@ -29,42 +28,42 @@ __all__ = [
 ]
 
 SENTINEL_KEY = "numbering"
-"""Key of the note in `bridge_state`."""
+"""Key of the sentinels in `bridge_state`."""
 
-_NOTED_EVENTS = 10
-"""How many of the newest events are noted: some of them may be deleted until the next look."""
+_SENTINELS = 10
+"""How many sentinels are stored; the application may delete some before the next check."""
 
 SentinelEvent = Sequence[Any]
 """Id, persistence id and sequence number of an event."""
 
 
 class SentinelStore(Protocol):
-    """The database, as far as notes need it."""
+    """The queries that `IdReuseDetector` needs."""
 
     def note(self) -> str | None:
-        """What was noted last."""
+        """Return the stored sentinels."""
 
     def write_note(self, note: str) -> None:
-        """Put it in the place of the last one."""
+        """Replace the stored sentinels."""
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
-        """The events with the highest ids."""
+        """Return the events with the highest ids."""
 
     def handed_out(self) -> int | None:
-        """The last id that the database gave; None where that is not known, or may go down."""
+        """Return the last allocated id; None if it is unknown, or may legitimately decrease."""
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
-        """Those events with these ids that are there."""
+        """Return the existing events with these ids."""
 
 
 class IdReuseDetector:
-    """Compares ids with the last note, for one connection.
+    """Compares a table with the stored sentinels; valid for one connection.
 
     Args:
-        shown: the journal as errors name it.
-        begun: whether the reader has taken rows by their ids. To one that begins, earlier notes
-            mean nothing; it leaves them alone until it has committed a cursor and renews its
-            witness, for the cursor of another reader may rest on them.
+        shown: the journal's name in messages.
+        begun: whether the reader has already read rows by id. A new reader ignores earlier
+            sentinels, but does not overwrite them until it has committed a cursor and renews its
+            witness: another reader's cursor may depend on them.
     """
 
     def __init__(self, shown: str, notes: SentinelStore, *, begun: bool) -> None:
@@ -76,16 +75,12 @@ class IdReuseDetector:
             self._remember(note)
 
     def check(self) -> None:
-        """Make sure that the noted ids belong to the same events, as far as those are there.
-
-        Raises:
-            OperatorError: one belongs to another event, or ids have gone back.
-        """
+        """Raise `OperatorError` if a sentinel's id has another event, or the ids went back."""
         if self._handed_out is not None:
             last = self._notes.handed_out()
             if last is not None and last < self._handed_out:
                 raise _reused(
-                    self._shown, f"ids go on behind {last}, and had come to {self._handed_out}"
+                    self._shown, f"ids continue after {last}, but had reached {self._handed_out}"
                 )
         if not self._events:
             return
@@ -93,10 +88,10 @@ class IdReuseDetector:
             require_same_event(self._shown, (found[0], *self._events[found[0]]), found)
 
     def renew(self) -> None:
-        """Check, and note how things are now."""
+        """Check, and store the current sentinels."""
         self.check()
         handed_out = self._notes.handed_out()
-        events = [list(event) for event in self._notes.newest_events(_NOTED_EVENTS)]
+        events = [list(event) for event in self._notes.newest_events(_SENTINELS)]
         note = json.dumps({"handed_out": handed_out, "events": events})
         self._notes.write_note(note)
         self._remember(note)
@@ -108,7 +103,7 @@ class IdReuseDetector:
 
 
 def require_same_event(shown: str, noted: SentinelEvent, found: SentinelEvent) -> None:
-    """Raise `OperatorError` if an id now belongs to another event than the noted one."""
+    """Raise `OperatorError` if a sentinel's id now belongs to another event."""
     (id_, old_pid, old_nr), (_, pid, nr) = noted, found
     # An operator may have corrected an unusable key.
     if (pid, nr) != (old_pid, old_nr) and _is_usable(old_pid):
@@ -122,8 +117,8 @@ def require_same_event(shown: str, noted: SentinelEvent, found: SentinelEvent) -
 def _reused(shown: str, what: str) -> OperatorError:
     return OperatorError(
         f"journal {shown}: {what}",
-        "the table was emptied or made anew, or its numbering was set back, and ids were "
-        f"handed out again: events may lie below the cursor, unpublished; {REANCHOR}",
+        "the table was truncated or recreated, or its sequence was reset, and ids were "
+        f"reused: unpublished events may lie below the cursor; {REANCHOR}",
         code="ids-reused",
     )
 

@@ -1,7 +1,7 @@
-"""How long a lock on somebody else's table is tried for, and the pauses between the tries."""
+"""The retry policy for taking a lock on the application's table."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from random import Random
 
@@ -12,20 +12,28 @@ _MAX_PAUSE_S = 0.5
 
 
 def random_pause(sleep: Callable[[float], None], random: Random) -> Callable[[], None]:
-    """A pause between two tries, long enough for writers to get through: 50 to 500 ms."""
+    """Return a function that sleeps 50 to 500 ms, long enough for blocked writers to proceed."""
     return lambda: sleep(random.uniform(_MIN_PAUSE_S, _MAX_PAUSE_S))
 
 
 @dataclass(frozen=True)
 class LockRetry:
-    """How long to try.
+    """How long to retry a lock.
 
     Attributes:
-        pause: waits a random short time between two tries.
-        limit_s: seconds after which the tries end.
+        pause: sleeps between two attempts.
+        limit_s: seconds after which no further attempt is made.
         clock: monotonic seconds.
     """
 
     pause: Callable[[], None]
     limit_s: float
     clock: Callable[[], float] = field(default=time.monotonic)
+
+    def attempts(self) -> Iterator[None]:
+        """Yield for each attempt, pausing in between, until the limit has passed."""
+        deadline = self.clock() + self.limit_s
+        yield
+        while self.clock() < deadline:
+            self.pause()
+            yield

@@ -12,7 +12,7 @@ _COMMENT_LINES = re.compile(r"^--.*\n?", re.MULTILINE)
 
 @cache
 def named_statements(package: str, file: str) -> dict[str, str]:
-    """The statements of `sql/{file}.sql` beside `package` by name, without what is between them."""
+    """Return the statements of the package's `sql/{file}.sql` by name, without comment lines."""
     text = (files(package) / "sql" / f"{file}.sql").read_text(encoding="utf-8")
     _, *parts = _HEADING.split(text)
     return {

@@ -75,7 +75,7 @@ def _selected(raw: RawRow) -> Content:
 
 
 def _checked(raw: RawRow, content: Content, make: RowMaker, limits: PageLimits) -> JournalRow:
-    """Make the row from its content, leaving out what exceeds a limit."""
+    """Build the row from its content, leaving out values that exceed a limit."""
     payload_bytes, metadata_bytes, payload, tags, *rest = content
     if payload_bytes > limits.event.payload_bytes:
         payload = None

@@ -21,7 +21,7 @@ def require_last_events(
     """Raise `OperatorError` if a journal, just attached with `cursor`, has lost its last events."""
 
     def last_key() -> RowKey | None:
-        # The copies of parked events outlive the purge of later ones.
+        # The copies of parked events survive the purge of later ones.
         owns, ledger = Shard(cursor.shard, cursor.shards).owns, parked()
         own = (key for key in reversed(attached.recent) if owns(key.persistence_id))
         waiting = ledger.entities

@@ -12,7 +12,7 @@ import json
 from collections.abc import Callable
 from contextlib import suppress
 from decimal import Decimal
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
@@ -49,18 +49,14 @@ _row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, Journa
 
 _MAX_CACHED = 10_000
 _MAX_CACHED_LENGTH = 1_000
-_PLACE = 9  # index of the first place column
+_SORT_KEY = 9  # index of the sort key's first column
 _INT64 = range(-(2**63), 2**63)
 _BAD_VALUE = (ValueError, TypeError, AttributeError, RecursionError)
 _DECODER = json.JSONDecoder()
 
 
 def row_maker(shape: Layout | None) -> RowMaker:
-    """Return the function that converts raw rows of a table.
-
-    Args:
-        shape: of somebody else's table; None: our own.
-    """
+    """Return the converter for raw rows of a third-party layout, or of `bridge_events` (None)."""
     tags_of = _cached(_tag_parser(shape))
     metadata_of = _metadata_parser(shape)
     typed_payload = shape is not None and shape.typed_payload
@@ -69,7 +65,7 @@ def row_maker(shape: Layout | None) -> RowMaker:
     def make(raw: RawRow, payload: bytes | None) -> JournalRow:
         pid, number, tags, timestamp, metadata = raw[0], raw[1], raw[4], raw[5], raw[8]
         event_type = manifest(payload) if typed_payload else raw[6]
-        media_type, place = raw[7] if shape is None else raw[7] or content_type, raw[_PLACE:]
+        media_type, place = raw[7] if shape is None else raw[7] or content_type, raw[_SORT_KEY:]
         try:
             if (
                 type(number) is int is type(timestamp)
@@ -158,7 +154,7 @@ def _id_problem(value: object) -> str:
 
 
 def _integer(value: object, *, exact: bool = True) -> int | None:
-    """Convert a number of any type that drivers return; None if it is none."""
+    """Convert a number of any type that drivers return; None if it is not an integer."""
     if isinstance(value, int | float | Decimal):
         with suppress(ValueError, OverflowError):
             whole = int(value)
@@ -175,12 +171,12 @@ def _cause(error: Exception) -> str:
 
 
 def joined_tags(shape: Layout | None) -> bool:
-    """Whether tags come joined by commas, not as JSON."""
+    """Return whether the layout's tags are comma-separated instead of JSON."""
     return shape is not None and isinstance(shape.tags, TagColumn) and shape.tags.format == "commas"
 
 
 def readable_tags(shape: Layout | None, text: str) -> list[str]:
-    """Tags in a text column; none in one that cannot be read, which the relay will name."""
+    """Parse a tags column; an invalid one gives no tags, and the relay reports it."""
     try:
         return list(_tag_parser(shape)(text))
     except _BAD_VALUE:
@@ -250,7 +246,7 @@ def _json_object(text: str) -> dict[str, Any]:
 
 
 def _as_headers(metadata: dict[str, Any]) -> _Metadata:
-    """Values that are no strings travel as JSON; null and empty ones are left out."""
+    """Encode values that are not strings as JSON; leave out null and empty ones."""
     return tuple(
         (name, value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
         for name, value in sorted(metadata.items())
@@ -259,13 +255,13 @@ def _as_headers(metadata: dict[str, Any]) -> _Metadata:
 
 
 def manifest(payload: bytes | None) -> str | None:
-    """Event type of an adapted (``_t``) or custom-serialised event; None for a plain one."""
+    """Return the type of an adapted (``_t``) or custom-serialized event; None for a plain one."""
     if payload is None or not (b'"_t"' in payload or b'"__serialized__"' in payload):
         return None
     try:
         event = json.loads(payload)
     except (ValueError, RecursionError):
-        return None  # the payload is carried as it is; only its type stays unknown
+        return None  # the payload is published unchanged, with an unknown type
     if not isinstance(event, dict):
         return None
     serialized = event.get("__serialized__")
@@ -276,17 +272,6 @@ def manifest(payload: bytes | None) -> str | None:
 
 
 def _cached(parse: Callable[[str], _Tags]) -> Callable[[str], _Tags]:
-    """Remember results: a journal has few distinct tag lists."""
-    known: dict[str, _Tags] = {}
-
-    def lookup(text: str) -> _Tags:
-        tags = known.get(text)
-        if tags is None:
-            if len(known) >= _MAX_CACHED:
-                known.clear()
-            tags = parse(text)
-            if len(text) <= _MAX_CACHED_LENGTH:
-                known[text] = tags
-        return tags
-
-    return lookup
+    """Cache short results: a journal has few distinct tag lists."""
+    cached = lru_cache(_MAX_CACHED)(parse)
+    return lambda text: cached(text) if len(text) <= _MAX_CACHED_LENGTH else parse(text)

@@ -34,7 +34,7 @@ RecordContent = tuple[int, int, int | None]
 
 
 class RowContent(NamedTuple):
-    """What the records of a row must hold.
+    """The content that a row's records must have.
 
     Attributes:
         payload, event_type: digests. The type is None if it is part of the payload.

@@ -1,4 +1,4 @@
-"""Parse stored tags."""
+"""Parse stored tags for `bridge verify`."""
 
 from collections.abc import Callable
 from functools import lru_cache

@@ -1,4 +1,4 @@
-"""What to say of a cursor that was written under another ordering than the journal's."""
+"""The error for a cursor that was written with a different ordering than the journal has now."""
 
 from bridge.core.model.positions import (
     BinlogPosition,
@@ -14,7 +14,7 @@ __all__ = ["wrong_ordering"]
 
 
 def wrong_ordering(shown: str, position: Position) -> OperatorError:
-    """The error of a journal, as errors name it, that cannot go on from such a position."""
+    """Return the error for a journal that cannot resume from this kind of position."""
     match position:
         case SequencePosition():
             ordering = "sequence"
@@ -29,7 +29,7 @@ def wrong_ordering(shown: str, position: Position) -> OperatorError:
         case _:
             ordering = "snapshot"
     return OperatorError(
-        f"the cursor of journal {shown} is one of ordering `{ordering}`",
+        f"the cursor of journal {shown} was written with ordering `{ordering}`",
         "the journal's url or ordering was changed; change it back",
         code="ordering-changed",
     )

@@ -1,1 +1,1 @@
-"""Journals in stores that have no order of their own."""
+"""The `watermark` ordering, for stores that have no commit order."""

@@ -1,4 +1,4 @@
-"""What a relay logs of a store without an order: nothing is passed over in silence."""
+"""Log the anomalies of a store without an order, so that no event is skipped silently."""
 
 from collections.abc import Iterable
 
@@ -11,26 +11,28 @@ from bridge.core.model.rows import Page
 __all__ = ["Alarms"]
 
 _PERIOD_MS = 10_000.0
-"""Between two warnings of a kind; `bridge status` has the exact counts."""
+"""Pause between two warnings of one kind; `bridge status` has the exact counts."""
 
 _log = structlog.get_logger("bridge.journals.watermark")
 
 
 class Alarms:
-    """Those of one shard."""
+    """The log lines of one shard."""
 
     def __init__(self) -> None:
         self._quiet_until_ms: dict[str, float] = {}
 
     def attached(self, *, fed: bool) -> None:
-        """Say which ordering the server allows: the configuration alone does not tell."""
+        """Log the ordering that the server supports, which the configuration alone does not
+        show.
+        """
         _log.info("ordering_chosen", ordering="change_stream" if fed else "watermark")
 
     def page(self, before: WatermarkPosition, page: Page, now_ms: float, *, indexed: bool) -> None:
-        """Log what is unusual about the page that was read behind a position."""
+        """Log the anomalies of the page that was read after a position."""
         window, end = page.window, page.end
         if not isinstance(window, WatermarkPosition) or not isinstance(end, WatermarkPosition):
-            raise TypeError(f"no page of a store without an order: it ends at {end}")
+            raise TypeError(f"expected a watermark page, but it ends at {end}")
         if bool(before.feed) != bool(end.feed):
             _log.info("ordering_changed", ordering=end.ordering)
         for row, find in zip(page.rows, window.finds, strict=True):
@@ -44,11 +46,11 @@ class Alarms:
             self._warn("events_found_late", now_ms, **end.tally.by_name)
 
     def feed_lost(self, why: str) -> None:
-        """The change feed cannot be read on."""
+        """Log that the change feed cannot be resumed."""
         _log.error("change_stream_lost", why=why, goes_on="by the index and a sweep")
 
     def full(self, persistence_ids: Iterable[str]) -> None:
-        """Entities have as many holes as may be."""
+        """Log the entities that have reached the limit for holes."""
         for pid in sorted(persistence_ids):
             _log.error("entity_waits_for_good", persistence_id=pid, why="too many missing numbers")
 

@@ -1,4 +1,4 @@
-"""A journal without an order as :class:`JournalHealth` describes it."""
+"""The health queries of a store without an order."""
 
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice
@@ -22,18 +22,14 @@ _PAGE = PageLimits(1_000, 8_388_608)
 
 
 class SampledStore(UnorderedStore, Protocol):
-    """A store that can be asked for an impression of its events."""
+    """A store whose tags can be sampled."""
 
     def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
-        """The tags of some events, so many at most."""
+        """Yield the tags of at most `row_limit` events."""
 
 
 class UnorderedHealth:
-    """Looks at one journal through a store of its own.
-
-    Args:
-        heads: what is published of all entities.
-    """
+    """A `JournalHealth` over its own store connection and the published heads of all shards."""
 
     def __init__(self, store: SampledStore, heads: HeadsView) -> None:
         self._store = store
@@ -53,33 +49,26 @@ class UnorderedHealth:
         return None
 
     def purge_problem(self, position: Position) -> str | None:  # noqa: ARG002
-        """See the port; there is no outbox."""
         return None
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        """See the port; the position does not say what is published, heads do.
-
-        Every entity is looked at: a million take some ten seconds.
-        """
+        """Compare every entity with its published head; a million take some tens of seconds."""
         store = self._connect()
         if position is not None:
             self._heads.recall()
-        behind = list(islice(self._behind(store, published=position is not None), limit))
-        times = [row.timestamp_ms for row in behind]
-        at_least = len(behind) >= limit
-        return Lag(len(behind), at_least, min(times, default=None), max(times, default=None))
+        unpublished = list(islice(self._unpublished(store, published=position is not None), limit))
+        times = [row.timestamp_ms for row in unpublished]
+        at_least = len(unpublished) >= limit
+        return Lag(len(unpublished), at_least, min(times, default=None), max(times, default=None))
 
     def blockers(self) -> Sequence[Blocker]:
-        """See the port; no transaction holds anything up."""
         self._connect().now_ms()
         return []
 
     def outbox(self, limit: int) -> OutboxSize | None:  # noqa: ARG002
-        """See the port; there is none."""
         return None
 
     def kept_log(self) -> RetainedLog | None:
-        """See the port; there is none."""
         return None
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
@@ -97,12 +86,12 @@ class UnorderedHealth:
         if not self._connected:
             self._store.connect()
             if isinstance(self._store, StoreWithFeed):
-                self._store.change_feed()  # refuses what a relay would refuse
+                self._store.change_feed()  # raises the errors that a relay would get
             self._connected = True
         return self._store
 
-    def _behind(self, store: UnorderedStore, *, published: bool) -> Iterator[JournalRow]:
-        """Events that are there and not published. Numbers of no event do not count."""
+    def _unpublished(self, store: UnorderedStore, *, published: bool) -> Iterator[JournalRow]:
+        """Yield the existing events that are not published; holes do not count."""
         after, begun = "", False
         while after or not begun:
             begun = True
@@ -119,11 +108,11 @@ class UnorderedHealth:
 
 def _all_events(store: UnorderedStore, wanted: list[EventRange]) -> Iterator[JournalRow]:
     while wanted:
-        answers = store.read(wanted, _PAGE, thorough=False)
-        yield from chain.from_iterable(answer.rows for answer in answers)
+        responses = store.read(wanted, _PAGE, thorough=False)
+        yield from chain.from_iterable(response.rows for response in responses)
         rests = [
-            one._replace(first=answer.rows[-1].sequence_nr + 1)
-            for one, answer in zip(wanted, answers, strict=False)
-            if answer.more and answer.rows and answer.rows[-1].sequence_nr < one.last
+            one._replace(first=response.rows[-1].sequence_nr + 1)
+            for one, response in zip(wanted, responses, strict=False)
+            if response.more and response.rows and response.rows[-1].sequence_nr < one.last
         ]
-        wanted = rests + wanted[len(answers) :]
+        wanted = rests + wanted[len(responses) :]

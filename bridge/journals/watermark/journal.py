@@ -1,6 +1,4 @@
-"""Any journal with the `watermark` ordering: asks the store what `bridge.core.watermark.planner`
-asks.
-"""
+"""The reader for the `watermark` ordering: it runs the planner's requests against a store."""
 
 import time
 from collections.abc import Callable, Generator, Sequence
@@ -39,13 +37,11 @@ _TIME_PERIOD_MS = 1_000.0
 
 
 class WatermarkJournal:
-    """See :class:`bridge.journals.ports.journal.JournalReader`. It begins at the beginning, always.
+    """A `JournalReader` over any `UnorderedStore`. Without a cursor it starts at the beginning.
 
     Args:
-        store: where the events are.
-        heads: what is published of the shard's entities.
-        limits: bounds of a page.
-        clock_ms: a clock that does not jump.
+        heads: the published heads of the shard's entities.
+        clock_ms: a monotonic clock.
     """
 
     def __init__(
@@ -67,11 +63,11 @@ class WatermarkJournal:
         self._alarms = Alarms()
         self._watermark: WatermarkPlanner | None = None
         self._feed: ChangeFeed | None = None
-        self._store_ms, self._asked_at_ms = 0, float("-inf")
+        self._store_ms, self._queried_at_ms = 0, float("-inf")
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See the protocol; recent events are not told: the heads of all entities are known."""
-        self._disconnect()  # the heads stay: to read them anew takes seconds for each million
+        """Return no recent events: the published heads already cover all entities."""
+        self._disconnect()  # keep the heads: reloading takes seconds for each million
         self._store.connect()
         identity = self._store.establish(cursor.identity if cursor else None)
         self._heads.recall()
@@ -88,13 +84,13 @@ class WatermarkJournal:
         return Attached(identity, WatermarkPosition() if cursor is None else cursor.position, ())
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
-        """See the protocol; what was read by a quorum is durable."""
+        """`settle` needs no work: a quorum read returns only durable events."""
         watermark = self._require_attached()
         if not isinstance(position, WatermarkPosition):
             raise wrong_ordering(self._store.shown, position)
         if position.feed and self._feed is None:
-            self._alarms.feed_lost("the server has none any more, or `ordering` was changed")
-        page = self._answered(watermark.page(position))
+            self._alarms.feed_lost("the server no longer has one, or `ordering` was changed")
+        page = self._run(watermark.page(position))
         self._alarms.page(position, page, self._clock_ms(), indexed=self._store.indexed)
         self._alarms.full(watermark.full)
         watermark.full.clear()
@@ -127,20 +123,20 @@ class WatermarkJournal:
         self._watermark = None
         self._store.close()
 
-    def _answered(self, finding: Generator[StoreRequest, Any, Page]) -> Page:
-        answer: object = None
+    def _run(self, plan: Generator[StoreRequest, Any, Page]) -> Page:
+        response: object = None
         while True:
             try:
-                question = finding.send(answer)
+                request = plan.send(response)
             except StopIteration as end:
                 page: Page = end.value
                 return page
-            answer = self._answer(question)
+            response = self._execute(request)
 
-    def _answer(self, question: StoreRequest) -> object:
-        match question:
+    def _execute(self, request: StoreRequest) -> object:
+        match request:
             case GetFeedEnd() | ReadFeed():
-                return self._ask_feed(question)
+                return self._query_feed(request)
             case GetTime():
                 return self._clock_ms()
             case GetStoreTime():
@@ -156,24 +152,24 @@ class WatermarkJournal:
                     self._heads.follow()
                 return self._heads.of(persistence_ids)
 
-    def _ask_feed(self, question: GetFeedEnd | ReadFeed) -> object:
+    def _query_feed(self, request: GetFeedEnd | ReadFeed) -> object:
         if self._feed is None:
-            raise TypeError(f"journal {self._store.shown} has no change feed to answer {question}")
-        if isinstance(question, GetFeedEnd):
+            raise TypeError(f"journal {self._store.shown} has no change feed for {request}")
+        if isinstance(request, GetFeedEnd):
             return self._feed.end()
-        answer = self._feed.read(question.after, self._limits)
-        if isinstance(answer, FeedLost):
-            self._alarms.feed_lost(answer.why)
-        return answer
+        response = self._feed.read(request.after, self._limits)
+        if isinstance(response, FeedLost):
+            self._alarms.feed_lost(response.why)
+        return response
 
     def _store_time_ms(self) -> int:
-        """Asked for now and then: an idle relay polls often."""
+        """Estimate the store's clock, and query it only periodically: an idle relay polls often."""
         now_ms = self._clock_ms()
-        if now_ms - self._asked_at_ms >= _TIME_PERIOD_MS:
+        if now_ms - self._queried_at_ms >= _TIME_PERIOD_MS:
             self._store_ms = self._store.now_ms()
-            # From the answer on: a slow one must not put the watermark ahead.
-            self._asked_at_ms = now_ms = self._clock_ms()
-        return self._store_ms + int(now_ms - self._asked_at_ms)
+            # Count from the response, so that a slow one cannot move the watermark ahead.
+            self._queried_at_ms = now_ms = self._clock_ms()
+        return self._store_ms + int(now_ms - self._queried_at_ms)
 
     def _require_attached(self) -> WatermarkPlanner:
         if self._watermark is None:

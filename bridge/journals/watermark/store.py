@@ -1,4 +1,4 @@
-"""What the `watermark` ordering needs of a store: a few questions, and nothing decided."""
+"""The port that a store implements for the `watermark` ordering: requests only, no decisions."""
 
 from collections.abc import Sequence
 from typing import Protocol, runtime_checkable
@@ -21,67 +21,62 @@ __all__ = ["ChangeFeed", "StoreWithFeed", "UnorderedStore"]
 class UnorderedStore(Protocol):
     """One journal in a store, used by one thread at a time.
 
-    Discovery is `index` and `entities`, and may miss what was written lately; `read` may not.
-    Errors are those of :mod:`bridge.errors`: `UnavailableError` where `connect` anew may help.
+    `index` and `entities` discover events and may miss recent writes; `read` must not. Methods
+    raise errors of :mod:`bridge.errors`: `UnavailableError` if reconnecting may help.
 
     Attributes:
-        shown: the journal as errors name it.
-        indexed: there is an index by time. Known once the store is connected.
+        shown: the journal's name in messages.
+        indexed: the store has a time index; known once it is connected.
     """
 
     shown: str
     indexed: bool
 
     def connect(self) -> None:
-        """Connect anew and refuse a store that cannot be read this way."""
+        """Reconnect, and refuse a store that is not set up for this ordering."""
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
-        """Make sure that it is the store that a cursor names; without one write a witness."""
+        """Check the cursor's identity; without one, write a first witness."""
 
-    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
+    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity: ...
 
     def now_ms(self) -> int:
-        """The store's clock, milliseconds since 1970-01-01 UTC."""
+        """Return the store's clock in epoch milliseconds."""
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See :class:`bridge.core.watermark.requests.ReadIndex`."""
+        """Execute a :class:`bridge.core.watermark.requests.ReadIndex`."""
 
     def entities(self, after: str) -> EntitiesListed:
-        """See :class:`ListEntities`. Every entity is in each sweep."""
+        """Execute a `ListEntities`. Each sweep must list every entity."""
 
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
-        """See :class:`bridge.core.watermark.requests.ReadEvents`; `limits` say what is large
-        enough.
-
-        An event that was acknowledged to its writer is found.
+        """Execute a `ReadEvents` within `limits`. Every acknowledged write must be found.
 
         Raises:
-            OperatorError: the first event of all cannot be read; later ones end the answer.
+            OperatorError: the very first event cannot be read; a later one ends the response.
         """
 
     def interrupt(self) -> None:
-        """Make a call that another thread is in fail soon."""
+        """Make another thread's running call fail soon."""
 
-    def close(self) -> None:
-        """Release the connections."""
+    def close(self) -> None: ...
 
 
 class ChangeFeed(Protocol):
-    """The events of a store in the order of their commits; errors as of the store."""
+    """A store's events in commit order; raises the same errors as the store."""
 
     def end(self) -> str:
-        """See :class:`bridge.core.watermark.requests.GetFeedEnd`."""
+        """Execute a `GetFeedEnd`."""
 
     def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
-        """See :class:`bridge.core.watermark.requests.ReadFeed`; it does not wait for events."""
+        """Execute a `ReadFeed` without waiting for events."""
 
 
 @runtime_checkable
 class StoreWithFeed(Protocol):
-    """A store of a kind that may have a change feed."""
+    """A store that may have a change feed."""
 
     def change_feed(self) -> ChangeFeed | None:
-        """That of the connected store, closed with it; None if there is none, or none is wanted."""
+        """Return the feed, which closes with the store; None if it is absent or not configured."""

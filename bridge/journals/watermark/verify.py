@@ -1,4 +1,4 @@
-"""A journal in a store without an order, as one pass over its events shows it."""
+"""The base of the verify sources for stores without an order."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
@@ -19,19 +19,19 @@ __all__ = ["StoredEvent", "UnorderedSource"]
 _BLOCK = 1_000
 
 StoredEvent = tuple[str, int, tuple[str, ...] | None, RowContent | None]
-"""Persistence id, number, tags, content; the last two are None if they are unknown."""
+"""Persistence id, sequence number, tags, content; the last two are None if they are unknown."""
 
 
 class UnorderedSource(ABC):
-    """See :class:`bridge.journals.ports.verify.VerifySource`; subclasses read the events.
+    """A `VerifySource` whose subclasses read the events.
 
-    There is no snapshot: what is written meanwhile may be among the rows. What the heads have taken
-    is published, but perhaps behind the place up to which topics were read: `RowState.PURGED` says
-    just that.
+    There is no snapshot, so concurrent writes may be among the rows. An event that the heads cover
+    is published, but possibly after the offsets up to which the topics were read. `RowState.PURGED`
+    means exactly that.
 
     Args:
-        shown: the journal as errors name it.
-        heads: what is published of all entities; None: nothing ever was.
+        shown: the journal's name in messages.
+        heads: the published heads of all shards; None if nothing was ever published.
         max_payload_bytes: None: the content is not compared.
     """
 
@@ -48,22 +48,22 @@ class UnorderedSource(ABC):
 
     @abstractmethod
     def all_events(self) -> Iterator[StoredEvent]:
-        """Every event, in any order."""
+        """Yield every event, in any order."""
 
     @abstractmethod
     def events_of(self, persistence_id: str) -> Iterator[StoredEvent]:
-        """Every event of an entity."""
+        """Yield every event of an entity."""
 
     @abstractmethod
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
+        """Yield every persistence id."""
 
     @abstractmethod
     def deleted_to(self, persistence_id: str, *, has_events: bool) -> int:
         """Return the number up to which the application says it has deleted events; 0: none."""
 
     def stored(self, row: JournalRow) -> StoredEvent:
-        """Return what is compared of an event, which is small whatever its payload."""
+        """Reduce an event to the compared values, whose size is independent of the payload."""
         if isinstance(row, UnreadableRow):
             return row.persistence_id, row.sequence_nr, None, None
         content, limit = None, self._max_payload_bytes
@@ -74,10 +74,9 @@ class UnorderedSource(ABC):
 
     def rows(self) -> Iterator[SourceEvent]:
         """See the port."""
-        return self._judged(self.all_events())
+        return self._with_states(self.all_events())
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:  # noqa: ARG002
-        """See the port; there is no telling."""
         raise SetupError(
             f"{self._shown}: a store without an order does not say which events are new",
             "leave --watch out: a comparison of everything, or --sample, is possible",
@@ -87,7 +86,7 @@ class UnorderedSource(ABC):
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
         """See the port."""
         for pid in filter(None, map(text_of, entities)):
-            yield from self._judged(self.events_of(pid))
+            yield from self._with_states(self.events_of(pid))
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
         """See the port."""
@@ -98,7 +97,6 @@ class UnorderedSource(ABC):
                 yield pid.encode(), max(first or 0, deleted_to + 1 if deleted_to else 0)
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:  # noqa: ARG002
-        """See the port; there is no outbox."""
         return iter(())
 
     def close(self) -> None:
@@ -106,13 +104,13 @@ class UnorderedSource(ABC):
         if self._heads is not None:
             self._heads.close()
 
-    def _judged(self, events: Iterable[StoredEvent]) -> Iterator[SourceEvent]:
+    def _with_states(self, events: Iterable[StoredEvent]) -> Iterator[SourceEvent]:
         remaining = iter(events)
         while block := list(islice(remaining, _BLOCK)):
             entities = sorted({pid for pid, *_ in block})
             heads = {} if self._heads is None else self._heads.of(entities)
             for pid, number, tags, content in block:
                 taken = heads.get(pid, NOTHING_PUBLISHED).took(number)
-                taken = taken or pid.startswith(STAND_IN_PREFIX)  # no relay will ever take it
+                taken = taken or pid.startswith(STAND_IN_PREFIX)  # no relay will ever publish it
                 state = RowState.PURGED if taken else RowState.PENDING
                 yield source_event((pid, number), tags, state, content)

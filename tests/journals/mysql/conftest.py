@@ -11,7 +11,7 @@ from tests.journals.mysql.subject import ACTOR_TS, ACTOR_TS_LOG, BRIDGE, MysqlSu
 @pytest.fixture(autouse=True)
 def _whole_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     """Readers of the log do not cut their work short because the machine is busy."""
-    for limit in ("READ_S", "RECALL_S"):
+    for limit in ("READ_S", "RECENT_READ_S"):
         monkeypatch.setattr(f"bridge.journals.mysql.binlog.reader.{limit}", 60.0)
 
 

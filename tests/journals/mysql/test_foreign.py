@@ -184,7 +184,7 @@ def test_an_outbox_table_is_copied_once_open_transactions_have_ended(
 ) -> None:
     """Whoever writes meanwhile is neither lost nor published twice."""
     monkeypatch.setattr(
-        "bridge.journals.mysql.setup.lock_retry._LOOKS", 1
+        "bridge.journals.mysql.setup.lock_retry._IDLE_WAIT_S", 0
     )  # no unused moment will come
     subject = outbox_table
     with closing(Client(subject.url)) as client, ThreadPoolExecutor(1) as pool:

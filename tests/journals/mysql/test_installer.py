@@ -206,14 +206,14 @@ _SOUND = {
 def test_settings_of_the_server_are_judged(
     setting: str, value: str, severity: str | None, what: str
 ) -> None:
-    found = list(check_server({**_SOUND, setting: value}, tells_flushed=True))
+    found = list(check_server({**_SOUND, setting: value}, reports_flushed=True))
     assert [finding.severity for finding in found] == ([severity] if severity else [])
     assert all(what in finding.what for finding in found)
 
 
 def test_a_server_that_neither_flushes_nor_tells_is_refused() -> None:
     settings = {**_SOUND, "version": "8.4.2", "innodb_flush_log_at_trx_commit": "2"}
-    assert [f.severity for f in check_server(settings, tells_flushed=False)] == ["error"]
+    assert [f.severity for f in check_server(settings, reports_flushed=False)] == ["error"]
 
 
 def test_what_cannot_be_installed_is_refused() -> None:
@@ -236,7 +236,7 @@ def test_a_writer_that_reads_first_is_not_rolled_back_for_the_sake_of_the_trigge
 
     if removing:
         foreign.installer().install(None)
-    monkeypatch.setattr("bridge.journals.mysql.setup.lock_retry.time", SimpleNamespace(sleep=pause))
+    monkeypatch.setattr("bridge.retry.time", SimpleNamespace(sleep=pause, monotonic=lambda: 0.0))
     installer = foreign.installer()
     change = partial(installer.uninstall, drop_events=False) if removing else installer.install
     with ThreadPoolExecutor(1) as pool, closing(Client(foreign.url)) as writer:

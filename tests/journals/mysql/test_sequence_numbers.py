@@ -7,7 +7,7 @@ import pytest
 
 from bridge.core.model.id_ranges import IdRanges
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.mysql.polling.gaps import WRITTEN_OUT
+from bridge.journals.mysql.polling.gaps import MAX_INLINE_GAPS
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.journals.mysql.subject import BRIDGE, ON_MARIADB, ON_MYSQL, MysqlSubject
 from tests.services import MysqlFactory, MysqlServer
@@ -59,7 +59,7 @@ def test_rows_that_were_deleted_are_no_reason_to_stop(ours: MysqlSubject) -> Non
     assert keys(reading.poll()) == [("q", 1)]
 
 
-@pytest.mark.parametrize("ranges", [0, 5, WRITTEN_OUT, 5 * WRITTEN_OUT])
+@pytest.mark.parametrize("ranges", [0, 5, MAX_INLINE_GAPS, 5 * MAX_INLINE_GAPS])
 def test_a_poll_looks_at_few_rows_however_long_the_journal_is(
     ours: MysqlSubject, ranges: int
 ) -> None:

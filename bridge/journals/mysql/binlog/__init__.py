@@ -1,1 +1,1 @@
-"""MariaDB journals that are read from the server's binary log."""
+"""The `binlog` ordering: MySQL and MariaDB journals that are read from the binary log."""

@@ -1,4 +1,4 @@
-"""What was committed behind a place of the log, for whoever looks at a journal."""
+"""List the events that were committed after a binlog position, for `status` and `verify`."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -19,10 +19,10 @@ _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
 def rows_behind(
     session: MysqlSession, url: str, table: MysqlTable, position: BinlogPosition, until: GtidState
 ) -> Iterator[JournalRow]:
-    """The rows of all transactions up to a state.
+    """Yield the rows of all transactions after `position`, up to the GTID set `until`.
 
     Raises:
-        GoneError: not all of them can be read any more.
+        GoneError: some of them are no longer in the binary log.
     """
     with closing(open_log(session, url, table, _BLOCK)) as log:
         reached = position.taken.covers(until)

@@ -1,4 +1,4 @@
-"""What the events of a binary log mean for one table, on MariaDB and on MySQL."""
+"""Interpret binlog events as changes of one table, on MariaDB and on MySQL."""
 
 import struct
 import uuid
@@ -35,32 +35,22 @@ _QUERY_HEADER = struct.Struct("<8xB2xH")
 
 
 class Begins(NamedTuple):
-    """A transaction begins."""
-
     gtid: Gtid | SourceGtid
 
 
 class Inserts(NamedTuple):
-    """Rows were inserted."""
-
     rows: list[BinlogRow]
 
 
 class Saves(NamedTuple):
-    """A savepoint was set."""
-
     name: str
 
 
 class Undoes(NamedTuple):
-    """What came since a savepoint was undone."""
-
     name: str
 
 
 class Ends(NamedTuple):
-    """The transaction ended."""
-
     committed: bool
 
 
@@ -68,7 +58,7 @@ Entry = Begins | Inserts | Saves | Undoes | Ends
 
 
 class Interpreter:
-    """Takes the events in the order of the log.
+    """Interprets events, which must be passed in log order.
 
     Args:
         table: database and name, as the server stores them.
@@ -78,16 +68,16 @@ class Interpreter:
         self._decoder = decoder
         self._shown = ".".join(table)
         self._table = table
-        self._standalone = False  # the transaction is one statement, without an end of its own
+        self._standalone = False  # the transaction is one statement, without a commit event
         self._inserted = False
         self._names = b"".join(bytes([len(n)]) + n + b"\0" for n in map(str.encode, table))
-        self._descriptions: dict[bytes, bytes] = {}  # by the table's ids in this file of the log
+        self._descriptions: dict[bytes, bytes] = {}  # by table id, within one binlog file
 
     def entry(self, event: BinlogEvent) -> Entry | None:
-        """What an event does to the table, if anything.
+        """Return an event's effect on the table, if it has one.
 
         Raises:
-            UnreadableError: from here on the log does not tell which rows were committed.
+            UnreadableError: from here on, the log does not show which rows were committed.
         """
         kind = event.kind
         if kind in _WRITE_ROWS:
@@ -130,7 +120,7 @@ class Interpreter:
             number, domain, flags = struct.unpack("<QIB", event.body.read(13))
             self._standalone = bool(flags & _STANDALONE)
             return Begins(Gtid.parse(f"{domain}-{event.server_id}-{number}"))
-        self._standalone = True  # MySQL says otherwise by the statement that follows
+        self._standalone = True  # on MySQL, a following BEGIN resets this
         source, number = struct.unpack("<x16sQ", event.body.read(25))
         return Begins(SourceGtid(str(uuid.UUID(bytes=source)), number))
 
@@ -140,8 +130,8 @@ class Interpreter:
         if why := changes_unseen(text, schema, self._table):
             raise UnreadableError(
                 f"journal {self._shown} {why}",
-                "see that `table` names the journal, run `bridge init`, then `bridge cursors "
-                "reanchor`: it publishes what the topics lack",
+                "check that `table` names the journal, run `bridge init`, then `bridge cursors "
+                "reanchor`: it publishes the missing events",
                 code="log-unreadable",
             )
         if self._standalone or text in {"COMMIT", "ROLLBACK"}:
@@ -176,9 +166,9 @@ class Interpreter:
 
     def _unreadable(self, why: str) -> BridgeError:
         return UnreadableError(
-            f"journal {self._shown}: the binary log does not tell which rows were committed: {why}",
-            "see that it does not happen again, run `bridge init`, which makes a new beginning, "
-            "then `bridge cursors reanchor`: it publishes what the topics lack; or use `ordering: "
+            f"journal {self._shown}: the binary log does not show which rows were committed: {why}",
+            "remove the cause, run `bridge init`, which sets a new start position, "
+            "then `bridge cursors reanchor`: it publishes the missing events; or use `ordering: "
             "gaps`",
             code="log-unreadable",
         )

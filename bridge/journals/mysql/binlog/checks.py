@@ -1,4 +1,4 @@
-"""Does the server log every row of a journal, whole, and durably?"""
+"""Check that the server logs every row of a journal, completely and durably."""
 
 from collections.abc import Iterator
 
@@ -16,17 +16,17 @@ __all__ = ["check_log", "log_rights"]
 
 _NEEDED = {
     "log_bin": ("ON", "there is no binary log"),
-    "binlog_format": ("ROW", "statements are logged as text, which does not tell their rows"),
+    "binlog_format": ("ROW", "statements are logged as text, without their rows"),
     "binlog_row_image": ("FULL", "rows are logged in part"),
     "binlog_row_metadata": ("FULL", "rows are logged without the names of their columns"),
     "log_bin_compress": ("OFF", "rows are logged in a form that is not read"),
     "binlog_transaction_compression": ("OFF", "rows are logged in a form that is not read"),
     "gtid_mode": ("ON", "transactions have no ids"),
     "binlog_order_commits": ("ON", "transactions become visible in another order than the log's"),
-    "sync_binlog": ("1", "a crash takes back what was committed last, and may be published"),
+    "sync_binlog": ("1", "a crash can roll back commits that are already published"),
     "innodb_flush_log_at_trx_commit": (
         "1",
-        "a crash takes back what was committed last, and may be published",
+        "a crash can roll back commits that are already published",
     ),
 }
 _HOW = {
@@ -37,26 +37,26 @@ _HOW = {
 _TEXT_TYPES = {"char", "varchar", "tinytext", "text", "mediumtext", "longtext", "enum"}
 _DECODED_TYPES = frozenset({*_TEXT_TYPES, *BINARY_TYPES, *INTEGER_TYPES})
 _GLOBAL = " ON *.* "
-_ALL_RIGHTS = "ALL PRIVILEGES"
+_ALL_PRIVILEGES = "ALL PRIVILEGES"
 
 
 def log_rights(session: MysqlSession) -> tuple[str, str]:
-    """What a reader of the log needs on the server, by the server's names."""
+    """Return the global privileges that a binlog reader needs, by this server's names."""
     return "REPLICATION SLAVE", "BINLOG MONITOR" if session.is_mariadb else "REPLICATION CLIENT"
 
 
 def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
-    """What is wrong with the log; changes nothing."""
+    """Yield the errors in the binary log's settings, privileges and filters."""
     settings: dict[str, str] = dict(session.rows(load("binlog", "settings")))
     for name, (needed, why) in _NEEDED.items():
-        if settings.get(name, needed) != needed:  # some are of one product only
+        if settings.get(name, needed) != needed:  # some exist in only one of the products
             how = _HOW.get(name, " (SET GLOBAL does it)")
             yield error(f"{name} is {settings[name]}: {why}", f"set it to {needed}{how}")
     if settings["log_bin"] != "ON" or settings.get("gtid_mode", "ON") != "ON":
         return
     grants = " ".join(text for (text,) in session.rows(load("binlog", "rights")) if _GLOBAL in text)
     lacking = [
-        right for right in log_rights(session) if right not in grants and _ALL_RIGHTS not in grants
+        name for name in log_rights(session) if name not in grants and _ALL_PRIVILEGES not in grants
     ]
     if lacking:
         yield error(

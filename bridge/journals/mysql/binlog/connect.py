@@ -1,4 +1,4 @@
-"""A journal's table → a reader of the binary log."""
+"""Create the binlog reader for a journal's table."""
 
 from functools import partial
 
@@ -18,11 +18,7 @@ __all__ = ["open_log"]
 
 
 def open_log(session: MysqlSession, url: str, table: MysqlTable, limits: PageLimits) -> LogReader:
-    """A reader that has not begun.
-
-    Args:
-        session: for questions to the server, as long as the reader is used.
-    """
+    """Return a reader that has not started; it uses `session` for queries while it lives."""
     found = session.rows(load("binlog", "stored_name"), {"table": table.table})
     if not found:
         raise SetupError(

@@ -1,7 +1,6 @@
-"""Which transactions a server's binary log has, and which of them a snapshot sees."""
+"""Query which GTIDs a server's binary log has, and which of them a snapshot sees."""
 
 import re
-import time
 from typing import Any
 
 from bridge.core.model.gtids import GtidState
@@ -10,63 +9,64 @@ from bridge.journals.mysql.db.server import release
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.shared.witness import REANCHOR
+from bridge.retry import attempts
 
 __all__ = ["GoneError", "end_at_snapshot", "end_behind", "end_now", "log_status"]
 
 COMMIT_LIMIT_S = 60.0
-"""How long commits that are under way are waited for; they may wait for a replica."""
+"""How long to wait for commits in progress; they may be waiting for a replica."""
 
 _PAUSE_S = 0.005
 
 
 class GoneError(OperatorError):
-    """The server cannot give the log from a place on."""
+    """The binary log after a position is no longer available."""
 
     def __init__(self, what: str) -> None:
         super().__init__(
             what,
             "the log was purged or reset, or the server is one that lacks these transactions; "
-            f"run `bridge init`, which makes a new beginning; {REANCHOR}",
+            f"run `bridge init`, which sets a new start position; {REANCHOR}",
             code="log-lost",
         )
 
 
 def log_status(session: MysqlSession) -> tuple[Any, ...]:
-    """The newest file, its size, databases that are logged, and databases that are not."""
+    """Return the newest file, its size, `binlog_do_db` and `binlog_ignore_db`."""
     renamed = not session.is_mariadb and release(session.version) >= (8, 2)
     return session.rows(load("binlog", "status" if renamed else "master_status"))[0][:4]
 
 
 def end_now(session: MysqlSession) -> GtidState:
-    """All transactions that were logged.
+    """Return the GTIDs of all logged transactions.
 
     Raises:
-        SetupError: they get no ids, or some have ids that cannot be asked for.
+        SetupError: GTIDs are off, or some are tagged and cannot be requested.
     """
     return _extent(session)[0]
 
 
 def end_behind(session: MysqlSession, shown: str, taken: GtidState) -> GtidState:
-    """As `end_now`, for a reader of the journal `shown` that has taken some of them.
+    """Do as `end_now`, and check that the log continues exactly after the GTIDs in `taken`.
 
-    MySQL itself would serve a reader that has transactions of another server which it lacks, and
-    does not tell a connected one of those that were added to `gtid_purged`, as a dump does it.
+    MySQL itself would serve a reader that has another server's transactions which it lacks, and
+    does not notify a connected reader when a loaded dump adds GTIDs to `gtid_purged`.
 
     Raises:
-        GoneError: the server lacks what was taken, or its log lacks what was not.
+        GoneError: the server lacks a transaction that was read, or has purged an unread one.
     """
     logged, purged = _extent(session)
     if logged.covers(taken) and taken.covers(purged):
         return logged
     has = f"no longer has {purged}" if logged.covers(taken) else f"goes up to [{logged}]"
-    raise GoneError(f"journal {shown}: the binary log {has}, the cursor stands behind {taken}")
+    raise GoneError(f"journal {shown}: the binary log {has}, the cursor is after {taken}")
 
 
 def end_at_snapshot(session: MysqlSession) -> GtidState:
-    """All transactions that the session's consistent snapshot sees; on MySQL some later ones, too.
+    """Return the GTIDs that the session's snapshot sees; on MySQL, possibly some later ones too.
 
     Raises:
-        SetupError: the server does not tell.
+        SetupError: the server does not report them.
     """
     if not session.is_mariadb:
         _await_commits(session)
@@ -76,7 +76,7 @@ def end_at_snapshot(session: MysqlSession) -> GtidState:
     gtids = session.value(load("binlog", "gtids_at"), {"file": file, "place": place})
     if gtids is None:
         raise SetupError(
-            f"MySQL: the server does not tell the transactions before {file}:{place}",
+            f"MySQL: the server does not report the GTIDs before {file}:{place}",
             "check log_bin; if that file has a row larger than max_allowed_packet, run "
             "FLUSH BINARY LOGS; then run the command again",
             code="database-settings",
@@ -87,7 +87,7 @@ def end_at_snapshot(session: MysqlSession) -> GtidState:
 def _extent(session: MysqlSession) -> tuple[GtidState, GtidState]:
     statement = load("binlog", "extent_mariadb" if session.is_mariadb else "extent_mysql")
     [(logged, purged, mode)] = session.rows(statement)
-    if mode != "ON":  # the end would stand still while events are written
+    if mode != "ON":  # the end position would not advance while events are written
         raise SetupError(
             f"gtid_mode is {mode}: transactions have no ids",
             "set it to ON",
@@ -103,17 +103,18 @@ def _extent(session: MysqlSession) -> tuple[GtidState, GtidState]:
 
 
 def _await_commits(session: MysqlSession) -> None:
-    """MySQL makes a transaction visible first, and adds it to `gtid_executed` then."""
-    waiting, deadline = _committing(session), time.monotonic() + COMMIT_LIMIT_S
-    while waiting := waiting & _committing(session):
-        if time.monotonic() > deadline:
-            raise UnavailableError(
-                f"MySQL: transactions have not ended within {COMMIT_LIMIT_S:.0f} s of getting "
-                f"their ids (number#session): {', '.join(sorted(waiting))}",
-                "end these sessions, and run the command again",
-                code="database-unavailable",
-            )
-        time.sleep(_PAUSE_S)
+    """Wait for running commits: MySQL adds a transaction to `gtid_executed` after it is visible."""
+    waiting = _committing(session)
+    for _ in attempts(COMMIT_LIMIT_S, _PAUSE_S):
+        waiting &= _committing(session)
+        if not waiting:
+            return
+    raise UnavailableError(
+        f"MySQL: transactions have not ended within {COMMIT_LIMIT_S:.0f} s of getting "
+        f"their ids (number#session): {', '.join(sorted(waiting))}",
+        "end these sessions, and run the command again",
+        code="database-unavailable",
+    )
 
 
 def _committing(session: MysqlSession) -> set[str]:

@@ -1,4 +1,4 @@
-"""A journal that is read from the binary log, as `bridge.journals.ports.health` describes it."""
+"""The health queries of a journal with the `binlog` ordering."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -20,11 +20,11 @@ from bridge.journals.shared.wrong_ordering import wrong_ordering
 __all__ = ["BinlogHealth"]
 
 MAX_COUNTED = 10_000
-"""Rows of the log that are counted at most: each of them is decoded."""
+"""Limit for counting lag in the log, because each row has to be decoded."""
 
 
 class BinlogHealth(MysqlHealth):
-    """See :class:`bridge.journals.ports.health.JournalHealth`."""
+    """A `JournalHealth` that measures lag by reading the binary log."""
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """See the port."""
@@ -35,14 +35,14 @@ class BinlogHealth(MysqlHealth):
         return super().identity_problem(named)
 
     def purge_problem(self, position: Position) -> str | None:
-        """See the port; what may be purged is the log."""
+        """Check whether the binary log after the position was purged."""
         session = self._connected()
-        place = self._place(position)
-        if place is None:
+        start = self._binlog_position(position)
+        if start is None:
             return None
         with closing(open_log(session, self._url, self._table, PageLimits(1, 1))) as log:
             try:
-                log.check(place)
+                log.check(start)
             except OperatorError as e:
                 return e.what
         return None
@@ -54,21 +54,21 @@ class BinlogHealth(MysqlHealth):
             if isinstance(position, BinlogPosition)
             else super().lag(position, limit)
         )
-        times = list(islice(self._times_behind(position), min(limit, MAX_COUNTED)))
+        times = list(islice(self._times_after(position), min(limit, MAX_COUNTED)))
         rows = waiting.rows + len(times)
         known = [t for t in (waiting.oldest_ms, waiting.newest_ms) if t is not None] + times
         at_least = waiting.at_least or len(times) == min(limit, MAX_COUNTED)
         return Lag(rows, at_least, min(known, default=None), max(known, default=None))
 
-    def _times_behind(self, position: Position | None) -> Iterator[int]:
-        session, place = self._connected(), self._place(position)
-        if place is not None:
+    def _times_after(self, position: Position | None) -> Iterator[int]:
+        session, start = self._connected(), self._binlog_position(position)
+        if start is not None:
             until = end_now(session)
-            for row in rows_behind(session, self._url, self._table, place, until):
+            for row in rows_behind(session, self._url, self._table, start, until):
                 yield row.timestamp_ms
 
-    def _place(self, position: Position | None) -> BinlogPosition | None:
-        """Where the log is read on from; None before there is a beginning."""
+    def _binlog_position(self, position: Position | None) -> BinlogPosition | None:
+        """Return the position to read the log from; None until `init` has set a start."""
         match position:
             case BinlogPosition():
                 return position

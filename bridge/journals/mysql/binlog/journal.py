@@ -1,7 +1,7 @@
-"""The `binlog` ordering of MySQL and MariaDB: transactions come in the order of their commits.
+"""The reader for the `binlog` ordering: the binary log yields transactions in commit order.
 
-It needs no id and no trigger. What was there before the log began to be read comes first, from the
-table. Where the relay stands then is kept in the cursor: the server knows nothing of its readers.
+It needs no id and no trigger. Rows from before the start position are read first, from the table.
+After that the position is a GTID set in the cursor; the server does not track its readers.
 """
 
 import time
@@ -47,7 +47,7 @@ CHECK_PERIOD_S = 2.0
 
 @dataclass(frozen=True)
 class _Open:
-    """A connection and what belongs to it."""
+    """A connection and the objects that depend on it."""
 
     session: MysqlSession
     sql: MysqlStatements
@@ -58,17 +58,14 @@ class _Open:
 
 
 class BinlogJournal:
-    """See :class:`bridge.journals.ports.journal.JournalReader`.
+    """A `JournalReader` on the primary.
 
     Args:
-        reader: (app, journal) of the configuration.
-        url: address of the primary, with its database.
-        table: one that names its reader.
-        limits: bounds of a page.
-        start: where to begin without a cursor: ``beginning``, or ``now``: when `init` ran.
-        shard: whose witness is kept.
-        token: makes witnesses; only tests give another one.
-        claims: whether it may read the history as a relay does; see
+        reader: (app, journal).
+        table: must name its reader.
+        start: where to start without a cursor: ``beginning``, or ``now`` for when `init` ran.
+        token: creates witnesses; only tests replace it.
+        claims: whether to register its backfill as a relay does; see
             `bridge.journals.registry.open_journal`.
     """
 
@@ -116,10 +113,7 @@ class BinlogJournal:
         return Attached(identity, position, self._begin(live, position))
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
-        """See the protocol.
-
-        Settling costs nothing: the server sends only what is durable.
-        """
+        """`settle` needs no work: the server sends only durable transactions."""
         live = self._live()
         match position:
             case BackfillPosition():
@@ -170,13 +164,11 @@ class BinlogJournal:
             self._open.session.close()
             self._open = None
 
-    # --- attaching -------------------------------------------------------------------------
-
     def _prepare(self, session: MysqlSession) -> _Open:
         began = began_at(session, self._reader)
         if began is None:
             raise SetupError(
-                f"journal {self._table.table}: it is not known where its binary log begins",
+                f"journal {self._table.table}: it has no start position in the binary log",
                 "run `bridge init`",
                 code="journal-unfit",
             )
@@ -187,23 +179,21 @@ class BinlogJournal:
 
     def _first_position(self, live: _Open) -> Position:
         if self._start == "now":
-            return BinlogPosition(live.began)  # whichever shard starts when
+            return BinlogPosition(live.began)  # the same for every shard, whenever it starts
         return live.history.beginning()
 
     def _begin(self, live: _Open, position: Position) -> Sequence[RowKey]:
-        """Make sure that everything behind the position can still be read."""
+        """Check that everything after the position can still be read."""
         if isinstance(position, BinlogPosition):
             return live.log.begin(position, live.began)
         if isinstance(position, BackfillPosition) and self._claims:
             require_same_beginning(live.session, self._reader, self._shard, position, live.began)
             live.log.check(BinlogPosition(live.began))
-            live.log.close()  # the server would not wait so long for a reader
+            live.log.close()  # the server would drop a reader that idles during the backfill
         return ()
 
-    # --- reading ---------------------------------------------------------------------------
-
     def _watch_settings(self, session: MysqlSession) -> None:
-        """Repeat the checks of the log; what hides rows at once shows in the log itself."""
+        """Periodically repeat the checks; a change that hides rows at once shows in the log."""
         if time.monotonic() >= self._next_check_s:
             for fault in check_log(session, self._table):
                 raise SetupError(fault.what, fault.hint, code="journal-unfit")

@@ -1,4 +1,4 @@
-"""Pages of the binary log."""
+"""Read pages of rows from the binary log."""
 
 import time
 from collections import deque
@@ -15,17 +15,17 @@ from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 __all__ = ["LogPage", "LogReader"]
 
 READ_S = 0.5
-"""How long a page is waited for while the log goes on about other tables."""
+"""How long to wait for rows while the log holds only other tables' transactions."""
 
-RECALLED_TRANSACTIONS = 2_000
-"""Transactions before the place to go on from that are read again, for the events in them."""
+RECENT_TRANSACTIONS = 2_000
+"""Transactions before the start position that are read again, to load the recent events."""
 
-RECALL_S = 2.0
-"""How long that may take."""
+RECENT_READ_S = 2.0
+"""Time limit for that."""
 
 
 class LogPage(NamedTuple):
-    """Rows, the place behind them, and whether it is the one that was to be reached."""
+    """Rows, the position after them, and whether that is the requested GTID set."""
 
     rows: list[JournalRow]
     end: BinlogPosition
@@ -33,12 +33,10 @@ class LogPage(NamedTuple):
 
 
 class LogReader:
-    """Reads on from a place; used by one thread at a time.
+    """Reads forward from a position; used by one thread at a time.
 
     Args:
-        transactions: gives the rows.
-        limits: bounds of a page.
-        require_logged: raises GoneError unless the log goes on behind these transactions.
+        require_logged: raises `GoneError` unless the log continues after these GTIDs.
     """
 
     def __init__(
@@ -55,54 +53,46 @@ class LogReader:
         self._end: BinlogPosition | None = None
 
     def begin(self, position: BinlogPosition, began: GtidState) -> list[RowKey]:
-        """Go to a place; the events that were committed shortly before it, oldest first.
+        """Seek to a position, and return the events committed shortly before it, oldest first.
 
         Args:
-            began: where this log began to be read: what is before it was not published from it.
+            began: the start position; earlier transactions were not published from the log.
 
         Raises:
-            GoneError: the log is not there from that place on.
+            GoneError: the log after the position is not available.
         """
         self._require_logged(position.taken)
-        passed = self._recall(position, position.taken.earlier(RECALLED_TRANSACTIONS, began))
+        passed = self._read_recent(position, position.taken.earlier(RECENT_TRANSACTIONS, began))
         if self._end != position:
-            self._go(position)
+            self._seek(position)
         return passed
 
     def check(self, position: BinlogPosition) -> None:
-        """Make sure that the log is there from a place on.
-
-        Raises:
-            GoneError: it is not.
-        """
+        """Raise `GoneError` unless the log after a position is available."""
         self._require_logged(position.taken)
-        self._go(position)
+        self._seek(position)
 
     def read(self, position: BinlogPosition, until: GtidState) -> LogPage:
-        """The next page behind a place.
-
-        Args:
-            until: transactions that were committed: at them the log ends for now.
-        """
-        steps = self._go(position) if self._end != position else self._steps
+        """Return the next page after a position, up to the committed GTID set `until`."""
+        steps = self._seek(position) if self._end != position else self._steps
         rows: list[JournalRow] = []
         end, room, deadline = position, self._limits.max_bytes, time.monotonic() + READ_S
         try:
             while self._held is not None or not end.taken.covers(until):
-                row, size, behind = self._held or next(steps)
+                row, size, after = self._held or next(steps)
                 self._held = None
                 if row is not None:
                     room -= size
                     if rows and (room < 0 or len(rows) == self._limits.max_rows):
-                        self._held = row, size, behind
+                        self._held = row, size, after
                         break
                     rows.append(row)
-                end = behind
+                end = after
                 if not rows and time.monotonic() > deadline:
                     break
         except BridgeError:
             self._end = None
-            if rows:  # what comes next is read anew, and fails then
+            if rows:  # the next call reads the rest again, and fails then
                 return LogPage(rows, end, reached=False)
             raise
         self._end = end
@@ -110,31 +100,30 @@ class LogReader:
         return LogPage(rows, end, reached)
 
     def interrupt(self) -> None:
-        """Make a call that another thread is in fail soon."""
+        """Make another thread's running call fail soon."""
         self._transactions.interrupt()
 
     def close(self) -> None:
-        """End the reading."""
         self._transactions.close()
         self._held = self._end = None
 
-    def _go(self, position: BinlogPosition) -> Iterator[Step]:
+    def _seek(self, position: BinlogPosition) -> Iterator[Step]:
         self._held = self._end = None
         self._steps = self._transactions.steps(position)
         self._end = position
         return self._steps
 
-    def _recall(self, position: BinlogPosition, since: GtidState) -> list[RowKey]:
+    def _read_recent(self, position: BinlogPosition, since: GtidState) -> list[RowKey]:
         earlier = BinlogPosition(since)
         passed = deque[RowKey](maxlen=RECENT_EVENTS)
-        end, deadline = earlier, time.monotonic() + RECALL_S
+        end, deadline = earlier, time.monotonic() + RECENT_READ_S
         try:
-            steps = self._go(earlier)
+            steps = self._seek(earlier)
             while progress_key(end) < progress_key(position) and time.monotonic() < deadline:
                 row, _, end = next(steps)
                 if row is not None:
                     passed.append(RowKey(row.persistence_id, row.sequence_nr))
-        except OperatorError:  # it was purged, or cannot be read: nothing of it is to be published
+        except OperatorError:  # it was purged or is unreadable, but none of it is to be published
             self._end = None
         else:
             self._end = end

@@ -1,8 +1,8 @@
-"""Noticing that the binary log was reset while no relay was looking.
+"""Detect that the binary log was reset while no relay was running.
 
-After a reset transactions are numbered anew. Once there are as many as before, the cursor's
-place is there again, and what was committed up to it would be left out. So the relay notes now and
-then what is at a place of the log, and looks when it comes back.
+After a reset, GTIDs start again. Once there are as many as before, the cursor's position exists
+again, and the transactions up to it would be skipped. So the relay periodically records the event
+at one offset of the log, and compares it when it reconnects.
 """
 
 import json
@@ -18,20 +18,20 @@ from bridge.journals.shared.witness import REANCHOR
 __all__ = ["NOTED_EVENT", "end_of_log", "note_event", "require_same_log"]
 
 NOTED_EVENT = "binlog_event"
-"""Key in `bridge_state` of what is at a place of the log."""
+"""Key of the recorded event in `bridge_state`."""
 
-Place = tuple[str, int]
-"""File and place in it."""
+BinlogOffset = tuple[str, int]
+"""A file and an offset in it."""
 
 
-def end_of_log(session: MysqlSession) -> Place:
-    """Where the next event will be written."""
+def end_of_log(session: MysqlSession) -> BinlogOffset:
+    """Return where the next event will be written."""
     file, place, *_ = log_status(session)
     return file, int(place)
 
 
-def note_event(session: MysqlSession, reader: tuple[str, str], place: Place) -> None:
-    """Remember what was written at a place that was the log's end, if anything was."""
+def note_event(session: MysqlSession, reader: tuple[str, str], place: BinlogOffset) -> None:
+    """Record the event that was written at an earlier end of the log, if there is one."""
     event = _event_at(session, place)
     if event is not None:
         noted = [timeline(session), *place, event]
@@ -39,11 +39,7 @@ def note_event(session: MysqlSession, reader: tuple[str, str], place: Place) -> 
 
 
 def require_same_log(session: MysqlSession, reader: tuple[str, str], shown: str) -> None:
-    """Make sure that what was noted is still there, or was purged in the usual way.
-
-    Raises:
-        OperatorError: the log was reset.
-    """
+    """Raise `OperatorError` unless the recorded event is still there, or was purged normally."""
     noted = read_state(session, *reader).get(NOTED_EVENT)
     if noted is None:
         return
@@ -58,17 +54,17 @@ def require_same_log(session: MysqlSession, reader: tuple[str, str], shown: str)
         return
     raise OperatorError(
         f"journal {shown}: the binary log is another one: {event} is not in {file} at {place}",
-        f"it was reset; run `bridge init`, which makes a new beginning; {REANCHOR}",
+        f"it was reset; run `bridge init`, which sets a new start position; {REANCHOR}",
         code="log-lost",
     )
 
 
-def _event_at(session: MysqlSession, place: Place) -> str | None:
+def _event_at(session: MysqlSession, place: BinlogOffset) -> str | None:
     file, at = place
     statement = load("binlog", "event").format(place=int(at))
     try:
         found = session.rows(statement, {"file": file})
-    except OperatorError:  # no event begins there
+    except OperatorError:  # no event starts at this offset
         return None
     return str(found[0][5]) if found else None
 

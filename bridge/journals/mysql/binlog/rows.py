@@ -1,6 +1,6 @@
-"""Rows of the binary log → raw rows, by the description that was logged with them.
+"""Decode binlog row events into raw rows, by the table map that was logged with them.
 
-Only the columns of the layout are decoded, and a value over the limits for an event is skipped.
+Only the layout's columns are decoded, and a value over the limits for an event is skipped.
 """
 
 import hashlib
@@ -32,11 +32,11 @@ _INT64 = range(-(2**63), 2**63)
 
 
 class UnreadableError(OperatorError):
-    """The log does not tell what was committed at a place, and never will."""
+    """The log does not show which rows were committed at some position, and never will."""
 
 
 class BinlogRow(NamedTuple):
-    """A raw row without its place; `content` unless all its values are small."""
+    """A raw row without its sort key; `content` is set unless all its values are small."""
 
     raw: RawRow
     content: Content | None
@@ -47,7 +47,7 @@ class RowDecoder:
 
     Args:
         layout: of the table.
-        shown: the journal as errors name it.
+        shown: the journal's name in messages.
         charsets: of the server, by the id of a collation.
     """
 
@@ -70,7 +70,7 @@ class RowDecoder:
         self._readers: list[tuple[int, ValueReader]] = []
 
     def rows(self, event: BinlogEvent, description: bytes) -> list[BinlogRow]:
-        """Return the rows of a write rows event, whose body stands after the table's id.
+        """Return the rows of a write rows event, whose body is positioned after the table's id.
 
         Args:
             description: the table map that precedes it, from after the table's name.
@@ -83,8 +83,8 @@ class RowDecoder:
         except (ValueError, LookupError, zlib.error) as e:
             raise UnreadableError(
                 f"journal {self._shown}: a row in the binary log cannot be read: {e}",
-                "correct the table or the setting, run `bridge init`, which makes a new beginning, "
-                "then `bridge cursors reanchor`; or use `ordering: gaps`",
+                "correct the table or the setting, run `bridge init`, which sets a new start "
+                "position, then `bridge cursors reanchor`; or use `ordering: gaps`",
                 code="log-unreadable",
             ) from None
 

@@ -1,7 +1,7 @@
-"""Where the binary log begins to be read, and which events were there before.
+"""Set the position from which the binary log is read, and record the backfill before it.
 
-Nothing in a row tells when it was committed. So the keys of those that one snapshot shows are kept
-in `bridge_before`; all others are in the log behind the place that belongs to the snapshot.
+A row does not show when it was committed. So the keys that one snapshot sees are stored in
+`bridge_before`; all other rows are in the log, after that snapshot's GTID set.
 """
 
 import json
@@ -34,36 +34,36 @@ __all__ = [
 BLOCK_ROWS = 10_000
 
 _BEGAN = "binlog_began"
-_GIVEN_UP = "binlog_given_up"
-"""Key under which it is said why the log cannot be read from the beginning on."""
+_ABANDONED = "binlog_given_up"
+"""Key of the reason why the log cannot be read from the start position."""
 
 _ANY = PageLimits(max_rows=1_000, max_bytes=1_048_576)
 
 
 def began_at(session: MysqlSession, reader: tuple[str, str]) -> GtidState | None:
-    """The transactions before the beginning; None: there is none yet."""
+    """Return the start position's GTID set; None if there is none yet."""
     found = read_state(session, *reader).get(_BEGAN)
     return None if found is None else GtidState.parse(found)
 
 
 def give_up_beginning(session: MysqlSession, reader: tuple[str, str], why: str) -> None:
-    """Let the next `bridge init` make another one: this one leads to a place nobody can read."""
-    write_state(session, reader, {_GIVEN_UP: why})
+    """Make the next `bridge init` set a new start, because this one leads to unreadable events."""
+    write_state(session, reader, {_ABANDONED: why})
 
 
 def renew_beginning(
     session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
 ) -> None:
-    """Begin at this moment, unless everything behind an earlier beginning can still be read."""
+    """Set the start to now, unless everything after an earlier start can still be read."""
     reader = table.reader or ("", "")
     began = began_at(session, reader)
-    given_up = _GIVEN_UP in read_state(session, *reader)
+    abandoned = _ABANDONED in read_state(session, *reader)
     was_reset = _was_reset(session, reader, table.table)
-    if was_reset:  # old cursors must not pass for places of this log, once it has grown
+    if was_reset:  # old cursors must not look valid once this log has grown
         session.rows(load("state", "forget_witnesses"), _named(reader))
-    if began is None or given_up or was_reset or not _is_there(session, url, table, began):
+    if began is None or abandoned or was_reset or not _is_available(session, url, table, began):
         forget(session, reader)
-        _take(session, url, table, sql)
+        _set_start(session, url, table, sql)
 
 
 def _was_reset(session: MysqlSession, reader: tuple[str, str], shown: str) -> bool:
@@ -74,7 +74,7 @@ def _was_reset(session: MysqlSession, reader: tuple[str, str], shown: str) -> bo
     return False
 
 
-def _is_there(session: MysqlSession, url: str, table: MysqlTable, began: GtidState) -> bool:
+def _is_available(session: MysqlSession, url: str, table: MysqlTable, began: GtidState) -> bool:
     log = open_log(session, url, table, _ANY)
     try:
         log.check(BinlogPosition(began))
@@ -85,21 +85,21 @@ def _is_there(session: MysqlSession, url: str, table: MysqlTable, began: GtidSta
     return True
 
 
-def _take(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements) -> None:
-    """What is there by now becomes the history. Broken off, it leaves no beginning."""
+def _set_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements) -> None:
+    """Record the current rows as the backfill. If interrupted, it leaves no start position."""
     reader = table.reader or ("", "")
-    with connect(url, "looking for the history") as looking:
-        seen = end_now(looking)
-        _require_none_prepared(looking)
-        looking.rows("START TRANSACTION WITH CONSISTENT SNAPSHOT")
-        began = end_at_snapshot(looking)
+    with connect(url, "listing the backfill") as snapshot:
+        seen = end_now(snapshot)
+        _require_none_prepared(snapshot)
+        snapshot.rows("START TRANSACTION WITH CONSISTENT SNAPSHOT")
+        began = end_at_snapshot(snapshot)
         _require_none_prepared(session)
         if not session.is_mariadb:  # the snapshot lies somewhere between the two states
             between = rows_behind(session, url, table, BinlogPosition(seen), began)
             keys = ((stored_id(row.persistence_id), row.sequence_nr) for row in between)
             while block := list(islice(keys, BLOCK_ROWS)):
                 _add_keys(session, reader, block)
-        _copy_keys(looking, session, sql, reader)
+        _copy_keys(snapshot, session, sql, reader)
     write_state(session, reader, {_BEGAN: str(began)})
 
 
@@ -110,33 +110,33 @@ def require_same_beginning(
     position: BackfillPosition,
     began: GtidState,
 ) -> None:
-    """Make sure that a shard goes on in the history that it has begun; note which one that is.
+    """Check that a shard continues the backfill that it started; record it at the start.
 
     Raises:
-        OperatorError: another beginning was made since, and with it another history.
+        OperatorError: a new start position was set since, and with it another backfill.
     """
     key = f"{_BEGAN}_{shard}"
     if position.after is None:
         write_state(session, reader, {key: str(began)})
     elif read_state(session, *reader).get(key) != str(began):
         raise OperatorError(
-            f"journal {reader[1]}: a new beginning was made while its history was being read",
+            f"journal {reader[1]}: a new start position was set during its backfill",
             REANCHOR,
             code="log-lost",
         )
 
 
 def forget(session: MysqlSession, reader: tuple[str, str]) -> None:
-    """Take a beginning back, and what was noted of the log."""
+    """Delete the start position, its backfill keys and the recorded log event."""
     named = _named(reader)
-    for key in (_BEGAN, _GIVEN_UP, NOTED_EVENT):
+    for key in (_BEGAN, _ABANDONED, NOTED_EVENT):
         session.rows(load("state", "forget"), {**named, "key": key})
     while session.changed(load("binlog", "forget_before"), named) == BLOCK_ROWS:
         pass
 
 
 def _require_none_prepared(session: MysqlSession) -> None:
-    """The rows of a prepared transaction are in the log before the place where it is committed."""
+    """Refuse prepared transactions: their rows are logged before the position of their commit."""
     prepared = session.rows(load("fence", "prepared"))
     if prepared:
         raise SetupError(
@@ -147,9 +147,9 @@ def _require_none_prepared(session: MysqlSession) -> None:
 
 
 def _copy_keys(
-    looking: MysqlSession, session: MysqlSession, sql: MysqlStatements, reader: tuple[str, str]
+    snapshot: MysqlSession, session: MysqlSession, sql: MysqlStatements, reader: tuple[str, str]
 ) -> None:
-    for block in looking.blocks(sql.get("binlog", "keys"), BLOCK_ROWS):
+    for block in snapshot.blocks(sql.get("binlog", "keys"), BLOCK_ROWS):
         _add_keys(session, reader, block)
 
 

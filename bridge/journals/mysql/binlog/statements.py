@@ -1,4 +1,4 @@
-"""What statements in the log do to a journal. Rows are logged as rows; the rest is text."""
+"""Classify the SQL statements that the binary log holds as text, by their effect on a journal."""
 
 import re
 from collections.abc import Iterator
@@ -36,7 +36,7 @@ _UNLOGGED = re.compile(
 
 
 def writes(statement: str, schema: str, database: str) -> bool:
-    """Whether a statement may insert rows into a journal that are not logged as rows.
+    """Return whether a statement may insert rows into a journal that are not logged as rows.
 
     Whichever table it names, a function or a trigger of the journal's database may do so.
 
@@ -51,19 +51,19 @@ def writes(statement: str, schema: str, database: str) -> bool:
 
 
 def savepoint(statement: str) -> str | None:
-    """The name of the savepoint that a statement sets, if it does."""
+    """Return the name of the savepoint that a statement sets, if it does."""
     found = _SAVEPOINT.match(statement)
     return found[1] if found else None
 
 
 def undoes_to(statement: str) -> str | None:
-    """The name of the savepoint that a statement goes back to, if it does."""
+    """Return the name of the savepoint that a statement rolls back to, if it does."""
     found = _UNDOES.match(statement)
     return found[1] if found else None
 
 
 def changes_unseen(statement: str, schema: str, table: tuple[str, str]) -> str | None:
-    """Why rows of a table are not all in the log from here on; None if they are.
+    """Return why a table's rows are not all in the log from here on; None if they are.
 
     The new tables of pt-online-schema-change and gh-ost hold copies only, so they may replace it.
 

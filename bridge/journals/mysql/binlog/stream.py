@@ -1,7 +1,7 @@
-"""The server's binary log, as what it does to one table.
+"""A replication connection that yields the binary log's changes of one table.
 
-The library requests the log. Its events are read and decoded here: the library would hold each one
-in memory, fail at column types that it does not know, and connect again from where it began.
+mysql-replication only requests the dump. Its events are read and decoded here, because the library
+holds each one in memory, fails on unknown column types, and reconnects from its first position.
 """
 
 import logging
@@ -26,33 +26,32 @@ from bridge.redact import redact
 
 __all__ = ["BinlogStream"]
 
-ANSWER_TIMEOUT_S = 300
-"""The server is silent while it looks for the beginning in a large file."""
+RESPONSE_TIMEOUT_S = 300
+"""The server is silent while it searches a large file for the start position."""
 
 HEARTBEAT_S = 10
 
-# It warns of connecting anew, which it is kept from here.
+# The library warns of reconnecting, which `_connect` prevents.
 logging.getLogger("pymysqlreplication").setLevel(logging.ERROR)
 
 _GONE = 1236
-_NO_RIGHT = frozenset({1045, 1227})
+_ACCESS_DENIED = frozenset({1045, 1227})
 
 
 def _server_id() -> int:
-    """An id to read the log under: the server ends whoever reads under that of another one.
+    """Return a server id for the dump; the server disconnects an earlier reader with the same id.
 
-    So each connection has its own, from the upper half of the numbers, where no real server's is.
+    So each connection gets its own, from the upper half of the range, which real servers avoid.
     """
     return 0x8000_0000 | secrets.randbits(31)
 
 
 class BinlogStream:
-    """Reads on from a place; used by one thread at a time, but for `interrupt`.
+    """Reads forward from a GTID set; used by one thread at a time, except for `interrupt`.
 
     Args:
-        url: address of the server.
         table: database and name, as the server stores them.
-        state: all that these transactions did is left out.
+        state: the transactions to skip.
 
     Raises:
         GoneError: the server does not have the log from there on.
@@ -89,7 +88,7 @@ class BinlogStream:
         self._events = BinlogEventReader(self._connections[0]._read_bytes)
 
     def next(self) -> Entry:
-        """What comes next; waits for it."""
+        """Wait for the next change."""
         try:
             while (entry := self._interpreter.entry(self._events.next())) is None:
                 pass
@@ -98,25 +97,25 @@ class BinlogStream:
         return entry
 
     def interrupt(self) -> None:
-        """End the session in which another thread waits for the log."""
+        """Kill the session in which another thread waits for the log."""
         with connect(self._url, f"interrupting the reading for journal {self._shown}") as other:
             other.rows(f"KILL {self._connections[0].thread_id()}")
 
     def close(self) -> None:
-        """Release the connections; a second call does nothing."""
+        """Close the connections; a second call does nothing."""
         for connection in self._connections:
             if connection.open:
                 connection.close()
 
     def _connect(self, **settings: Any) -> Any:
-        """One connection for the log and one for what the library asks; never a third."""
+        """Allow one connection for the dump and one for the library's queries, but no reconnect."""
         if len(self._connections) == 2:
             raise self._lost("the connection was lost")
         self._connections.append(mysql.connect(pymysql, settings))
         return self._connections[-1]
 
     def _await_first_event(self, library: Any) -> None:
-        """The server refuses at once, or names the file."""
+        """Wait for the server to refuse the dump, or to name its first file."""
         try:
             first = library.fetchone()
         except pymysql.Error as e:
@@ -132,7 +131,7 @@ class BinlogStream:
         what = f"MySQL: reading the binary log for journal {self._shown}: {redact(str(error))}"
         if code == _GONE:
             return GoneError(what)
-        if code in _NO_RIGHT:
+        if code in _ACCESS_DENIED:
             hint = "run `bridge init` as a user that may grant REPLICATION SLAVE"
             return refused("database-privilege", what, hint)
         # The journal's session has connected before this stream does.
@@ -140,6 +139,6 @@ class BinlogStream:
 
 
 def _settings(url: str) -> Mapping[str, Any]:
-    """How PyMySQL connects, whichever driver the journal is read with."""
+    """Return PyMySQL's arguments, whichever driver the journal's queries use."""
     options = connect_options(make_url(url).set(drivername="mysql+pymysql"))
-    return {**options, "charset": "utf8mb4", "read_timeout": ANSWER_TIMEOUT_S}
+    return {**options, "charset": "utf8mb4", "read_timeout": RESPONSE_TIMEOUT_S}

@@ -1,9 +1,9 @@
-"""Committed rows of the binary log, one by one, each with the place behind it.
+"""Yield the committed rows of the binary log, each with the position after it.
 
-What is in the log was not all committed: a transaction that was rolled back is logged, too, when it
-has made a temporary table, and so is what came behind a savepoint that it went back to. So the end
-of each transaction is known before the first of its rows is given. One that is larger than memory
-allows is read twice: to its end, and then row by row.
+Not everything in the log was committed. A rolled-back transaction is logged if it created a
+temporary table, and so are rows after a savepoint that it rolled back to. So a transaction's
+outcome is determined before its first row is returned. A transaction that does not fit in memory is
+read twice: once to its end, and then row by row.
 """
 
 from collections.abc import Callable, Iterator
@@ -23,10 +23,10 @@ from bridge.journals.shared.row_mapper import RowMaker
 __all__ = ["Step", "Transactions"]
 
 Step = tuple[JournalRow | None, int, BinlogPosition]
-"""A row, or None at the end of a transaction; its size in bytes; and the place behind it."""
+"""A row, or None at the end of a transaction; its size in bytes; and the position after it."""
 
 _PAYLOAD, _SIZE = 2, 3
-_ROW_OVERHEAD = 100  # bytes that a held row counts for beside its values
+_ROW_OVERHEAD = 100  # bytes counted for a buffered row, in addition to its values
 
 
 @dataclass
@@ -34,9 +34,9 @@ class _Outcome:
     """How a transaction ended.
 
     Attributes:
-        inserts: how many times it inserted rows of the journal.
-        undone: numbers of the inserts that it went back behind.
-        held: the inserts, as long as they are few enough.
+        inserts: the number of its row events for the journal.
+        undone: indexes of the row events that it rolled back.
+        held: the row events, if they fit in memory.
     """
 
     committed: bool = False
@@ -46,12 +46,12 @@ class _Outcome:
 
 
 class Transactions:
-    """Reads the log on from a place; used by one thread at a time, but for `interrupt`.
+    """Reads forward from a position; used by one thread at a time, except for `interrupt`.
 
     Args:
-        open_stream: begins behind the transactions of a state.
-        make: the layout's own mapping.
-        limits: a transaction is held in memory up to the bytes of a page.
+        open_stream: opens a stream after a GTID set.
+        make: the layout's row mapper.
+        limits: a transaction is buffered up to the bytes of a page.
     """
 
     def __init__(
@@ -67,20 +67,20 @@ class Transactions:
         self._next: Gtid | SourceGtid | None = None
 
     def interrupt(self) -> None:
-        """Make a call that another thread is in fail soon."""
+        """Make another thread's running call fail soon."""
         if self._stream is not None:
             self._stream.interrupt()
 
     def steps(self, position: BinlogPosition) -> Iterator[Step]:
-        """What was committed behind a place; waits for what comes next, for ever.
+        """Return an endless, blocking iterator over the rows committed after a position.
 
         Raises:
-            GoneError: at once, when the log is not there from that place on.
+            GoneError: immediately, if the log after that position is not available.
         """
         return self._steps(self._begin(position.taken), position)
 
     def close(self) -> None:
-        """Release the connections; a second call does nothing."""
+        """Close the connections; a second call does nothing."""
         if self._stream is not None:
             self._stream.close()
             self._stream = None
@@ -107,7 +107,7 @@ class Transactions:
             yield None, 0, BinlogPosition(taken)
 
     def _beginning(self, stream: BinlogStream) -> Gtid | SourceGtid:
-        """The next transaction; it may have begun already, when the one before had no end."""
+        """Return the next GTID; it was read already if the previous transaction had no end."""
         begun, self._next = self._next, None
         while begun is None:
             entry = stream.next()
@@ -157,7 +157,7 @@ class Transactions:
 
 
 def _inserts(stream: BinlogStream) -> Iterator[list[BinlogRow]]:
-    """The inserts of a transaction that is known to have an end."""
+    """Yield the row events of a transaction that is known to have an end."""
     while not isinstance(entry := stream.next(), Ends):
         if isinstance(entry, Inserts):
             yield entry.rows

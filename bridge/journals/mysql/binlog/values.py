@@ -31,7 +31,7 @@ ValueReader = Callable[[Body], Value]
 
 
 def skipper(column: LoggedColumn) -> ValueReader:
-    """Return a function that passes over a value."""
+    """Return a function that skips a value."""
     size, has_length = column.size, column.has_length
 
     def skip(body: Body) -> None:
@@ -92,7 +92,7 @@ def _uncompressed(body: Body, length: int, limit: int) -> bytes | Withheld:
     if not length:
         return b""
     header = body.read(1)[0]
-    if not header:  # too short to be worth it
+    if not header:  # stored uncompressed
         return _within(body, length - 1, limit)
     original = int.from_bytes(body.read(header & _LENGTH_BYTES), "big")
     left = length - 1 - (header & _LENGTH_BYTES)

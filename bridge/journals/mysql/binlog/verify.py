@@ -1,7 +1,7 @@
-"""A MySQL or MariaDB journal whose rows do not say when they were committed.
+"""The verify source for the `binlog` ordering, whose rows do not show when they were committed.
 
-The binary log says it of those behind the cursor. They are listed in a temporary table; what is not
-in there was committed before.
+The rows in the log after the cursor are listed in a temporary table; all others were committed
+earlier.
 """
 
 import json
@@ -25,13 +25,12 @@ from bridge.journals.ports.verify import RowState, SourceEvent
 __all__ = ["BinlogSource"]
 
 _Raw = tuple[Any, ...]
-"""Persistence id, sequence number, tags, place in the log, time, 0, whether it is backfill, and
-the content."""
+"""Persistence id, sequence number, tags, binlog position, time, 0, whether it is backfill, and the
+content.
+"""
 
 
 class BinlogSource(MysqlSource):
-    """See :class:`bridge.journals.ports.verify.VerifySource`."""
-
     _positions: ClassVar[tuple[type, ...]] = (BinlogPosition, BackfillPosition)
 
     def __init__(
@@ -45,28 +44,28 @@ class BinlogSource(MysqlSource):
         self._url = url
         self._listed_from: BinlogPosition | None = None
         try:
-            self._list_behind(cursor)
+            self._list_after(cursor)
         except BaseException:
             self.close()
             raise
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
-        """See the port; every row, if the log from then on is gone."""
+        """Fall back to every row if the log since `earlier` is gone."""
         try:
-            self._list_behind(earlier)
+            self._list_after(earlier)
         except OperatorError:
             return self.rows()
         return super().rows_since(earlier)
 
     def _begin(self) -> None:
-        """The list has to be there before the snapshot."""
+        """Create the temporary table first: the snapshot's transaction is read-only."""
         self._session.rows(self._sql.get("binlog", "create_listed"))
         super()._begin()
         self._until = end_at_snapshot(self._session)
 
-    def _list_behind(self, cursor: Cursor | None) -> None:
-        """List what was committed behind a cursor, up to the snapshot."""
-        place = self._place(cursor)
+    def _list_after(self, cursor: Cursor | None) -> None:
+        """List the keys committed after a cursor, up to the snapshot."""
+        place = self._binlog_position(cursor)
         before = self._listed_from
         if before is not None and progress_key(place) >= progress_key(before):
             return
@@ -79,7 +78,7 @@ class BinlogSource(MysqlSource):
             self._session.rows(load("binlog", "list"), {"rows": json.dumps(keys)})
         self._listed_from = place
 
-    def _place(self, cursor: Cursor | None) -> BinlogPosition:
+    def _binlog_position(self, cursor: Cursor | None) -> BinlogPosition:
         position = cursor.position if cursor else None
         if isinstance(position, BinlogPosition):
             return position
@@ -101,5 +100,5 @@ class BinlogSource(MysqlSource):
             return state_in_history(position, (pid, seq), time)
         if not isinstance(position, BinlogPosition):
             return RowState.PENDING
-        behind = place is not None and (1, *map(int, place.split())) > progress_key(position)
-        return RowState.PENDING if behind else RowState.EXPECTED
+        pending = place is not None and (1, *map(int, place.split())) > progress_key(position)
+        return RowState.PENDING if pending else RowState.EXPECTED

@@ -1,6 +1,6 @@
-"""Events of the binary log as they arrive on a connection, without holding a large one whole.
+"""Read binlog events from a connection, without holding a large one in memory.
 
-PyMySQL would assemble each event in memory, also a row of 1 GB of another table.
+PyMySQL would assemble each event in memory, even a 1 GB row of another table.
 """
 
 import struct
@@ -42,7 +42,7 @@ class BinlogEvent(NamedTuple):
     """An event, valid until the next one is read.
 
     Attributes:
-        body: stands after the common header.
+        body: positioned after the common header.
         end: `body.tell()` after its last byte, without the checksum.
         post_header: length of the fixed part at the start of the body.
     """

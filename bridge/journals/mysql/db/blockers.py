@@ -1,4 +1,4 @@
-"""Who may hold back rows that nobody can see yet."""
+"""List the open transactions that may hold uncommitted events."""
 
 from collections.abc import Sequence
 
@@ -11,9 +11,9 @@ __all__ = ["blockers"]
 
 
 def blockers(session: MysqlSession) -> Sequence[Blocker] | None:
-    """Open transactions that have changed rows, the oldest first; None if the user may not look.
+    """Return the open transactions that have changed rows, oldest first; None without privileges.
 
-    The server does not tell which tables they have written to.
+    The server does not show which tables they have written to.
     """
     if not may_look(session):
         return None

@@ -1,4 +1,4 @@
-"""What the server's catalog says of a table."""
+"""Typed queries of `information_schema`."""
 
 from dataclasses import dataclass
 
@@ -20,7 +20,7 @@ class MysqlColumn:
         collation: None unless it holds strings.
         numbers_rows: it is the AUTO_INCREMENT primary key.
         declared: its whole type, in lower case.
-        length: most characters or bytes of a value; 0 for other types.
+        length: maximum characters or bytes of a value; 0 for other types.
     """
 
     kind: str

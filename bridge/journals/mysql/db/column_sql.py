@@ -75,7 +75,7 @@ class RowExpressions:
         self._copied = copied
 
     def column(self, name: str) -> str:
-        """Return a column as it is."""
+        """Return a column unconverted."""
         return f"{self._row}.{quoted(name)}"
 
     def text(self, name: str | None) -> str:
@@ -169,7 +169,7 @@ class RowExpressions:
 
     @property
     def tags(self) -> str:
-        """The tags in the form that the layout's row maker parses."""
+        """The tags in the form that the layout's row mapper parses."""
         match self._shape.tags:
             case FixedTags(tags):
                 return literal(list(tags))

@@ -1,13 +1,14 @@
-"""Which transactions may hold an id that is missing, and whether the last of them has ended.
+"""Find the transactions that may hold a missing id, and detect when all of them have ended.
 
-An id is taken by a statement, and becomes visible when its transaction commits. In this order:
+A statement allocates an id, which becomes visible when its transaction commits. The horizon waits
+for three sets, in this order:
 
-1. the *statements* that run now and may write: one of them may have taken an id and not have
-   inserted the row, and then its transaction has changed nothing yet;
-2. when all of them have ended, the *transactions* that have changed rows;
-3. when all of them have ended, the *prepared* ones (XA): they outlive their session.
+1. the running *statements* that may write: one may have allocated an id without having inserted its
+row, and then its transaction shows no changes yet;
+2. once those have ended, the *transactions* that have changed rows;
+3. once those have ended, the *prepared* (XA) transactions, which outlive their sessions.
 
-Whoever only reads holds nobody up: neither a long query nor a session that waits for GET_LOCK.
+Readers never delay it: neither a long query nor a session that waits in GET_LOCK.
 """
 
 import re
@@ -24,33 +25,33 @@ _NO_STATEMENT = frozenset({"Sleep", "Daemon", "Binlog Dump", "Binlog Dump GTID"}
 _REPLICATION = "system user"
 
 _BUSY = "Busy"
-"""MariaDB could not look at the session: what it says of it is not what it executes."""
+"""MariaDB could not inspect the session, so the listed statement is not the running one."""
 
 _READS = re.compile(r"(?:\s|\(|/\*.*?\*/)*(?:SELECT|DO)\b", re.IGNORECASE | re.DOTALL)
-"""What takes no id. An INSERT within a function that it calls is shown as that INSERT."""
+"""Statements that allocate no id. An INSERT in a function that they call is listed by itself."""
 
 T = TypeVar("T")
 
 
 class _Statement(NamedTuple):
-    """What a session executes: the beginning of its text, if that is known, and since when."""
+    """A session's running statement: the start of its text, if known, and its age."""
 
     text: str | None
     seconds: int
 
     def may_be(self, earlier: "_Statement") -> bool:
-        """Whether it may still be the one that was seen earlier."""
-        # A shorter time than before: the session executes the same text anew.
+        """Return whether this may still be the statement that was seen earlier."""
+        # A lower age means that the session is running the same text again.
         same_text = None in (self.text, earlier.text) or self.text == earlier.text
         return same_text and self.seconds >= earlier.seconds
 
 
 class MysqlHorizon:
-    """See :class:`bridge.journals.gaps.database.TransactionHorizon`.
+    """The `TransactionHorizon` of MySQL and MariaDB.
 
     Args:
-        session: has to be in no transaction.
-        transactions: shared by the fences of a session.
+        session: must not be in a transaction.
+        transactions: shared by all horizons of a session.
     """
 
     def __init__(self, session: MysqlSession, transactions: TransactionList) -> None:
@@ -79,24 +80,24 @@ class MysqlHorizon:
             listed = self._list.writing()
             if listed is None:
                 return False
-            self._transactions = _left(self._transactions, listed)
+            self._transactions = _remaining(self._transactions, listed)
         return not self._transactions
 
     def _prepared_ended(self) -> bool:
         if self._prepared is None or self._prepared:
             listed = frozenset(self._session.rows(load("fence", "prepared")))
-            self._prepared = _left(self._prepared, listed)
+            self._prepared = _remaining(self._prepared, listed)
         return not self._prepared
 
 
 def replication_runs(session: MysqlSession) -> bool:
-    """Whether the server applies what another one has committed, as far as the user may see it."""
+    """Return whether the server runs replication threads, as far as the user can see."""
     listed = session.rows(load("fence", "statements"))
     return any(row[1] == _REPLICATION and row[4] != "Daemon" for row in listed)
 
 
 def _running(session: MysqlSession) -> Mapping[int, _Statement]:
-    """By session, the statements that may take ids."""
+    """Return the statements that may allocate ids, by session."""
     return {
         row[0]: _Statement(None if row[4] == _BUSY else row[7] or "", int(row[5] or 0))
         for row in session.rows(load("fence", "statements"))
@@ -104,6 +105,6 @@ def _running(session: MysqlSession) -> Mapping[int, _Statement]:
     }
 
 
-def _left(before: frozenset[T] | None, now: frozenset[T]) -> frozenset[T]:
-    """Who was there before and still is; at first all that are there now."""
+def _remaining(before: frozenset[T] | None, now: frozenset[T]) -> frozenset[T]:
+    """Return the members of `before` that are still present; at the first call, all of `now`."""
     return now if before is None else before & now

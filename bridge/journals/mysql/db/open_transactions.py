@@ -1,8 +1,8 @@
-"""Which transactions have changed rows, from a list that is renewed only when it is let alone.
+"""List the transactions that have changed rows, despite the cache of `innodb_trx`.
 
-`information_schema.innodb_trx` answers from a copy as long as somebody has asked within the last
-0.1 s, whoever that was. So a list counts only if it shows the very statement that asks for it, and
-one that does not is a reason to ask less often.
+`information_schema.innodb_trx` returns a cached copy for as long as any client has queried it
+within the last 0.1 s. So a result counts only if it shows the very statement that queries it, and a
+stale result makes the relay back off.
 """
 
 import time
@@ -22,22 +22,22 @@ __all__ = ["TransactionList", "may_look"]
 _log = structlog.get_logger("bridge.journals")
 
 _PAUSE = Backoff(first_ms=150.0, max_ms=5_000.0)
-"""Between two questions: several relays ask, and each question keeps the others' lists old."""
+"""Pause between two queries: each query keeps the cache stale for all other relays."""
 
 _COMPLETE_UP_TO = 1_000
-"""Transactions; the server cuts a list that takes more than 16 MB, and says so nowhere."""
+"""More transactions may be incomplete: the server silently truncates the list at 16 MB."""
 
-_WORTH_A_WARNING = 10
-"""Copies in a row."""
+_WARN_AFTER = 10
+"""Consecutive stale results after which a warning is logged."""
 
 
 class TransactionList:
-    """Asks over one session, now and then.
+    """Queries `innodb_trx` over one session, with rate limiting.
 
     Args:
-        session: has to be in no transaction when it is asked.
-        clock_ms: a clock that does not jump.
-        random: spreads the questions of several relays.
+        session: must not be in a transaction during a query.
+        clock_ms: a monotonic clock.
+        random: adds jitter, so that several relays do not query together.
     """
 
     def __init__(
@@ -49,27 +49,27 @@ class TransactionList:
         self._session = session
         self._clock_ms = clock_ms
         self._random = random or Random()
-        self._copies = 0
+        self._stale = 0
         self._next_ms = 0.0
 
     def writing(self) -> frozenset[int] | None:
-        """Ids of the transactions that have changed rows; None: it is not known now."""
+        """Return the ids of the transactions that have changed rows; None if unknown for now."""
         if self._clock_ms() < self._next_ms:
             return None
-        found = self._ask()
-        self._copies = 0 if found is not None else self._copies + 1
-        if self._copies and self._copies % _WORTH_A_WARNING == 0:
+        found = self._query()
+        self._stale = 0 if found is not None else self._stale + 1
+        if self._stale and self._stale % _WARN_AFTER == 0:
             _log.warning(
                 "transactions_hidden",
-                reason="other programs ask for innodb_trx so often that its list is not renewed, "
+                reason="other programs query innodb_trx so often that its list is not refreshed, "
                 "or it is too long",
-                consequence="ids of rolled-back events are looked for until it is",
+                consequence="ids of rolled-back events are polled for until it is refreshed",
             )
-        pause_ms = _PAUSE.delay_ms(1 + self._copies)
+        pause_ms = _PAUSE.delay_ms(1 + self._stale)
         self._next_ms = self._clock_ms() + pause_ms * self._random.uniform(1.0, 2.0)
         return found
 
-    def _ask(self) -> frozenset[int] | None:
+    def _query(self) -> frozenset[int] | None:
         with self._session.transaction():
             self._session.rows(load("fence", "join_in"))
             statement = load("fence", "transactions").format(token=new_token())
@@ -80,7 +80,7 @@ class TransactionList:
 
 
 def may_look(session: MysqlSession) -> bool:
-    """Whether the user may see what a fence has to see."""
+    """Return whether the user has the privileges that a transaction horizon needs."""
     try:
         session.rows("SELECT 1 FROM information_schema.innodb_trx LIMIT 1")
         session.rows(load("fence", "prepared"))

@@ -1,4 +1,4 @@
-"""What the tables of a MySQL journal look like, and what differs from what they must be."""
+"""Compare a table's columns with those that its layout requires."""
 
 from collections.abc import Iterator, Mapping
 
@@ -46,19 +46,19 @@ _ALL_OF_UNICODE = frozenset({"utf8mb4", "utf16", "utf16le", "utf32", "gb18030"})
 
 
 def wrong_columns(found: dict[str, MysqlColumn], table: MysqlTable) -> list[str]:
-    """What a journal lacks."""
+    """Describe each missing or mistyped column of the journal."""
     if table.shape is not None:
-        return _wrong(found, _foreign(table.shape))
+        return _wrong(found, _layout_columns(table.shape))
     return [*_wrong(found, _EVENTS), *_wrong_ids(found)]
 
 
 def wrong_copies(found: dict[str, MysqlColumn]) -> list[str]:
-    """What the outbox lacks."""
+    """Describe each missing or mistyped column of the outbox."""
     return [*_wrong(found, _OUTBOX), *_wrong_ids(found)]
 
 
-def _foreign(shape: Layout) -> dict[str, frozenset[str]]:
-    """The columns that are read; where the set is empty any type will do."""
+def _layout_columns(shape: Layout) -> dict[str, frozenset[str]]:
+    """Return the columns that are read, with their accepted types; an empty set accepts any."""
     wanted = dict.fromkeys(shape.names, frozenset[str]())
     wanted |= dict.fromkeys(shape.persistence_id, _IDS)
     wanted[shape.payload] = _BYTES if shape.binary else _TEXT | {"json"}
@@ -88,7 +88,7 @@ def _wrong_ids(found: dict[str, MysqlColumn]) -> list[str]:
 
 
 def has_unique_key(session: MysqlSession, table: MysqlTable) -> bool:
-    """Return whether two rows cannot have one id and sequence number."""
+    """Return whether a unique key prevents two rows with one id and sequence number."""
     shape = table.shape
     if shape is None or shape.sequence_nr is None:
         return True
@@ -127,6 +127,6 @@ def _loss(name: str, column: MysqlColumn, shape: Layout, *, copied: bool) -> tup
 
 
 def merges_ids(column: MysqlColumn) -> bool:
-    """Whether the column takes different ids for equal, such as `Order-1` and `order-1`."""
+    """Return whether the column treats different ids as equal, such as `Order-1` and `order-1`."""
     collation = None if column.kind == "enum" else column.collation
     return collation is not None and not collation.endswith("_bin")

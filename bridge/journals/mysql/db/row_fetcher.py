@@ -1,4 +1,4 @@
-"""Pages of rows from statements that withhold large values."""
+"""Build pages from statements that withhold large values, and fetch those one by one."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -16,7 +16,7 @@ from bridge.journals.shared.row_mapper import RawRow, RowMaker
 
 __all__ = ["RowFetcher", "decoded", "reading_statements"]
 
-_PLACE = 9
+_SORT_KEY = 9
 
 
 def reading_statements(
@@ -35,13 +35,13 @@ def decoded(data: bytes | None) -> str | None:
 
 
 class RowFetcher:
-    """Executes statements that select `{columns}` or `{history_columns}`, and makes pages.
+    """Executes statements that select `{columns}` or `{history_columns}`, and builds pages.
 
-    The first place column is the row's `ordering`. For a row of the application's table it is NULL,
-    and a second place column may give the row's number in the sorted history.
+    The sort key starts with the row's `ordering`. For a row of the application's table that is
+    NULL, and a second column may give the row's index in the sorted backfill.
 
     Args:
-        make: the layout's own mapping.
+        make: the layout's row mapper.
     """
 
     def __init__(self, session: MysqlSession, make: RowMaker, statements: MysqlStatements) -> None:
@@ -58,7 +58,7 @@ class RowFetcher:
     ) -> tuple[list[JournalRow], bool]:
         """Return the rows of a statement with a parameter ``limit``, and whether more follow."""
         while True:
-            # One more than a page tells whether there are more.
+            # One row more than a page shows whether more follow.
             found = self._session.rows(statement, {**params, "limit": limits.max_rows + 1})
             rows, used = self._take(found, make or self.make, limits)
             if len(rows) == used:  # else a row was deleted meanwhile
@@ -73,7 +73,7 @@ class RowFetcher:
         def raw_rows() -> Iterator[RawRow]:
             nonlocal content
             for row in found:
-                pid, nr, payload, size, tags, time, kind, media, metadata = row[:_PLACE]
+                pid, nr, payload, size, tags, time, kind, media, metadata = row[:_SORT_KEY]
                 texts = 0
                 # Spelled out, because this runs for every event.
                 if tags is not None:
@@ -85,18 +85,18 @@ class RowFetcher:
                 if metadata is not None:
                     texts += len(metadata)
                     metadata = None if metadata == b"{}" else decoded(metadata)
-                if size > inline or texts > inline:  # withheld, or cut short
+                if size > inline or texts > inline:  # withheld, or truncated
                     payload, content = None, self._content(row, limits.event)
                     size, texts = content[:2] if content else (0, 0)
                 elif payload is None:
                     content = Content(0, texts, None, tags, kind, media, metadata)
                 size += texts + len(pid)
-                yield (pid, nr, payload, size, tags, time, kind, media, metadata, *row[_PLACE:])
+                yield (pid, nr, payload, size, tags, time, kind, media, metadata, *row[_SORT_KEY:])
 
         return take_page(raw_rows(), make, lambda _: content, limits)
 
     def _content(self, raw: RawRow, limits: EventLimits) -> Content | None:
-        ordering, *number = raw[_PLACE:]
+        ordering, *number = raw[_SORT_KEY:]
         params: dict[str, Any]
         if ordering is not None:
             statement, params = self._sql.get("read", "content_by_id"), {"id": ordering}

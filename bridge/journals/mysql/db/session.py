@@ -1,4 +1,4 @@
-"""Connections to MySQL and MariaDB, and the errors of their drivers as ours."""
+"""Connect to MySQL or MariaDB, and translate the drivers' errors."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
@@ -25,32 +25,27 @@ LENIENT_MODE = "SET SESSION sql_mode = 'NO_ENGINE_SUBSTITUTION'"
 keeps the mode that it was created in."""
 
 _SETTINGS = (
-    # The only level at which a server whose binary log has statements lets everybody write.
+    # The only level that allows writes on a server with statement-based binary logging.
     "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
     LENIENT_MODE,
-    # The server's or the account's defaults must not cut a result short, or refuse a long scan.
+    # The server's or the account's defaults must not truncate a result, or refuse a long scan.
     "SET SESSION innodb_lock_wait_timeout = 5, sql_big_selects = 1, sql_safe_updates = 0,"
     " sql_select_limit = 18446744073709551615, group_concat_max_len = 16777216,"
     " max_sort_length = 8192",
 )
 
-_NOTHING_THERE = frozenset({1054, 1146})
+_UNKNOWN_TABLE_OR_COLUMN = frozenset({1054, 1146})
 _READ_ONLY = frozenset({1290, 1792, 1836})
 _BUSY = frozenset({1205, 1213, 1317, 1969, 3024})
-_WRONG_PLACE = 1220  # in a file of the binary log
+_WRONG_OFFSET = 1220  # no event starts at this offset of a binlog file
 
 
 class BusyError(UnavailableError):
-    """A statement has waited too long for a lock, or was interrupted; the session can go on."""
+    """A statement timed out on a lock, or was interrupted; the session remains usable."""
 
 
 class MysqlSession:
-    """One connection in autocommit, used by one thread at a time.
-
-    Args:
-        url: as SQLAlchemy reads it.
-        doing: what it is for, as errors say it.
-    """
+    """One autocommit connection, used by one thread at a time; `doing` names its task in errors."""
 
     def __init__(self, url: URL, doing: str) -> None:
         self._url = url
@@ -73,22 +68,21 @@ class MysqlSession:
 
     @cached_property
     def version(self) -> str:
-        """What the server says; the greeting of a connection may be that of a proxy."""
+        """The server's version, from a query: the connection's greeting may be a proxy's."""
         return str(self.value("SELECT VERSION()"))
 
     @property
     def is_mariadb(self) -> bool:
-        """Else the server is MySQL."""
         return "MariaDB" in self.version
 
     def rows(self, statement: str, params: Mapping[str, object] | None = None) -> Rows:
-        """Execute a statement with ``%(name)s`` parameters; its rows, none of a command."""
+        """Execute a statement with ``%(name)s`` parameters, and return its rows."""
         with self._executed(statement, params) as cursor:
             found: Rows = cursor.fetchall()
             return found
 
     def changed(self, statement: str, params: Mapping[str, object]) -> int:
-        """Execute a statement that changes rows; how many it has changed."""
+        """Execute a statement, and return how many rows it changed."""
         with self._executed(statement, params) as cursor:
             return int(cursor.rowcount)
 
@@ -107,12 +101,12 @@ class MysqlSession:
                 yield block
 
     def value(self, statement: str, params: Mapping[str, object] | None = None) -> Any:
-        """The first column of the only row."""
+        """Return the first column of the only row."""
         return self.rows(statement, params)[0][0]
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        """One transaction; rolled back when its body fails."""
+        """Run the block in a transaction, which is rolled back if the block raises."""
         self.rows("START TRANSACTION")
         try:
             yield
@@ -123,12 +117,12 @@ class MysqlSession:
             raise
 
     def interrupt(self) -> None:
-        """End the statement that another thread executes here."""
+        """Kill the statement that another thread is running in this session."""
         with MysqlSession(self._url, self._doing) as other:
             other.rows(f"KILL QUERY {self.id}")
 
     def close(self) -> None:
-        """Release the connection; a second call does nothing."""
+        """Close the connection; a second call does nothing."""
         if self._connection.open:
             self._connection.close()
 
@@ -148,7 +142,7 @@ class MysqlSession:
 
     @contextmanager
     def _errors(self) -> Iterator[None]:
-        """Turn errors of the driver into errors that say what the caller must do."""
+        """Translate the driver's errors into those of `bridge.errors`."""
         try:
             yield
         except self._driver.Error as e:
@@ -156,12 +150,12 @@ class MysqlSession:
 
 
 def connect(url: str, doing: str) -> MysqlSession:
-    """Open a session for the reading side.
+    """Open a session with the relay's settings.
 
     Args:
-        url: ``mysql://`` or ``mariadb://``: mysqlclient where it is installed, else PyMySQL.
-            ``mysql+pymysql://`` always takes that.
-        doing: what it is for, as errors say it.
+        url: ``mysql://`` and ``mariadb://`` use mysqlclient if it is installed, and else PyMySQL.
+            ``mysql+pymysql://`` always uses PyMySQL.
+        doing: names the task in errors.
     """
     session = MysqlSession(_with_driver(sqlalchemy_url(url, "the journal's URL")), doing)
     try:
@@ -185,7 +179,7 @@ def connect_options(url: URL) -> Mapping[str, Any]:
     except (TypeError, ValueError) as e:
         raise ConfigError(
             f"MySQL: an option in the URL has a wrong value: {e}",
-            "correct what follows the question mark",
+            "correct the URL's query string",
         ) from None
 
 
@@ -201,7 +195,7 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
     if code in _BUSY:
         hint = "another transaction holds a lock: end it if this persists"
         return BusyError(what, hint, code="database-unavailable")
-    if code in _NOTHING_THERE:
+    if code in _UNKNOWN_TABLE_OR_COLUMN:
         return SetupError(
             what, "run `bridge init`, or correct database, table and layout", code="journal-unfit"
         )
@@ -211,7 +205,7 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
             "point the journal's url at the primary, which can be written to",
             code="database-not-primary",
         )
-    if code != _WRONG_PLACE and isinstance(
+    if code != _WRONG_OFFSET and isinstance(
         error, driver.OperationalError | driver.InterfaceError | driver.InternalError
     ):
         return outage(what)

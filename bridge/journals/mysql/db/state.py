@@ -24,7 +24,7 @@ from bridge.journals.shared.witness import new_token
 __all__ = ["MysqlState", "parse_released", "read_state", "timeline", "write_state"]
 
 MAX_RELEASED_GAPS = 2_000
-"""Limit for the missing id ranges in a checkpoint; rows after any further range are not released."""
+"""Limit for a checkpoint's gaps; rows after any further gap are not released."""
 
 _SYSTEM = "system"
 _PURGING = "purging"
@@ -32,9 +32,9 @@ _PURGING = "purging"
 
 
 def timeline(session: MysqlSession) -> int:
-    """Tells servers apart: MariaDB's `server_id`, or 48 bits of a hash of MySQL's `server_uuid`.
+    """Identify the server: MariaDB's `server_id`, or 48 bits of a hash of MySQL's `server_uuid`.
 
-    A server that is made from a backup or a clone of MySQL often keeps the `server_id`.
+    A MySQL server that is created from a backup or a clone often keeps the `server_id`.
     """
     if session.is_mariadb:
         return int(session.value("SELECT @@server_id"))
@@ -43,14 +43,14 @@ def timeline(session: MysqlSession) -> int:
 
 
 def read_state(session: MysqlSession, app: str, journal: str) -> dict[str, str]:
-    """What is remembered under these keys."""
+    """Return the keys and values stored for (app, journal)."""
     return dict(session.rows(load("state", "read"), {"app": app, "journal": journal}))
 
 
 def write_state(
     session: MysqlSession, relay: tuple[str, str], values: Mapping[str, str], *, once: bool = False
 ) -> None:
-    """Remember values for (app, journal); with `once`, what is there already stays."""
+    """Store values for (app, journal); with `once`, existing keys keep their values."""
     statement = load("state", "write_once" if once else "write")
     app, journal = relay
     for key, value in values.items():

@@ -1,4 +1,4 @@
-"""The statements of this package, with the names of one journal filled in."""
+"""Load this backend's named statements, and fill in the names of one journal."""
 
 from collections.abc import Mapping
 
@@ -35,18 +35,18 @@ _OWN = Layout(
 
 
 def load(file: str, name: str) -> str:
-    """A statement that names no journal."""
+    """Return a statement without filling it in."""
     return named_statements("bridge.journals.mysql", file)[name]
 
 
 class MysqlStatements:
-    """Fills in names.
+    """The statements for one journal.
 
     `{journal}` is the table that applications write to, with our column names. Its `persistence_id`
     compares byte by byte and has no index; `raw_id` and `raw_nr` are the table's own columns.
 
     Args:
-        collation: one of utf8mb4 that compares byte by byte.
+        collation: see `exact_collation`.
         inline_bytes: the largest value that comes with its row.
         columns: of the journal; needed by statements that read it.
         keyed: events without sequence numbers are in `{journal}`, with those of `bridge_keys`.
@@ -98,11 +98,11 @@ class MysqlStatements:
         }
 
     def get(self, file: str, name: str, **values: str) -> str:
-        """One statement; `values` are further texts that it needs."""
+        """Return a statement; `values` fill its further placeholders."""
         return self.fill(load(file, name), **values)
 
     def fill(self, template: str, **values: str) -> str:
-        """A text with the same names in braces."""
+        """Fill the same placeholders in any template."""
         return template.format(**self._values, **values)
 
     def raw_id(self, persistence_id: str) -> object:

@@ -1,4 +1,4 @@
-"""What is read from a MySQL journal, and what the objects of an installation are called."""
+"""A journal table's description, and the names of the objects that are installed for it."""
 
 from dataclasses import dataclass
 
@@ -33,17 +33,16 @@ _EVENTS = "bridge_events"
 
 @dataclass(frozen=True)
 class MysqlTable:
-    """A journal table in a MySQL or MariaDB database and how bridge gets at its order.
+    """A journal table in MySQL or MariaDB, and where its order comes from.
 
     Attributes:
-        layout: name of the table's layout.
-        install: ``outbox`` for somebody else's table, None for `bridge`.
-        table: the journal itself, the table that applications write to.
-        reader: (app, journal) for which the binary log is read; None: rows are read by their ids.
-        columns: what the configuration says of them; None: as the layout has them.
+        install: ``outbox`` for a third-party table, None for `bridge` or `binlog`.
+        table: the table that the application writes to.
+        reader: the (app, journal) that reads the binary log; None: rows are read by id.
+        columns: the configured columns; None: those of the layout.
 
     Raises:
-        ConfigError: `install` or `table` does not belong to the layout.
+        ConfigError: `install` or `table` does not fit the layout.
     """
 
     layout: str
@@ -56,7 +55,7 @@ class MysqlTable:
         if self.install != (None if self.is_own or self.reader else "outbox"):
             raise ConfigError(
                 f"install {self.install!r} does not fit layout {self.layout!r} on MySQL",
-                "somebody else's table takes outbox; layout bridge and ordering binlog take none",
+                "a third-party table takes outbox; layout bridge and ordering binlog take none",
             )
         if self.layout == "bridge" and self.table != _EVENTS:
             raise ConfigError(
@@ -66,7 +65,7 @@ class MysqlTable:
 
     @property
     def is_own(self) -> bool:
-        """Whether `init` makes the table; else it belongs to the application."""
+        """Whether `init` creates the table; otherwise it belongs to the application."""
         return self.layout == "bridge"
 
     @property
@@ -76,12 +75,12 @@ class MysqlTable:
 
     @property
     def shape(self) -> Layout | None:
-        """The columns of somebody else's table; None for our own."""
+        """The columns of a third-party table; None for `bridge_events`."""
         return self.columns or (None if self.is_own else THIRD_PARTY_LAYOUTS[self.layout])
 
     @property
     def tag_table(self) -> TagTable | None:
-        """Where the tags are if they have a table of their own."""
+        """The layout's separate table of tags, if it has one."""
         return self.shape.tags if self.shape and isinstance(self.shape.tags, TagTable) else None
 
     @property
@@ -96,9 +95,9 @@ class MysqlTable:
 
     @property
     def triggers(self) -> dict[str, str]:
-        """Our triggers and the tables that they are on, in the order in which they are made.
+        """Bridge's triggers and their tables, in creation order.
 
-        That on the tags is there before any event is copied: none is copied without its tags.
+        The tag trigger comes first, so that no event is copied without its tags.
         """
         if self.install is None:
             return {}
@@ -107,15 +106,15 @@ class MysqlTable:
 
     @property
     def read_table(self) -> str:
-        """Name of the table that the relay reads by its ids, their column is `ordering`."""
+        """Name of the table that the relay reads by its id column, `ordering`."""
         return self.table if self.install is None else OUTBOX
 
     @property
     def row_maker(self) -> RowMaker:
-        """How raw rows of the reading statements become journal rows."""
+        """The converter for raw rows of the reading statements."""
         return row_maker(self.shape)
 
 
 def quoted(name: str) -> str:
-    """An identifier as SQL text, in a statement that has parameters."""
+    """Quote an identifier for a statement that has parameters."""
     return "`" + name.replace("`", "``").replace("%", "%%") + "`"

@@ -1,1 +1,1 @@
-"""Reading a MySQL and MariaDB journal by queries, and purging its outbox."""
+"""Reading a MySQL or MariaDB journal by queries, and purging its outbox."""

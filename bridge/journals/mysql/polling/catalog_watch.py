@@ -1,4 +1,4 @@
-"""Notice changes that could hide rows, before a page moves the cursor past them."""
+"""Detect schema changes that could hide rows, before a page moves the cursor past them."""
 
 import time
 from contextlib import suppress
@@ -19,10 +19,10 @@ IDLE_PERIOD_S = 1.0
 
 
 class OutboxWatch:
-    """Inspects a journal with an outbox at first, and again when a table or trigger has changed.
+    """Inspects a journal with an outbox at the start, and when a table or trigger has changed.
 
     Raises:
-        SetupError: the journal is not fit to be read.
+        SetupError: the journal cannot be read safely.
         OperatorError: its triggers were recreated.
     """
 
@@ -56,7 +56,7 @@ class OutboxWatch:
         return version
 
     def _as_restore(self, unfit: SetupError) -> BridgeError:
-        """Loading a dump recreates the triggers; that exits as every other restore does."""
+        """Report triggers that a restored dump has recreated with the exit code of any restore."""
         with suppress(SetupError):
             if cause := Triggers(self._session, self._table).recreation():
                 what = f"journal {self._table.table} may have been restored from a dump: {cause}"

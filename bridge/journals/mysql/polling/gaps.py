@@ -1,4 +1,4 @@
-"""A MySQL or MariaDB journal as the `gaps` ordering sees it."""
+"""The MySQL and MariaDB queries for the `gaps` ordering."""
 
 import json
 import re
@@ -31,17 +31,17 @@ from bridge.journals.shared.duplicate_filter import DuplicateFilter
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent, require_same_event
 from bridge.journals.shared.witness import Witness, new_token
 
-__all__ = ["WRITTEN_OUT", "MysqlDatabase"]
+__all__ = ["MAX_INLINE_GAPS", "MysqlDatabase"]
 
-WRITTEN_OUT = 100
-"""Ranges of missing ids that are conditions of the statement; more are a table in it."""
+MAX_INLINE_GAPS = 100
+"""Up to this many gaps are WHERE conditions; more are passed as a JSON table."""
 
 _NEXT_ID = re.compile(r"\) ENGINE=.*? AUTO_INCREMENT=(\d+)")
 
 
 @dataclass(frozen=True)
 class _Open:
-    """A connection and what belongs to it."""
+    """A connection and the objects that depend on it."""
 
     session: MysqlSession
     sql: MysqlStatements
@@ -52,14 +52,12 @@ class _Open:
 
 
 class MysqlDatabase:
-    """See :class:`bridge.journals.gaps.database.GapsDatabase`.
+    """A `GapsDatabase` on the primary.
 
     Args:
-        relay: (app, journal) of the configuration.
-        url: address of the primary, with its database.
-        limits: bounds of a page; they decide which payloads are fetched alone.
-        token: makes witnesses; only tests give another one.
-        shard: whose witness is kept.
+        relay: (app, journal).
+        limits: decide which payloads are fetched separately.
+        token: creates witnesses; only tests replace it.
         claims: see `bridge.journals.registry.open_journal`.
     """
 
@@ -106,7 +104,7 @@ class MysqlDatabase:
         return _Open(session, sql, rows, MysqlBackfill(session, sql, rows), transactions, watch)
 
     def history_beginning(self) -> BackfillPosition:
-        """Where the rows from before the installation begin."""
+        """Return the first position of the backfill."""
         live = self._live()
         warn_of_lost_rows(live.session, self._table)
         return live.history.beginning()
@@ -114,7 +112,7 @@ class MysqlDatabase:
     def read_history(
         self, position: BackfillPosition, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """Rows from before the installation behind `position`, and whether there are more."""
+        """Return a page of the backfill, and whether more follows."""
         page = self._live().history.read(position, limits)
         self._watch(has_rows=True)
         return page
@@ -148,7 +146,7 @@ class MysqlDatabase:
         return live.session.rows(live.sql.get("read", "newest"), {"limit": limit})
 
     def handed_out(self) -> int | None:
-        """See the protocol; it may go down with a restart of the server."""
+        """Return None: AUTO_INCREMENT may go down when the server restarts."""
         return None
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
@@ -181,7 +179,7 @@ class MysqlDatabase:
         """See the protocol."""
         live = self._live()
         params: dict[str, object] = {}
-        if len(missing.ranges) > WRITTEN_OUT:
+        if len(missing.ranges) > MAX_INLINE_GAPS:
             params = {"above": above, "ranges": json.dumps(missing.ranges)}
             statement = live.sql.get("read", "page_of_many")
         else:
@@ -217,8 +215,8 @@ class MysqlDatabase:
         """See the protocol."""
         make_durable(self._live().session, self._relay)
 
-    def repetitions(self) -> DuplicateFilter:
-        """Finds events that were purged before; it is made anew with each connection."""
+    def duplicate_filter(self) -> DuplicateFilter:
+        """Return a new filter for events that were purged before; valid for this connection."""
         live = self._live()
         return DuplicateFilter(MysqlPurgedEvents(live.session, live.sql))
 
@@ -245,7 +243,7 @@ class MysqlDatabase:
             watch.check(self._system, has_rows=has_rows)
 
     def _require_same_ids(self, row: JournalRow) -> None:
-        """Stop if the table was recreated since the last page, and its ids began again."""
+        """Raise if the table was recreated since the last page, and its ids restarted."""
         if self._last_row is not None:
             for found in self.events_with([self._last_row[0]]):
                 require_same_event(self.shown, self._last_row, found)

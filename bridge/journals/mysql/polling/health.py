@@ -1,4 +1,4 @@
-"""A MySQL or MariaDB journal as :class:`JournalHealth` describes it."""
+"""The health queries of a MySQL or MariaDB journal."""
 
 import json
 from collections.abc import Sequence
@@ -23,18 +23,14 @@ from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["MysqlHealth"]
 
-_BEHIND_TIME = (
+_AFTER_TIME = (
     "(journal.moment, {exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s, %(after_2)s)"
 )
-_BEHIND_ENTITY = "({exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s)"
+_AFTER_ENTITY = "({exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s)"
 
 
 class MysqlHealth:
-    """Looks at one journal table over a connection of its own.
-
-    Args:
-        url: address of the primary, with its database.
-    """
+    """A `JournalHealth` over its own connection to the primary."""
 
     def __init__(self, app: str, name: str, url: str, table: MysqlTable) -> None:
         self._url = url
@@ -65,16 +61,16 @@ class MysqlHealth:
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port."""
         session = self._connected()
-        statement, params = self._rows_behind(reading_statements(session, self._table), position)
+        statement, params = self._rows_after(reading_statements(session, self._table), position)
         rows, oldest_ms, newest_ms = session.rows(statement, {**params, "limit": limit})[0]
         return Lag(rows, rows >= limit, oldest_ms, newest_ms)
 
     def blockers(self) -> Sequence[Blocker] | None:
-        """See the port; transactions that have written elsewhere only are among them."""
+        """Include transactions that have only written to other tables."""
         return blockers(self._connected())
 
     def outbox(self, limit: int) -> OutboxSize | None:
-        """See the port; the server's own idea of a table's size may be a day old."""
+        """Report no bytes: the server's estimate of a table's size may be a day old."""
         if self._table.install is None:
             return None
         session = self._connected()
@@ -107,19 +103,19 @@ class MysqlHealth:
 
     def _connected(self) -> MysqlSession:
         if self._session is None:
-            self._session = connect(self._url, f"looking at journal {self._table.table}")
+            self._session = connect(self._url, f"querying journal {self._table.table}")
         return self._session
 
-    def _rows_behind(
+    def _rows_after(
         self, sql: MysqlStatements, position: Position | None
     ) -> tuple[str, dict[str, Any]]:
         match position:
             case None if self._table.install is None and self._table.reader is None:
-                return self._rows_behind(sql, GapsPosition(0))
+                return self._rows_after(sql, GapsPosition(0))
             case None:
-                return self._rows_behind(sql, BackfillPosition(by_entity=True))
+                return self._rows_after(sql, BackfillPosition(by_entity=True))
             case BackfillPosition(by_entity, after):
-                behind = "TRUE" if after is None else _BEHIND_ENTITY if by_entity else _BEHIND_TIME
+                behind = "TRUE" if after is None else _AFTER_ENTITY if by_entity else _AFTER_TIME
                 params = {f"after_{i}": part for i, part in enumerate(after or ())}
                 file = "health" if self._table.reader is None else "binlog"
                 return sql.get(file, "behind_history", behind=sql.fill(behind)), params

@@ -1,4 +1,4 @@
-"""A MySQL or MariaDB journal: first its history, if there is one, then by its ids."""
+"""The reader for MySQL and MariaDB: first the backfill, if there is one, then rows by id."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -26,17 +26,7 @@ def open_mysql(
     shard: int = 0,
     claims: bool = True,
 ) -> JournalReader:
-    """The adapter of a journal, not yet connected.
-
-    Args:
-        relay: (app, journal) of the configuration.
-        url: address of the primary, with its database.
-        table: what to read.
-        limits: bounds of a page.
-        start: ``beginning`` or ``now``: where to begin without a cursor.
-        shard: whose witness is kept.
-        claims: see `bridge.journals.registry.open_journal`.
-    """
+    """Return the reader, not yet connected; see `MysqlDatabase` and `GapsJournal`."""
     database = MysqlDatabase(relay, url, table, limits, shard=shard, claims=claims)
     if table.install is None:
         return GapsJournal(database, limits, start)
@@ -44,25 +34,19 @@ def open_mysql(
 
 
 class _OutboxJournal:
-    """See :class:`bridge.journals.ports.journal.JournalReader`; for a journal with an outbox,
-    installed later.
-
-    Args:
-        database: where the rows are; `journal` reads it, too.
-        limits: bounds of a page.
-    """
+    """A `JournalReader` that adds the backfill and a duplicate filter to a `GapsJournal`."""
 
     def __init__(self, database: MysqlDatabase, limits: PageLimits, start: str) -> None:
         self._database = database
         self._limits = limits
         self._from_beginning = start == "beginning"
         self._journal = GapsJournal(database, limits, start)
-        self._repetitions: DuplicateFilter | None = None
+        self._duplicates: DuplicateFilter | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
         """See the protocol."""
         attached = self._journal.attach(cursor)
-        self._repetitions = self._database.repetitions()
+        self._duplicates = self._database.duplicate_filter()
         if cursor is None and self._from_beginning:
             return replace(attached, position=self._database.history_beginning())
         return attached
@@ -71,7 +55,7 @@ class _OutboxJournal:
         """See the protocol."""
         if not isinstance(position, BackfillPosition):
             page = self._journal.read(position, settle=settle)
-            rows = self._repetitions.without(page.rows) if self._repetitions else page.rows
+            rows = self._duplicates.without(page.rows) if self._duplicates else page.rows
             return replace(page, rows=rows)
         rows, more = self._database.read_history(position, self._limits)
         if rows:

@@ -1,7 +1,7 @@
-"""The outbox in MySQL and MariaDB, and its purge.
+"""Purge the outbox in MySQL and MariaDB.
 
-A purge is a transaction of some ten milliseconds on a connection of its own. It finds its rows by a
-read that locks nothing, and locks just those that it deletes: writers insert beside them.
+A purge is a transaction of some tens of milliseconds on its own connection. It finds its rows with
+a non-locking read and locks only those that it deletes, so writers are not blocked.
 """
 
 import json
@@ -24,17 +24,17 @@ from bridge.journals.shared.witness import Witness
 __all__ = ["MysqlOutbox"]
 
 _FROZEN_S = 10
-"""After it the server ends the session of a process that is frozen in the middle of a purge."""
+"""The server ends the session of a process that freezes for this long during a purge."""
 
 
 @dataclass
-class _Walk:
-    """A walk along the outbox, from its oldest row to the newest that may go.
+class _PurgeScan:
+    """A scan of the outbox, from its oldest row to the newest one that can be deleted.
 
     Attributes:
-        released, waiting: what all readers have released.
-        last: id of the newest row that may go.
-        after: everything up to this id was looked at.
+        released, waiting: the position that all readers have released, and the parked events.
+        last: id of the newest row that can be deleted.
+        after: id up to which rows have been scanned.
     """
 
     released: GapsPosition
@@ -42,8 +42,8 @@ class _Walk:
     last: int
     after: int
 
-    def explored(self, waiting: frozenset[ParkedRange]) -> int:
-        """Where the next walk begins: before it there is nothing but what is parked."""
+    def resume_from(self, waiting: frozenset[ParkedRange]) -> int:
+        """Return where the next scan starts; only parked rows are left before that."""
         if waiting != self.waiting:
             return 0
         left_out = self.released.missing.ranges
@@ -51,12 +51,7 @@ class _Walk:
 
 
 class MysqlOutbox(SqlOutbox[MysqlSession]):
-    """See :class:`bridge.journals.ports.outbox.Outbox`.
-
-    Args:
-        relay: (app, journal): the reader.
-        url: address of the primary, with its database.
-    """
+    """The `Outbox` of the reader `relay`, (app, journal), on the primary."""
 
     def __init__(
         self,
@@ -71,10 +66,10 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
         state = MysqlState(relay, table.table)
         super().__init__(Witness(state), state, policy)
         self._open: tuple[MysqlSession, MysqlStatements] | None = None
-        self._walk: _Walk | None = None
+        self._scan: _PurgeScan | None = None
 
     def _estimate_rows(self, conn: MysqlSession) -> int:
-        after = {"after": self._walk.after if self._walk else 0}
+        after = {"after": self._scan.after if self._scan else 0}
         return int(conn.value(self._connected()[1].get("outbox", "numbers"), after))
 
     @contextmanager
@@ -90,15 +85,15 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
         return more
 
     def _purge_page(self, session: MysqlSession, sql: MysqlStatements) -> bool:
-        """Delete what may go of one page; whether there may be more."""
+        """Delete the released rows of one page; return whether there may be more."""
         with self._state.locked(session):
-            walk = self._next_walk(session, sql)
-            if walk is None:
+            scan = self._next_scan(session, sql)
+            if scan is None:
                 return False
-            params = {"after": walk.after, "last": walk.last, "limit": PURGE_ROWS}
+            params = {"after": scan.after, "last": scan.last, "limit": PURGE_ROWS}
             page = session.rows(sql.get("outbox", "page"), params)
-            self._delete(session, sql, _released(page, walk))
-        walk.after = page[-1][0] if page else walk.last
+            self._delete(session, sql, _released(page, scan))
+        scan.after = page[-1][0] if page else scan.last
         return len(page) == PURGE_ROWS
 
     def _delete(self, session: MysqlSession, sql: MysqlStatements, rows: dict[int, RowKey]) -> None:
@@ -118,21 +113,21 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
             self._open[0].close()
             self._open = None
 
-    def _next_walk(self, session: MysqlSession, sql: MysqlStatements) -> _Walk | None:
-        """Where to go on; None when no row can go."""
+    def _next_scan(self, session: MysqlSession, sql: MysqlStatements) -> _PurgeScan | None:
+        """Return the scan to continue; None if no row can be deleted."""
         positions, waiting = self._released(session)
         if not positions:
             return None
         released = reduce(GapsPosition.shared, map(parse_released, positions))
-        before = self._walk
+        before = self._scan
         if before is None or (before.released, before.waiting) != (released, waiting):
             params = {"highest": released.highest, "kept": self._policy.kept}
             last = session.rows(sql.get("outbox", "newest_to_go"), params)
             if not last:
                 return None
-            after = before.explored(waiting) if before is not None else 0
-            self._walk = _Walk(released, waiting, last[0][0], after)
-        return self._walk
+            after = before.resume_from(waiting) if before is not None else 0
+            self._scan = _PurgeScan(released, waiting, last[0][0], after)
+        return self._scan
 
     def _connected(self) -> tuple[MysqlSession, MysqlStatements]:
         if self._open is None:
@@ -141,21 +136,21 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
         return self._open
 
 
-def _released(page: Iterable[tuple[int, str, int]], walk: _Walk) -> dict[int, RowKey]:
-    """The rows of a page that may go, by their ids."""
+def _released(page: Iterable[tuple[int, str, int]], scan: _PurgeScan) -> dict[int, RowKey]:
+    """Return the rows of a page that can be deleted, by id."""
     waiting: dict[str, list[tuple[int, int]]] = {}
-    for pid, first, last in walk.waiting:
+    for pid, first, last in scan.waiting:
         waiting.setdefault(pid, []).append((first, last))
     return {
         id_: RowKey(pid, nr)
         for id_, pid, nr in page
-        if walk.released.took(id_)
+        if scan.released.took(id_)
         and not any(first <= nr <= last for first, last in waiting.get(pid, ()))
     }
 
 
 def _runs(events: Iterable[RowKey]) -> Iterator[tuple[str, int, int]]:
-    """Sorted events as runs of numbers: persistence id, first and last."""
+    """Merge sorted events into runs: persistence id, first and last sequence number."""
     run: tuple[str, int, int] | None = None
     for pid, nr in events:
         if run is not None and run[0] == pid and run[2] == nr - 1:

@@ -1,4 +1,4 @@
-"""What MySQL and MariaDB know of events whose copies were purged."""
+"""Query which events were purged from a MySQL or MariaDB outbox."""
 
 import json
 from collections.abc import Collection, Mapping
@@ -10,7 +10,7 @@ __all__ = ["MysqlPurgedEvents"]
 
 
 class MysqlPurgedEvents:
-    """See :class:`bridge.journals.shared.duplicate_filter.PurgedEvents`."""
+    """Implements :class:`bridge.journals.shared.duplicate_filter.PurgedEvents`."""
 
     def __init__(self, session: MysqlSession, statements: MysqlStatements) -> None:
         self._session = session

@@ -1,4 +1,4 @@
-"""A MySQL or MariaDB journal as one repeatable-read snapshot shows it."""
+"""The verify source for MySQL and MariaDB: one REPEATABLE READ snapshot of the journal."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -42,11 +42,11 @@ purged; the payload's digest in hex, type, and time in ms."""
 
 
 class MysqlSource:
-    """See :class:`bridge.journals.ports.verify.VerifySource`.
+    """A `VerifySource` for the `gaps` ordering.
 
     Args:
-        url: address of the primary; a replica may not have yet what is in the topics.
-        cursor: where the relay stands; None: it never committed anything.
+        url: the primary's; a replica may lack rows that are already in the topics.
+        cursor: the committed cursor; None if the relay has never committed.
     """
 
     _positions: ClassVar[tuple[type, ...]] = (GapsPosition, BackfillPosition)
@@ -240,7 +240,7 @@ class MysqlSource:
         return _state_by_id(cursor, row)
 
     def _id_as_in_journal(self) -> str:
-        """The id of a copy in the journal's own character set and collation."""
+        """Return SQL for a copy's id in the journal's own type, character set and collation."""
         column, text = self._id_column, "copied.persistence_id"
         if column is not None and column.is_binary_uuid:
             return f"UNHEX(REPLACE({text}, '-', ''))"
@@ -256,7 +256,7 @@ def _texts(entities: Sequence[bytes]) -> list[str]:
 
 
 def _state_by_id(cursor: Cursor | None, row: _Raw) -> int:
-    """State of a row as `cursor` tells it; one without an id is from before the installation."""
+    """Return a row's state at `cursor`; a row without an id belongs to the backfill."""
     pid, seq, _, id_, time, _, purged = row[:7]
     if seq is None:
         return RowState.UNIDENTIFIED if row[-1] else RowState.NOT_COPIED
@@ -264,18 +264,18 @@ def _state_by_id(cursor: Cursor | None, row: _Raw) -> int:
     if id_ is not None:
         return state_by_id(id_, position, origin)
     if isinstance(position, GapsPosition):
-        # Only a relay that was to begin at its start has never looked at the history.
-        never_meant = isinstance(origin, GapsPosition)
-        if never_meant:
+        # Only a relay with `start: now` has skipped the backfill.
+        skipped = isinstance(origin, GapsPosition)
+        if skipped:
             return RowState.BEFORE_START
         return RowState.PURGED if purged else RowState.EXPECTED
     return state_in_history(position, (pid, seq), time)
 
 
 def state_in_history(position: Position | None, key: tuple[str, int], time: int) -> int:
-    """State of a row of the history, by a position that is not behind it."""
+    """Return the state of a backfill row, at a position that has not finished the backfill."""
     if not isinstance(position, BackfillPosition) or position.after is None:
         return RowState.PENDING
-    place = key if position.by_entity else (time, *key)
+    sort_key = key if position.by_entity else (time, *key)
     # The database sorts by code points, as Python does.
-    return RowState.EXPECTED if place <= position.after else RowState.PENDING
+    return RowState.EXPECTED if sort_key <= position.after else RowState.PENDING

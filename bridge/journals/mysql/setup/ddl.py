@@ -1,4 +1,4 @@
-"""The statements of an installation and of its removal."""
+"""Generate the SQL for installing and uninstalling."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -22,7 +22,7 @@ from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 
 __all__ = ["Ddl", "MysqlStep"]
 
-_STATE_RIGHTS = "SELECT, INSERT, UPDATE"
+_STATE_PRIVILEGES = "SELECT, INSERT, UPDATE"
 
 
 @dataclass(frozen=True)
@@ -31,8 +31,8 @@ class MysqlStep:
 
     Attributes:
         text: as it is executed, with ``%%`` for a percent sign.
-        on_journal: it needs the journal to itself for a moment.
-        may_fail: its purpose may be reached already.
+        on_journal: it briefly needs an exclusive lock on the journal.
+        may_fail: an error is ignored, because its effect may already be in place.
     """
 
     text: str
@@ -46,12 +46,12 @@ class MysqlStep:
 
 
 class Ddl:
-    """Makes the statements for one journal in the session's database."""
+    """Builds the statements for one journal in the session's database."""
 
     def __init__(self, session: MysqlSession, table: MysqlTable) -> None:
         self._table = table
-        self._to_see = "PROCESS" if session.is_mariadb else "PROCESS, XA_RECOVER_ADMIN"
-        self._to_read_log = ", ".join(log_rights(session))
+        self._polling_privileges = "PROCESS" if session.is_mariadb else "PROCESS, XA_RECOVER_ADMIN"
+        self._binlog_privileges = ", ".join(log_rights(session))
         found = columns(session, table.table)
         self.statements = MysqlStatements(table, exact_collation(session), columns=found)
 
@@ -84,7 +84,7 @@ class Ddl:
         return MysqlStep(text, on_journal=not locked)
 
     def removal(self) -> list[MysqlStep]:
-        """What `bridge uninstall` executes, without what concerns `bridge_state`."""
+        """Return the statements of `bridge uninstall`, except those for `bridge_state`."""
         table = MysqlStep(self.statements.get("install", "drop_read_table"))
         if self._table.install is None:
             return [table] if self._table.is_own else []
@@ -94,11 +94,11 @@ class Ddl:
         return [*triggers, *tags, *keys, MysqlStep(load("install", "drop_purged")), table]
 
     def drop_state(self) -> MysqlStep:
-        """For when nothing is left in it."""
+        """Return the statement that drops `bridge_state`, for when it is empty."""
         return MysqlStep(load("install", "drop_state"))
 
     def forgetting(self, relay: tuple[str, str]) -> list[MysqlStep]:
-        """Takes a journal's rows out of `bridge_state`, and what was claimed of its outbox."""
+        """Return the statements that delete a journal's state rows and its outbox's checkpoints."""
         steps = [
             MysqlStep(
                 f"DELETE FROM {STATE_TABLE} WHERE app = '{app}' AND journal = {literal(journal)}"
@@ -110,7 +110,7 @@ class Ddl:
         return steps
 
     def forgetting_history(self) -> list[str]:
-        """Takes back the keys that were kept for a reader of the binary log, as text."""
+        """Return the statements that delete a binlog reader's backfill keys, for display."""
         app, journal = self._table.reader or ("", "")
         return [
             f"DELETE FROM {BEFORE_TABLE} WHERE app = '{app}' AND journal = '{journal}'",
@@ -118,27 +118,31 @@ class Ddl:
         ]
 
     def grants(self, account: str | None) -> list[MysqlStep]:
-        """What a relay needs that connects as `account`."""
+        """Return the grants for a relay that connects as `account`."""
         if account is None:
             return []
         to = f"TO {_account(account)}"
-        on_tables = [f"GRANT {rights} ON {name} {to}" for name, rights in self._rights()]
+        on_tables = [
+            f"GRANT {privileges} ON {name} {to}" for name, privileges in self._privileges()
+        ]
         temporary = f"GRANT CREATE TEMPORARY TABLES ON * {to}"
-        rights = self._to_read_log if self._table.reader else self._to_see
-        return [MysqlStep(text) for text in (*on_tables, temporary, f"GRANT {rights} ON *.* {to}")]
+        privileges = self._binlog_privileges if self._table.reader else self._polling_privileges
+        return [
+            MysqlStep(text) for text in (*on_tables, temporary, f"GRANT {privileges} ON *.* {to}")
+        ]
 
     def revocation(self, account: str | None) -> list[MysqlStep]:
-        """Takes back the rights on tables; those on the server may serve something else."""
+        """Revoke the table privileges; global ones may serve other purposes, and stay."""
         if account is None:
             return []
         return [
-            MysqlStep(f"REVOKE {rights} ON {name} FROM {_account(account)}", may_fail=True)
-            for name, rights in self._rights()
+            MysqlStep(f"REVOKE {privileges} ON {name} FROM {_account(account)}", may_fail=True)
+            for name, privileges in self._privileges()
         ]
 
-    def _rights(self) -> Sequence[tuple[str, str]]:
+    def _privileges(self) -> Sequence[tuple[str, str]]:
         table = self._table
-        state = (quoted(STATE_TABLE), _STATE_RIGHTS)
+        state = (quoted(STATE_TABLE), _STATE_PRIVILEGES)
         if table.install is None:
             before = [(quoted(BEFORE_TABLE), "SELECT")] if table.reader else []
             return [(quoted(table.table), "SELECT"), state, *before]
@@ -155,6 +159,6 @@ class Ddl:
 
 
 def _account(account: str) -> str:
-    """``user``, ``role`` or ``user@host`` as SQL text."""
+    """Quote ``user``, ``role`` or ``user@host``."""
     name, at, host = account.rpartition("@")
     return f"{literal(name)}@{literal(host)}" if at else literal(account)

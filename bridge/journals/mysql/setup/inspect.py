@@ -1,4 +1,4 @@
-"""Is a database prepared for the relay, and does the user have what the relay needs?"""
+"""Check that a database is prepared for the relay, and that the user has the privileges."""
 
 from collections.abc import Callable, Iterator
 
@@ -37,7 +37,9 @@ _INIT = "run `bridge init`"
 
 
 def inspect(session: MysqlSession, table: MysqlTable) -> Inspection:
-    """Look at everything that the relay depends on, as the current user; changes nothing."""
+    """Check everything that the relay depends on, as the current user, without changing
+    anything.
+    """
     return Inspection(tuple(_findings(session, table)))
 
 
@@ -48,10 +50,10 @@ def require_fit(session: MysqlSession, table: MysqlTable) -> None:
 
 
 def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
-    tells_flushed = log_positions(session) is not None
-    yield from check_server(server_variables(session), tells_flushed=tells_flushed)
+    reports_flushed = log_positions(session) is not None
+    yield from check_server(server_variables(session), reports_flushed=reports_flushed)
     if table.reader is None:
-        yield from _check_sight(session)
+        yield from _check_process_privilege(session)
     else:
         yield from _check_not_replica(session)
         yield from check_log(session, table)
@@ -74,12 +76,12 @@ def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
         yield from _check_compaction(session, table)
 
 
-def _check_sight(session: MysqlSession) -> Iterator[Finding]:
+def _check_process_privilege(session: MysqlSession) -> Iterator[Finding]:
     yield from _check_not_replica(session)
     if not may_look(session):
         yield warning(
             "the relay's user may not see other sessions' transactions: ids of events that were "
-            "rolled back are looked for again and again, until there are too many of them",
+            "rolled back are polled for indefinitely, until there are too many of them",
             "GRANT PROCESS ON *.* to it, on MySQL XA_RECOVER_ADMIN as well",
         )
 
@@ -110,7 +112,7 @@ def _check_table(
     ids = found.get(id_column)
     if ids is not None and merges_ids(ids):
         yield warning(
-            f"{name}: collation {ids.collation} takes ids for equal that differ in case or accents "
+            f"{name}: collation {ids.collation} treats ids as equal that differ in case or accents "
             "only: to the application they are one entity, to bridge they are two",
             "let the application use ids that differ otherwise",
         )
@@ -121,7 +123,7 @@ def _check_compaction(session: MysqlSession, table: MysqlTable) -> Iterator[Find
     found = session.rows(statement, {"limit": LOOKED_AT})
     if found:
         entity = shortened(repr(found[0][0]))
-        yield compacted(table.table, f"entity {entity} begins with event {found[0][1]}")
+        yield compacted(table.table, f"entity {entity} starts with event {found[0][1]}")
 
 
 def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:

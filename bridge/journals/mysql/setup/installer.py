@@ -1,4 +1,4 @@
-"""The installer port for MySQL and MariaDB: a connection of its own for each call."""
+"""The `Installer` for MySQL and MariaDB; each call opens its own connection."""
 
 import json
 import random
@@ -28,20 +28,18 @@ from bridge.journals.shared.witness import new_token
 __all__ = ["MysqlInstaller"]
 
 LOCK_LIMIT_S = 60.0
-"""How long the lock on the journal is tried for."""
+"""How long the lock on the journal is retried."""
 
 _INSTALLED_TIME = "installed_time"
 _UNLOCK = MysqlStep(load("install", "unlock"))
 
 
 class MysqlInstaller:
-    """See :class:`bridge.journals.ports.journal.Installer`."""
-
     def __init__(self, app: str, name: str, url: str, table: MysqlTable) -> None:
         self._relay = (app, name)
         self._url = url
         self._table = table
-        self._patience = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
+        self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         """See the port."""
@@ -57,11 +55,11 @@ class MysqlInstaller:
         with self._connection() as (session, ddl):
             self._precheck(session, ddl)
             change = TriggerChange(session, self._table, ddl)
-            steps = change.steps()  # refuses what cannot work before anything is touched
+            steps = change.steps()  # raises for unfixable problems before anything is changed
             self._execute(session, [*change.preparation(), *ddl.tables()])
             if change.needs_lock:
                 self._execute(session, [ddl.lock()])
-                # Others may have written since the first look.
+                # Rows may have been written since the first check.
                 steps = [*TriggerChange(session, self._table, ddl, change.cause).steps(), _UNLOCK]
             self._execute(session, [*steps, *ddl.grants(relay_role)])
             self._record(session, ddl)
@@ -69,7 +67,7 @@ class MysqlInstaller:
                 renew_beginning(session, self._url, self._table, ddl.statements)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port; `bridge_state` goes only when nothing else is in it."""
+        """`bridge_state` is dropped only if it is empty afterwards."""
         with self._connection() as (_, ddl):
             kept = "" if drop_events or not self._table.is_own else " -- only if it is empty"
             before = [step.shown for step in ddl.revocation(relay_role)]
@@ -102,19 +100,13 @@ class MysqlInstaller:
             return inspect(session, self._table)
 
     def bypassed(self, limit: int) -> int:
-        """See the port.
-
-        New rows are told by their own time: those that are later than all that were there at the
-        installation.
-        """
+        """Count rows without a copy whose time is later than any that existed at installation."""
         with self._connection() as (session, ddl):
             state = read_state(session, "", self._table.table)
             if self._table.install is None or _INSTALLED_TIME not in state:
                 return 0
             params = {"installed": int(state[_INSTALLED_TIME]), "limit": limit}
             return int(session.value(ddl.statements.get("install", "bypassed"), params))
-
-    # --- installing ------------------------------------------------------------------------
 
     def _precheck(self, session: MysqlSession, ddl: Ddl) -> None:
         """Refuse a table or server that cannot work."""
@@ -142,7 +134,7 @@ class MysqlInstaller:
 
     def _execute(self, session: MysqlSession, steps: Sequence[MysqlStep]) -> None:
         for step in steps:
-            execute(session, step, self._table.table, self._patience)
+            execute(session, step, self._table.table, self._retry)
 
     def _record(self, session: MysqlSession, ddl: Ddl) -> None:
         table = self._table
@@ -163,7 +155,7 @@ class MysqlInstaller:
         if session.value(ddl.statements.get("install", "has_rows")):
             raise SetupError(
                 f"{table.table} holds rows; it was not dropped",
-                "say that the events may be dropped, if they may",
+                "add --drop-events if the events may be dropped",
                 code="events-present",
             )
 

@@ -1,4 +1,4 @@
-"""What `bridge init` does to get from the installed triggers to those that a journal needs."""
+"""Plan the steps from the installed triggers to those that a journal needs."""
 
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.column_sql import literal
@@ -30,10 +30,10 @@ def require_own_triggers(triggers: Triggers, table: MysqlTable) -> None:
 
 
 class TriggerChange:
-    """Looks at the triggers once. Each step can be broken off, and repeated by the next `init`.
+    """Compares the triggers once. Each step can be interrupted, and repeated by the next `init`.
 
     Args:
-        cause: of an interruption that an earlier look has found.
+        cause: of an interruption that an earlier comparison found.
 
     Attributes:
         cause: why rows may have been written without a copy; None if nothing shows that.

@@ -33,7 +33,7 @@ class Triggers:
 
     Attributes:
         installed: those of our names that the user can see, on whichever table.
-        needed: what `init` would create.
+        needed: the triggers that `init` would create.
         state: the rows of `bridge_state` about the table.
     """
 
@@ -91,7 +91,7 @@ class Triggers:
         return None
 
     def findings(self) -> Iterator[Finding]:
-        """Report triggers that are missing, outdated or made for other columns."""
+        """Report triggers that are missing, outdated or created for other columns."""
         if cause := self.interruption():
             if len(self.installed) < len(self.needed):
                 cause += ", or the user lacks the TRIGGER privilege on its table"
@@ -115,7 +115,7 @@ class Triggers:
                 )
 
     def record(self) -> None:
-        """Remember when the triggers were created, unless that is known."""
+        """Store the triggers' creation times, unless they are stored already."""
         if self.installed and self._key not in self.state:
             created = json.dumps({name: one.created for name, one in self.installed.items()})
             write_state(self._session, ("", self._table.table), {self._key: created}, once=True)

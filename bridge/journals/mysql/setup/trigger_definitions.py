@@ -1,4 +1,4 @@
-"""The triggers that a journal's configuration and column types call for."""
+"""Generate the triggers for a journal's configuration and column types."""
 
 import hashlib
 from collections.abc import Mapping

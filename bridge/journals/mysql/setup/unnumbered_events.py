@@ -1,4 +1,4 @@
-"""Events without sequence numbers: copying those that the trigger has not seen."""
+"""Copy the events without sequence numbers that the trigger has not seen."""
 
 import hashlib
 import json
@@ -50,7 +50,7 @@ def check_keys(session: MysqlSession, table: MysqlTable, triggers: Triggers) -> 
 
 
 def warn_of_lost_rows(session: MysqlSession, table: MysqlTable) -> None:
-    """Log that a reader which begins now may not get every row of the table."""
+    """Log that a new reader may not get every row of the table."""
     if not table.is_unnumbered or not session.value(load("outbox", "was_purged")):
         return
     if not all_have_keys(session, table, read_state(session, "", table.table)):
@@ -125,16 +125,16 @@ def _identity(session: MysqlSession, table: MysqlTable) -> str:
 def _require_copyable(
     session: MysqlSession, table: MysqlTable, sql: MysqlStatements, wanted: str
 ) -> None:
-    """Refuse what would keep writers waiting for long, or be published in no certain order.
+    """Refuse a copy that would block writers for long, or publish events in an uncertain order.
 
     Raises:
-        SetupError: there are too many events, or two of one entity of which none is the first.
+        SetupError: there are too many events, or two of one entity whose order is unknown.
     """
     limit = {"limit": MAX_UNNUMBERED + 1}
     if session.value(sql.get("install", "count_waiting", wanted=wanted), limit) > MAX_UNNUMBERED:
         raise SetupError(
-            f"{table.table} holds more than {MAX_UNNUMBERED} events without numbers, which would "
-            "have to be copied while its writers wait",
+            f"{table.table} holds more than {MAX_UNNUMBERED} events without sequence numbers, "
+            "which would have to be copied while its writers wait",
             "delete those that another relay has published already",
             code="install-conflict",
         )
@@ -142,7 +142,7 @@ def _require_copyable(
     if found:
         raise SetupError(
             f"{table.table} holds several events of {shortened(repr(found[0][0]))}, and nothing "
-            "tells their order",
+            "shows their order",
             "delete those that another relay has published already, or name a column that rises "
             "from event to event: `columns: {id: …}`",
             code="install-conflict",

@@ -1,4 +1,4 @@
-"""What the catalog of a PostgreSQL database says about a journal: typed answers, no judgement."""
+"""Typed queries of PostgreSQL's system catalog."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -36,7 +36,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Schema:
-    """A schema and what the current role may do in it."""
+    """A schema, and the current role's privileges in it."""
 
     oid: int
     may_create: bool
@@ -45,13 +45,13 @@ class Schema:
 
 @dataclass(frozen=True)
 class CatalogRelation:
-    """A table as found.
+    """A table or other relation.
 
     Attributes:
         kind: pg_class.relkind, "r" table, "p" partitioned table.
-        persistence: pg_class.relpersistence, "p" for one that survives a crash.
+        persistence: pg_class.relpersistence, "p" if it survives a crash.
         owned: the current role is the owner or a member of it.
-        rows_hidden: row level security filters what the current role sees.
+        rows_hidden: row level security filters the current role's queries.
     """
 
     oid: int
@@ -64,7 +64,7 @@ class CatalogRelation:
 
 @dataclass(frozen=True)
 class PostgresColumn:
-    """A column; `default` is the text of the expression, also of a generated column."""
+    """A column; `default` is its default or generation expression."""
 
     name: str
     type: str
@@ -81,7 +81,7 @@ class Trigger:
     Attributes:
         enabled: pg_trigger.tgenabled, "A" always, "O" not for replicas, "R" only for them, "D" no.
         before_insert_row: True for BEFORE INSERT … FOR EACH ROW.
-        security_definer: its function runs with the rights of the function's owner.
+        security_definer: its function runs with the privileges of the function's owner.
     """
 
     relation: int
@@ -105,56 +105,52 @@ class Index:
 
 @dataclass(frozen=True)
 class SequenceSettings:
-    """Settings of a sequence."""
-
     cache: int
     increment: int
     cycle: bool
 
 
 def schema(conn: Connection, name: str) -> Schema | None:
-    """The schema, None if there is none."""
     return _one(conn, Schema, "schema", schema=name)
 
 
 def relation(conn: Connection, schema: str, table: str) -> CatalogRelation | None:
-    """The table, view or other relation of that name, None if there is none."""
+    """Return the table, view or other relation of that name, if it exists."""
     return _one(conn, CatalogRelation, "relation", schema=schema, table=table)
 
 
 def columns(conn: Connection, oid: int) -> list[PostgresColumn]:
-    """The columns of a table in their order."""
+    """Return a table's columns in their order."""
     return _all(conn, PostgresColumn, "columns", oid=oid)
 
 
 def members(conn: Connection, oid: int) -> list[Relation]:
-    """The table and its partitions on all levels, parents first; a plain table alone."""
+    """Return the table and its partitions on all levels, parents first."""
     return _all(conn, Relation, "members", oid=oid, index=COLUMNS_INDEX)
 
 
 def triggers(conn: Connection, oids: Sequence[int]) -> list[Trigger]:
-    """The triggers of these tables, those that a partition has from its parent included."""
+    """Return the tables' triggers, including those that a partition inherits."""
     return _all(conn, Trigger, "triggers", oids=list(oids))
 
 
 def indexes(conn: Connection, oid: int) -> list[Index]:
-    """The indexes of a table."""
     return _all(conn, Index, "indexes", oid=oid)
 
 
 def sequence(conn: Connection, table: JournalTable) -> SequenceSettings | None:
-    """The sequence behind the ordering column, None if there is none."""
+    """Return the settings of the ordering column's sequence, if it exists."""
     return _one(conn, SequenceSettings, "sequence", schema=table.schema, sequence=table.sequence)
 
 
 def missing_privileges(conn: Connection, oid: int, wanted: Sequence[str]) -> list[str]:
-    """Those of the wanted table privileges that the current role lacks."""
+    """Return the wanted table privileges that the current role lacks."""
     rows = conn.execute(load("catalog")["privileges"], {"oid": oid, "wanted": list(wanted)})
     return [str(name) for name, granted in rows.fetchall() if not granted]
 
 
 def relation_oids(conn: Connection, schema: str, names: Sequence[str]) -> list[int]:
-    """Oids of those of the relations that exist, with their partitions."""
+    """Return the oids of the relations that exist, and of their partitions."""
     with conn.cursor(row_factory=scalar_row) as cursor:
         cursor.execute(load("catalog")["relation_oids"], {"schema": schema, "names": list(names)})
         return cursor.fetchall()

@@ -1,4 +1,4 @@
-"""SQL for the variable-length columns of a raw row: their sizes, and which of them are withheld."""
+"""SQL that measures a row's variable-length columns, and withholds large values from a page."""
 
 from collections.abc import Mapping
 
@@ -27,15 +27,15 @@ _OWN = {
     "metadata": "nullif(metadata, '{}')::text",
     "id_size": "octet_length(persistence_id)",
 }
-_FOREIGN = {**_OWN, "tags": "tags", "content_type": "NULL::text", "metadata": "metadata"}
+_THIRD_PARTY = {**_OWN, "tags": "tags", "content_type": "NULL::text", "metadata": "metadata"}
 _BINARY_TYPE = "CASE WHEN binary_payload IS NOT NULL THEN 'application/octet-stream' END"
 
 
 class ContentColumns:
-    """Fragments for statements with parameters, over a table expression of `source`.
+    """Fragments for statements with parameters, over one of `table_expressions`.
 
     Args:
-        shape: of a foreign table; None for our own.
+        shape: of a third-party table; None for `bridge_events`.
         as_bytes: select strings as bytes in the database's encoding.
 
     Attributes:
@@ -48,7 +48,7 @@ class ContentColumns:
     def __init__(self, shape: Layout | None, *, as_bytes: bool) -> None:
         self._shape = shape
         self._as_bytes = as_bytes
-        values = dict(_OWN if shape is None else _FOREIGN)
+        values = dict(_OWN if shape is None else _THIRD_PARTY)
         if shape is not None and shape.binary_payload:
             values["content_type"] = _BINARY_TYPE
         self._joined = self._parts(_JOINED)

@@ -1,11 +1,12 @@
-"""The durability barrier: nothing leaves the journal that a crash of its server could take back.
+"""The durability barrier: never publish a row that a server crash could roll back.
 
-Aborted and xid-only transactions raise a snapshot's xmax without flushing anything. After a crash
-their ids are handed out again, below a cursor that was persisted meanwhile, and the durable rows
-written under them would never be in any window. So the flush position must have reached the insert
-position read with the snapshot, whatever ``synchronous_commit`` says.
+Aborted and xid-only transactions raise a snapshot's xmax without flushing any WAL. After a crash
+their ids are allocated again, below a cursor that was committed meanwhile, and durable rows written
+under them would never be in any window. So the flush LSN must have reached the insert LSN that was
+read with the snapshot, whatever ``synchronous_commit`` is.
 """
 
+import math
 import time
 
 from psycopg import Connection
@@ -13,44 +14,41 @@ from psycopg.rows import TupleRow
 
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.postgres.db.statements import load
+from bridge.retry import attempts
 
 __all__ = ["DurabilityBarrier", "lsn"]
 
-PATIENCE_S = 0.003
-"""How long the server's own flushes are awaited before one is forced."""
+FORCE_FLUSH_AFTER_S = 0.003
+"""How long to wait for the server's own flush before forcing one."""
 
 STANDBY_LIMIT_S = 10.0
 _PAUSE_S = 0.0005
 
 
 def lsn(text: str) -> int:
-    """A WAL position ``X/Y`` as a number of bytes."""
+    """Convert an LSN ``X/Y`` to a byte offset."""
     high, low = text.split("/")
     return (int(high, 16) << 32) + int(low, 16)
 
 
 class DurabilityBarrier:
-    """Waits until WAL positions are durable.
-
-    Args:
-        standbys: how many physical standbys must have flushed as well.
-    """
+    """Waits until an LSN is flushed by the primary, and by `standbys` physical standbys."""
 
     def __init__(self, standbys: int) -> None:
         self._standbys = standbys
         self._durable = 0
 
     def reset(self) -> None:
-        """Forget what was durable: the next connection may lead to a server that lost it."""
+        """Forget the durable LSN: the next connection may reach a server that has lost it."""
         self._durable = 0
 
     def note_flushed(self, position: int) -> None:
-        """The server said that its WAL is flushed up to here."""
+        """Record a flush LSN that the server has reported."""
         if not self._standbys:
             self._durable = max(self._durable, position)
 
     def pass_(self, conn: Connection[TupleRow], position: int) -> None:
-        """Return once everything up to `position` is durable."""
+        """Wait until all WAL up to `position` is durable."""
         if position <= self._durable:
             return
         self._flush(conn, position)
@@ -59,33 +57,33 @@ class DurabilityBarrier:
         self._durable = position
 
     def pass_now(self, conn: Connection[TupleRow]) -> None:
-        """Return once everything is durable that was written up to now."""
+        """Wait until all WAL written so far is durable."""
         row = conn.execute(load("read")["now"]).fetchone()
         if row is None:
             raise UnavailableError(
-                "PostgreSQL tells no WAL position", "try again", code="database-unavailable"
+                "PostgreSQL returned no WAL position", "try again", code="database-unavailable"
             )
         _, inserted, flushed = row
         self.note_flushed(lsn(flushed))
         self.pass_(conn, lsn(inserted))
 
     def _flush(self, conn: Connection[TupleRow], position: int) -> None:
-        deadline = time.monotonic() + PATIENCE_S
-        while _flushed(conn) < position:
+        deadline = time.monotonic() + FORCE_FLUSH_AFTER_S
+        for _ in attempts(math.inf, _PAUSE_S):
+            if _flushed(conn) >= position:
+                return
             if time.monotonic() > deadline:
-                # An open transaction's WAL can stay unflushed for many seconds: a commit of our own
-                # flushes everything before it. `local`: `on` would also wait, without any limit,
-                # for standbys named in the server's settings, which `durability` decides here.
+                # An open transaction's WAL can stay unflushed for many seconds, and our commit
+                # flushes all WAL before it. `local`, because `on` would also wait without limit for
+                # synchronous standbys, which `durability` decides about here.
                 with conn.transaction():
                     conn.execute("SET LOCAL synchronous_commit = local")
                     conn.execute(load("read")["force_flush"])
                 deadline += STANDBY_LIMIT_S
-            time.sleep(_PAUSE_S)
 
     def _await_standbys(self, conn: Connection[TupleRow], position: int) -> None:
-        deadline = time.monotonic() + STANDBY_LIMIT_S
         text = f"{position >> 32:X}/{position & 0xFFFFFFFF:X}"
-        while True:
+        for _ in attempts(STANDBY_LIMIT_S, _PAUSE_S):
             row = conn.execute(load("barrier")["standbys"], {"lsn": text}).fetchone()
             reached, connected, cloning, hidden = row or (0, 0, 0, 0)
             if reached >= self._standbys:
@@ -96,15 +94,13 @@ class DurabilityBarrier:
                     "grant it pg_monitor, or use durability: flushed",
                     code="database-privilege",
                 )
-            if time.monotonic() > deadline:
-                clone = "; a base backup is running, which may be cloning one" if cloning else ""
-                raise UnavailableError(
-                    f"PostgreSQL: {reached} of {self._standbys} standbys have flushed WAL position "
-                    f"{text}, {connected} physical standbys are connected{clone}",
-                    "bring the standbys back; until then nothing is published",
-                    code="database-standbys",
-                )
-            time.sleep(_PAUSE_S)
+        clone = "; a base backup is running, which may be cloning one" if cloning else ""
+        raise UnavailableError(
+            f"PostgreSQL: {reached} of {self._standbys} standbys have flushed WAL position "
+            f"{text}, {connected} physical standbys are connected{clone}",
+            "bring the standbys back; until then nothing is published",
+            code="database-standbys",
+        )
 
 
 def _flushed(conn: Connection[TupleRow]) -> int:

@@ -1,8 +1,7 @@
-"""Who may still hold an id of a journal: told by locks, by everybody's leave.
+"""Find the open transactions that may hold an uncommitted id, from their locks on the sequence.
 
-An id is taken from the journal's sequence, and that takes a lock on the sequence which is held to
-the end of the transaction, as pg_locks shows to every role. So a transaction that has nothing to do
-with the journal is not waited for, however long it runs.
+`nextval` takes a lock on the sequence until the transaction ends, and any role can read `pg_locks`.
+So a transaction that does not write to the journal never delays it, however long it runs.
 """
 
 from dataclasses import dataclass
@@ -23,14 +22,14 @@ _FILE = "gaps"
 
 @dataclass(frozen=True)
 class Allocation:
-    """How the ids of a journal are handed out.
+    """How a journal's ids are allocated.
 
     Attributes:
-        cache: how many a session takes at a time.
-        increment: steps between two.
-        elsewhere: the newest rows have ids that are not the sequence's: applications take them in
-            advance (hi/lo allocation), or make them.
-        below_one: some row has an id that is NULL or not positive, and would never be read.
+        cache: how many a session reserves at a time.
+        increment: the step between two ids.
+        elsewhere: the newest rows have ids that did not come from `nextval` at insert: the
+            application reserves them in advance (hi/lo allocation), or generates them.
+        below_one: a row has an id that is NULL or not positive, and would never be read.
     """
 
     cache: int
@@ -40,12 +39,12 @@ class Allocation:
 
     @property
     def by_who_uses_them(self) -> bool:
-        """Whether each id is taken in the transaction that uses it: only then a fence can tell."""
+        """Whether the inserting transaction allocates each id; only then do locks show holders."""
         return self.cache == 1 and not self.elsewhere
 
 
 def allocation(conn: Connection[TupleRow], table: JournalTable, sequence: int) -> Allocation:
-    """Ask how ids are handed out; `sequence`: oid of the journal's sequence."""
+    """Query how ids are allocated; `sequence` is the oid of the journal's sequence."""
     names = {
         "table": with_parameters(read_source(table)),
         "ordering": sql.Identifier(table.ordering_column),
@@ -61,11 +60,7 @@ def allocation(conn: Connection[TupleRow], table: JournalTable, sequence: int) -
 
 
 class SequenceHorizon:
-    """The transactions that had taken an id, and had not ended, when it was taken.
-
-    Args:
-        sequence: oid of the sequence.
-    """
+    """The open transactions that hold an id of the sequence (an oid) when this is created."""
 
     def __init__(self, conn: Connection[TupleRow], sequence: int) -> None:
         self._conn = conn
@@ -74,10 +69,10 @@ class SequenceHorizon:
         self._prepared_seen = False
 
     def has_passed(self) -> bool:
-        """See :class:`bridge.journals.gaps.database.TransactionHorizon`.
+        """Query whether they have all ended.
 
-        A transaction that is prepared meanwhile may go on under another name. So once the first
-        ones are gone, those that are prepared by then are waited for, too.
+        A transaction that is prepared in the meantime can continue under another name. So once the
+        first set has ended, this also waits for those that are prepared by then.
         """
         holders = self._holders()
         self._left &= holders.keys()
@@ -87,7 +82,7 @@ class SequenceHorizon:
         return not self._left
 
     def _holders(self) -> dict[str, bool]:
-        """Names of the transactions that hold an id, and whether they are prepared."""
+        """Return the names of the transactions that hold an id, and whether each is prepared."""
         statement = load(_FILE)["holders"].encode()
-        with database_errors("asking who holds an id"):
+        with database_errors("listing the transactions that hold an id"):
             return dict(self._conn.execute(statement, {"sequence": self._sequence}).fetchall())

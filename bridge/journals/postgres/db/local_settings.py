@@ -83,7 +83,6 @@ class LocalCursor(psycopg.Cursor[Any]):
         prepare: bool | None = None,
         binary: bool | None = None,
     ) -> Self:
-        """See psycopg."""
         conn = cast("LocalConnection", self.connection)
         if isinstance(query, sql.Composable):
             query = query.as_bytes(conn)
@@ -114,14 +113,12 @@ class LocalConnection(postgres.Connection):
 
     @property
     def prelude(self) -> _Prelude:
-        """The settings for this connection."""
         return _prelude(self.pgconn.server_version, unfiltered=self.unfiltered)
 
     @contextmanager
     def transaction(
         self, savepoint_name: str | None = None, force_rollback: bool = False
     ) -> Iterator[psycopg.Transaction]:
-        """See psycopg."""
         outermost = self.pgconn.transaction_status == TransactionStatus.IDLE
         with super().transaction(savepoint_name, force_rollback) as transaction:
             if outermost:

@@ -1,8 +1,8 @@
-"""Pages of a window or of the history, in bounded memory.
+"""Read a snapshot window or the backfill page by page, in bounded memory.
 
-A window of up to a page is one statement and leaves no transaction open. Only a larger one, that is
-catching up, is read through a server-side cursor, which is closed after a while and reopened by
-keyset, so that it never holds back the server's vacuum for long.
+A window of up to one page is a single statement and leaves no transaction open. A larger one, while
+catching up, is read through a server-side cursor. That cursor is periodically closed and reopened
+by keyset, so that it never delays vacuum for long.
 """
 
 import time
@@ -21,21 +21,21 @@ from bridge.journals.shared.row_mapper import RawRow
 __all__ = ["PostgresPageReader", "read_history"]
 
 CURSOR_LIFE_S = 20.0
-"""How long one transaction of the catch-up may stay open."""
+"""How long one catch-up transaction may stay open."""
 
-SORT_WORTH = 10
-"""Times as long as the sort of the rest took, that its result is used at least."""
+SORT_COST_FACTOR = 10
+"""A cursor stays open for at least this many times the duration of its sort."""
 
 IDLE_LIMIT_S = 60
 """How long that transaction may wait for the next page."""
 
-_PLACE = 9  # index of the first column of a raw row's sort key
+_SORT_KEY = 9  # index of the first column of a raw row's sort key
 
 Bounded = WindowPosition | BackfillPosition
 
 
 class PostgresPageReader:
-    """Reads one window or history after the other, page by page.
+    """Reads consecutive windows, or the backfill, page by page.
 
     Args:
         conn: for single statements.
@@ -69,14 +69,14 @@ class PostgresPageReader:
         if used == len(self._buffer):
             self._buffer = []
             return rows, None
-        last = self._buffer[used - 1][_PLACE:]
+        last = self._buffer[used - 1][_SORT_KEY:]
         del self._buffer[:used]
         self._at = position.behind(last)
         return rows, last
 
     def _open(self, position: Bounded) -> None:
         self._close_cursor()
-        limit = self._limits.max_rows + 1  # one more tells whether the window is larger than a page
+        limit = self._limits.max_rows + 1  # one more shows whether the window exceeds a page
         self._buffer = fetch_all(self._conn, self._queries.page(position), limit)
         self._more = len(self._buffer) == limit
 
@@ -87,7 +87,7 @@ class PostgresPageReader:
         if self._cursor is not None and time.monotonic() > self._cursor_until:
             self._close_cursor()
         if self._cursor is None:
-            self._open_cursor(self._queries.page(position.behind(self._buffer[-1][_PLACE:])))
+            self._open_cursor(self._queries.page(position.behind(self._buffer[-1][_SORT_KEY:])))
         self._buffer += self._fetch_block()
 
     def _open_cursor(self, query: Query) -> None:
@@ -104,8 +104,8 @@ class PostgresPageReader:
         began = time.monotonic()
         block = self._cursor.fetchmany(self._limits.max_rows)
         if not self._cursor_until:
-            # The first block pays for the sort: it must be worth its cost before it is repeated.
-            life_s = max(CURSOR_LIFE_S, SORT_WORTH * (time.monotonic() - began))
+            # The first block includes the sort, whose cost must be amortized before it is repeated.
+            life_s = max(CURSOR_LIFE_S, SORT_COST_FACTOR * (time.monotonic() - began))
             self._cursor_until = began + life_s
         if len(block) < self._limits.max_rows:
             self._more = False
@@ -126,7 +126,7 @@ def read_history(
     position: BackfillPosition,
     then: Position,
 ) -> Page:
-    """A page of the history; `then`: where to go on behind its last one."""
+    """Return a page of the backfill; `then` is the position after its last page."""
     rows, last = pages.read(position)
     if rows:
         barrier.pass_now(conn)

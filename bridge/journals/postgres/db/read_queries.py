@@ -1,4 +1,4 @@
-"""The reading statements of one journal table, with the parameters of a position."""
+"""The SELECT statements for one journal table, with the parameters for a position."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -38,13 +38,12 @@ class Query:
 
 
 class ReadQueries:
-    """Statements for one table.
+    """Builds the statements for one table.
 
     Args:
-        limits: bounds of a page. Payloads of several times the size that fits are withheld from
-            pages and fetched one by one, so that a page of unexpectedly large events cannot fill
-            the memory.
-        all_is_history: whether the installation is left out of account.
+        limits: rows of several times their share of a page are withheld from it and fetched one by
+            one, so that a page of unexpectedly large events cannot exhaust memory.
+        all_is_history: treat every row as part of the backfill, whatever is installed.
         codec: see `client_codec`.
 
     Attributes:
@@ -90,21 +89,21 @@ class ReadQueries:
 
     @property
     def has_history(self) -> bool:
-        """Whether the layout can hold rows from before the installation."""
+        """Whether the journal can have rows from before the installation."""
         return self._table.install is not None or self._table.reader is not None
 
     @property
     def columns(self) -> sql.Composable:
-        """The columns of a raw row but its place, in a statement with parameters."""
+        """The columns of a raw row without its sort key, for a statement with parameters."""
         return self._content.raw_row_without_join
 
     @property
     def is_history(self) -> sql.Composable:
-        """Whether a row of the journal, named `journal`, is from before the installation."""
+        """The condition that the row aliased `journal` belongs to the backfill."""
         return sql.SQL("true") if self._all_is_history else history_condition(self._table)
 
     def page(self, position: WindowPosition | BackfillPosition) -> Query:
-        """Rows of the window or history in progress, behind the position's place."""
+        """Select the remaining rows of the position's window or backfill."""
         if isinstance(position, WindowPosition):
             return self._window(position)
         order = "by_entity" if position.by_entity else "by_time"
@@ -116,10 +115,10 @@ class ReadQueries:
             is_history=self.is_history,
             keyset=self._keyset(f"history_{order}_keyset", position.after),
         )
-        return Query(text, {**self._inline, **_place(position.after)})
+        return Query(text, {**self._inline, **_sort_key(position.after)})
 
     def entity(self, persistence_id: str, first: int, last: int) -> Query:
-        """Events of one entity with numbers from `first` to `last`."""
+        """Select an entity's events with sequence numbers from `first` to `last`."""
         params = {**self._inline, "pid": persistence_id, "first": first, "last": last}
         names = {**self._selected, "table": self._names["table"], "entity": _entity(persistence_id)}
         if self._table.install != "outbox":
@@ -151,11 +150,7 @@ class ReadQueries:
                 yield Query(self._content.large_row(table, found), params)
 
     def by_id(self, above: int, missing: IdRanges, limit: int) -> Query:
-        """Rows with an id above one or in some ranges, in the order of their ids.
-
-        Args:
-            limit: at most as many of either kind are of use.
-        """
+        """Select up to `limit` rows above an id and as many in the missing ranges, in id order."""
         names = {**self._selected, **self._names, "limit": sql.Literal(limit)}
         text = compose(_FILE, "above_id", **names)
         if missing:
@@ -165,7 +160,7 @@ class ReadQueries:
         return Query(f"{text}\nORDER BY id", params)
 
     def times_go_back(self) -> Query:
-        """Whether event times go backwards within an entity of the history."""
+        """Select whether event times decrease within any entity of the backfill."""
         text = compose(
             _FILE,
             "times_go_back",
@@ -175,13 +170,13 @@ class ReadQueries:
         return Query(text, {})
 
     def recent(self, position: WindowPosition, limit: int) -> list[Query]:
-        """Keys published last before `position`, newest first."""
+        """Select the keys that were published last before `position`, newest first."""
         params = {**_snapshots(position), "limit": limit}
-        behind = [Query(compose(_FILE, "recent", **self._names), params)]
+        queries = [Query(compose(_FILE, "recent", **self._names), params)]
         if position.after is not None:
             text = compose(_FILE, "window_behind", **self._names)
-            behind.insert(0, Query(text, {**params, **_place(position.after)}))
-        return behind
+            queries.insert(0, Query(text, {**params, **_sort_key(position.after)}))
+        return queries
 
     def _window(self, position: WindowPosition) -> Query:
         content = self._content
@@ -193,7 +188,7 @@ class ReadQueries:
             keyset=self._keyset("window_keyset", position.after),
             **self._names,
         )
-        return Query(text, {**self._inline, **_snapshots(position), **_place(position.after)})
+        return Query(text, {**self._inline, **_snapshots(position), **_sort_key(position.after)})
 
     def _keyset(self, name: str, after: SortKey | None) -> sql.Composable:
         if after is None:
@@ -202,7 +197,7 @@ class ReadQueries:
 
 
 def history_condition(table: JournalTable) -> sql.Composable:
-    """Whether a row of the journal, named `journal`, is from before the installation."""
+    """Return the condition that the row aliased `journal` is from before the installation."""
     if table.reader is not None:
         app, journal = table.reader
         return sql.SQL(load(_FILE)["is_history_wal"]).format(
@@ -223,7 +218,7 @@ def _entity(persistence_id: str) -> sql.Composable:
 
 
 def _once(table: JournalTable) -> sql.Composable:
-    """That a row of the outbox, named `copied`, is not the second one of its event."""
+    """Return the condition that the outbox row aliased `copied` is its event's first copy."""
     if table.install != "outbox":
         return sql.SQL("")
     purged = parameter_safe(table.schema, PURGED_TABLE)
@@ -245,5 +240,5 @@ def _array(snapshot: PgSnapshot) -> str:
     return "{" + ",".join(map(str, sorted(snapshot.xip))) + "}"
 
 
-def _place(after: SortKey | None) -> dict[str, Any]:
+def _sort_key(after: SortKey | None) -> dict[str, Any]:
     return {f"after_{i}": part for i, part in enumerate(after or ())}

@@ -1,4 +1,4 @@
-"""Connections to PostgreSQL, and its errors as ours."""
+"""Connect to PostgreSQL, and translate psycopg's errors."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -36,13 +36,13 @@ def connect(
 
     Args:
         url: SQLAlchemy or libpq form; a driver in the scheme is ignored.
-        replication: speak the protocol of logical replication, too; it knows no parameters, which
-            are written into the statements.
+        replication: use the logical replication protocol. It has no bind parameters, so the
+            client interpolates them.
         timeout_s: replaces the usual limit for a response.
         unfiltered: fail a statement that row security would filter.
     """
     with database_errors(f"connecting to {redact(url)}", reached=was_reached(url)):
-        # The rest as it is: SQLAlchemy would undo the escape of a space, libpq refuses one.
+        # Keep the rest unchanged: SQLAlchemy would unescape a space, which libpq refuses.
         options = postgres.with_defaults(
             conninfo_to_dict(f"postgresql://{url.partition('://')[2]}")
         )
@@ -52,7 +52,7 @@ def connect(
         conn = (postgres.Connection if replication else LocalConnection).connect(
             autocommit=True,
             cursor_factory=ClientCursor if replication else LocalCursor,
-            # A prepared statement fails for ever when a column of the journal changes its type.
+            # A prepared statement fails permanently after a journal column changes its type.
             prepare_threshold=None,
             **options,
         )
@@ -74,7 +74,7 @@ def connect(
 
 
 def _set_up_walsender(conn: Connection[TupleRow]) -> None:
-    """Fix how values are printed. Settings may last here: a walsender is never shared."""
+    """Set the output formats. Session settings are safe here: a walsender is never pooled."""
     try:
         conn.execute("IDENTIFY_SYSTEM")
     except psycopg.errors.SyntaxError:
@@ -90,7 +90,7 @@ def is_pooled(conn: Connection[TupleRow]) -> bool:
 
 
 def interrupt(*connections: Connection[TupleRow] | None) -> None:
-    """Make statements that other threads wait for fail soon."""
+    """Cancel the statements that other threads are waiting for."""
     for conn in connections:
         if conn is not None:
             with suppress(psycopg.Error):
@@ -99,7 +99,7 @@ def interrupt(*connections: Connection[TupleRow] | None) -> None:
 
 @contextmanager
 def database_errors(doing: str, *, reached: bool = True) -> Iterator[None]:
-    """Turn errors of the driver into errors that say what the caller must do."""
+    """Translate the driver's errors into those of `bridge.errors`."""
     try:
         yield
     except psycopg.Error as e:

@@ -1,4 +1,4 @@
-"""Named statements from the `.sql` files beside this module."""
+"""Load and fill in the named statements in this backend's `sql/` folder."""
 
 from psycopg import sql
 
@@ -8,15 +8,15 @@ __all__ = ["compose", "load", "parameter_safe"]
 
 
 def load(file: str) -> dict[str, str]:
-    """The statements of `sql/{file}.sql` by name, without the comments between them."""
+    """Return the statements of `sql/{file}.sql` by name."""
     return named_statements("bridge.journals.postgres", file)
 
 
 def compose(file: str, name: str, **values: sql.Composable) -> str:
-    """One statement with its placeholders filled in, quoted; needs no connection."""
+    """Return a statement with its placeholders filled in and quoted; needs no connection."""
     return sql.SQL(load(file)[name]).format(**values).as_string(None)
 
 
 def parameter_safe(*names: str) -> sql.Identifier:
-    """A quoted name for statements with parameters, where the driver takes a lone % for one."""
+    """Quote a name for a statement with parameters, in which % has to be doubled."""
     return sql.Identifier(*(name.replace("%", "%%") for name in names))

@@ -1,4 +1,4 @@
-"""What is installed for which table, and what the objects of an installation are called."""
+"""A journal table's description, and the names of the objects that are installed for it."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -24,13 +24,13 @@ Install = Literal["outbox", "columns"]
 
 STATE_TABLE = "bridge_state"
 BEFORE_TABLE = "bridge_before"
-"""Which events were there before the write-ahead log was read, for each of its readers."""
+"""The events that existed before each reader started to read the WAL."""
 PURGED_TABLE = "bridge_purged"
-"""Which events had a row in the outbox that is purged."""
+"""The events whose outbox rows were purged."""
 INSERT_TRIGGER = {"outbox": "bridge_outbox_copy", "columns": "zzzz_bridge_columns"}
-"""Trigger that sees each insert; the BEFORE trigger of `columns` must be the last by name."""
+"""The insert trigger's name. Triggers fire in name order, and that of `columns` must be last."""
 UPDATE_TRIGGER = "zzzz_bridge_moving"
-"""Trigger of `columns` that recognises a row which is moved between partitions."""
+"""The trigger of `columns` that detects a row moving between partitions."""
 FUNCTIONS: Mapping[Install | None, Mapping[str, str]] = {
     None: {},
     "outbox": {INSERT_TRIGGER["outbox"]: "bridge_outbox_copy"},
@@ -48,20 +48,19 @@ _DOLLAR_QUOTE = "$bridge$"
 
 @dataclass(frozen=True)
 class JournalTable:
-    """A journal table in PostgreSQL and how bridge gets at its order.
+    """A journal table in PostgreSQL, and where its order comes from.
 
     Attributes:
-        layout: name of the table's layout.
-        install: how somebody else's table gets its order; None for layout `bridge`, and for a table
-            that is read by its own ids or from the log.
-        schema: schema of the table and of everything that bridge adds.
-        table: the journal itself, the table that applications write to.
-        by_id: rows are told by the ids in `ordering_column`, not by transactions and snapshots.
-        columns: what the configuration says of them; None: as the layout has them.
-        reader: app and journal that read the server's write-ahead log instead of the table.
+        install: how a third-party table gets its order; None for layout `bridge`, and for a table
+            that is read by its own ids or from the WAL.
+        schema: of the table and of all objects that bridge adds.
+        table: the table that the application writes to.
+        by_id: rows are read by the ids in `ordering_column`, not by transaction snapshots.
+        columns: the configured columns; None: those of the layout.
+        reader: the (app, journal) that reads the WAL instead of the table.
 
     Raises:
-        ConfigError: `install` does not belong to the layout, or a name is impossible.
+        ConfigError: `install` does not fit the layout, or a name is invalid.
     """
 
     layout: str
@@ -78,7 +77,7 @@ class JournalTable:
         elif (self.install is None) != (self.by_id or self.reader is not None):
             raise ConfigError(
                 f"install {self.install!r} does not fit layout {self.layout!r}",
-                "somebody else's table takes install outbox or columns; ordering gaps or wal, none",
+                "use install outbox or columns, or install none with ordering gaps or wal",
             )
         elif self.by_id and not (self.shape.id and self.shape.id_at_insert):
             raise ConfigError(
@@ -87,11 +86,11 @@ class JournalTable:
             )
         elif self.install == "columns" and self.shape.sequence_nr is None:
             raise ConfigError(
-                f"layout {self.layout} has no numbers, which install columns needs",
+                f"layout {self.layout} has no sequence numbers, which install columns needs",
                 "use install outbox",
             )
         for name in (self.schema, self.table):
-            _require_possible(name)
+            _require_valid(name)
 
     def _require_own(self) -> None:
         if self.install is not None:
@@ -106,19 +105,19 @@ class JournalTable:
 
     @property
     def shape(self) -> Layout | None:
-        """The columns of somebody else's table; None for our own."""
+        """The columns of a third-party table; None for `bridge_events`."""
         return self.columns or (
             None if self.layout == "bridge" else THIRD_PARTY_LAYOUTS[self.layout]
         )
 
     @property
     def is_changed(self) -> bool:
-        """Whether an installation makes or changes more than `bridge_state`."""
+        """Whether the installation creates or changes more than `bridge_state`."""
         return self.shape is None or self.install is not None
 
     @property
     def untouched(self) -> bool:
-        """Whether the table is somebody else's, and all that is read of it is in the log."""
+        """Whether this is a third-party table that is read from the WAL, and so never altered."""
         return self.shape is not None and self.reader is not None
 
     @property
@@ -138,20 +137,20 @@ class JournalTable:
 
     @property
     def id_column(self) -> str:
-        """What `ordering_column` is called in the table itself: its owner may name it otherwise."""
+        """The name of `ordering_column` in the table itself, which a layout may choose."""
         own_id = self.shape.id if self.by_id and self.shape else None
         return own_id or self.ordering_column
 
     @property
     def sequence(self) -> str:
-        """Name of the sequence behind `ordering_column`, in `schema`."""
+        """Name of the sequence of `ordering_column`, in `schema`."""
         if self.install == "columns":
             return "bridge_columns_ordering_seq"
         return f"{self.read_table}_{self.id_column}_seq"
 
     @property
     def shown(self) -> str:
-        """The journal as errors name it."""
+        """The journal's name in messages."""
         return f"{self.schema}.{self.table}"
 
 
@@ -163,7 +162,7 @@ class Relation:
         parent: oid of the member that this one is a partition of; None for the root.
         leaf: True when the member holds rows itself.
         attached: True when its index is a partition of the index of `columns` already.
-        invalid: True when a build of its index was cut off and has left an INVALID one.
+        invalid: True when a build of its index was interrupted and left an INVALID one.
     """
 
     oid: int
@@ -180,7 +179,7 @@ class Relation:
         return COLUMNS_INDEX if self.parent is None else f"{COLUMNS_INDEX}_{self.oid}"
 
 
-def _require_possible(name: str) -> None:
+def _require_valid(name: str) -> None:
     if not name or "\0" in name or len(name.encode()) > _MAX_NAME_BYTES or _DOLLAR_QUOTE in name:
         raise ConfigError(
             f"{name!r} cannot be a table or schema name here",

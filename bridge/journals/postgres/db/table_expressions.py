@@ -1,6 +1,6 @@
-"""Journals and the outbox as table expressions with columns of our own; each needs an alias.
+"""SQL table expressions that give a journal or outbox bridge's column names; each needs an alias.
 
-Beside the columns of `bridge.journals.shared.column_sql`, they have:
+Besides the columns of `bridge.journals.shared.column_sql`, they have:
 
 - `stored_id`, `stored_nr`: the key as stored, which an index can find. `persistence_id` holds a
   stand-in where the key is unusable, and `sequence_nr` 0 in place of NULL.
@@ -45,10 +45,10 @@ _LOCATION = {"location": "ctid"}
 def journal_source(table: JournalTable, *more: str) -> sql.Composable:
     """Return the events in the application's table.
 
-    An event without a sequence number is among them once its copy is purged, under that copy's.
+    An event without a sequence number is included once its copy is purged, with that copy's number.
 
     Args:
-        more: further columns of a foreign table with sequence numbers.
+        more: further columns of a third-party table with sequence numbers.
     """
     name = _quoted(table.schema, table.table)
     if table.shape is None:
@@ -66,16 +66,16 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
 
 
 def stored_source(table: JournalTable, *more: str) -> sql.Composable:
-    """Return the events in a foreign table as the trigger copies them, with `event_key`."""
+    """Return the events in a third-party table as the trigger copies them, with `event_key`."""
     further = _LOCATION | {column: column for column in more}
-    return sql.SQL(_source(table, _foreign(table), _quoted(table.schema, table.table), further))
+    return sql.SQL(_source(table, _third_party(table), _quoted(table.schema, table.table), further))
 
 
 def read_source(table: JournalTable) -> sql.Composable:
     """Return the rows that the relay reads, with the columns that carry the order."""
     if table.install != "outbox":
         return journal_source(table)
-    shape = _foreign(table)
+    shape = _third_party(table)
     source = _fill(
         "outbox_source",
         outbox=_quoted(table.schema, table.read_table),
@@ -101,7 +101,7 @@ def logged_source(table: JournalTable, raw: str) -> sql.Composable:
     Args:
         raw: a table expression with parameters that has the journal's columns, and `ctid`.
     """
-    here = "\0"  # in no statement: a parameter must not be taken for a name with a % in it
+    here = "\0"  # occurs in no SQL, so that `raw` escapes the doubling of % below
     if table.shape is None:
         source = _fill("own_source", journal=here, usable_id=usable_id("raw.persistence_id"))
     else:
@@ -110,7 +110,7 @@ def logged_source(table: JournalTable, raw: str) -> sql.Composable:
 
 
 def marked_source(table: JournalTable) -> sql.Composable:
-    """The journal with the rows that are no events; column `mark` tells those."""
+    """Return the journal including its non-event rows, which the column `mark` identifies."""
     if table.shape is None or table.shape.skip is None:
         raise ValueError(f"{table.shown} has no such rows")
     name, mark = _quoted(table.schema, table.table), {"mark": table.shape.skip[0]}
@@ -118,8 +118,8 @@ def marked_source(table: JournalTable) -> sql.Composable:
 
 
 def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
-    """Return SQL for each of our columns but `binary_payload`; `raw` names the foreign row."""
-    shape = _foreign(table)
+    """Return SQL for each of bridge's columns but `binary_payload`; `raw` is the row's alias."""
+    shape = _third_party(table)
     found = _DIALECT.columns(shape, raw, lambda name: _quoted(table.schema, name))
     columns = {name: "NULL::text" if text == "NULL" else text for name, text in found.items()}
     stored_id = columns["persistence_id"]
@@ -128,7 +128,7 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
     event_id = f"{raw}.{_quoted(shape.identity)}::text" if shape.identity else None
     rising = f"{raw}.{_quoted(shape.id)}" if shape.id else None
     time = columns["timestamp"] if shape.timestamp else None
-    # From the content, so that the copy and the row it was made of get the same stand-in.
+    # Derived from the content, so that a row and its copy get the same stand-in.
     content = ", ".join(filter(None, (stored_id, stored_nr, event_id, rising, time)))
     key = [stored_id, stored_nr] if shape.sequence_nr else [stored_id]
     usable = _fill(
@@ -148,7 +148,7 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
 
 
 def is_event(shape: Layout, raw: str) -> str:
-    """Return the condition that the foreign row named `raw` is an event."""
+    """Return the condition that the row aliased `raw` is an event."""
     return _DIALECT.wanted(shape, raw)
 
 
@@ -180,12 +180,12 @@ def invalid_text(text: str) -> str:
 
 
 def with_parameters(part: sql.Composable) -> sql.Composable:
-    """The same for statements with parameters, where the driver takes a lone % for one."""
+    """Double each % in a fragment, for use in a statement with parameters."""
     return sql.SQL(part.as_string(None).replace("%", "%%"))
 
 
 def _source(table: JournalTable, shape: Layout, raw: str, more: Mapping[str, str]) -> str:
-    """Return a table expression; `more` maps names of ours to further columns of the table."""
+    """Return a table expression; `more` maps further output names to the table's columns."""
     binary = shape.binary_payload
     columns = event_columns(table, "raw")
     columns["binary_payload"] = _quoted(binary) if binary else _NO_BYTES
@@ -209,9 +209,9 @@ def _patterns() -> str:
     return _literal(json.dumps(VALID_TEXT))
 
 
-def _foreign(table: JournalTable) -> Layout:
+def _third_party(table: JournalTable) -> Layout:
     if table.shape is None:
-        raise ValueError(f"{table.shown} is no foreign table")
+        raise ValueError(f"{table.shown} is not a third-party table")
     return table.shape
 
 

@@ -18,14 +18,14 @@ __all__ = ["CatalogWatch"]
 T = TypeVar("T")
 
 _ATTEMPTS = 10
-"""Tries while the catalog keeps changing; after that the relay backs off and attaches again."""
+"""Attempts while the catalog keeps changing; after that the relay backs off and reconnects."""
 
 
 class CatalogWatch:
-    """Inspects a journal at first, and again whenever its entries in the catalog have changed.
+    """Inspects a journal at the start, and again whenever its catalog entries have changed.
 
     Raises:
-        SetupError: the journal is not fit to be read.
+        SetupError: the journal cannot be read safely.
     """
 
     def __init__(self, conn: Connection, table: JournalTable) -> None:
@@ -41,8 +41,8 @@ class CatalogWatch:
         """Return a result of `read` during which nothing changed; it may be called again.
 
         Raises:
-            SetupError: the journal is no longer fit to be read.
-            OperatorError: it is fit again, but rows have been missed.
+            SetupError: the journal can no longer be read safely.
+            OperatorError: it was repaired, but rows have been missed.
         """
         for _ in range(_ATTEMPTS):
             result = read()
@@ -59,7 +59,7 @@ class CatalogWatch:
         raise self._unsettled()
 
     def _inspect(self) -> None:
-        """Inspect until the catalog holds still, since a concurrent `init` can mislead it."""
+        """Inspect until the catalog is stable, since a concurrent `init` can give false results."""
         for _ in range(_ATTEMPTS):
             oids = self._oids()
             self._statement = _version_statement(self._table, oids)
@@ -79,7 +79,7 @@ class CatalogWatch:
         return SetupError("; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit")
 
     def _require_fit(self) -> None:
-        """Name the cause if the version cannot even be queried."""
+        """Report the cause if the catalog version cannot even be queried."""
         state = catalog.relation(self._conn, self._table.schema, STATE_TABLE)
         schema = catalog.schema(self._conn, self._table.schema)
         readable = state and not catalog.missing_privileges(self._conn, state.oid, ["SELECT"])
@@ -102,7 +102,7 @@ class CatalogWatch:
     def _unsettled(self) -> UnavailableError:
         return UnavailableError(
             f"journal {self._table.shown} is being altered",
-            "it is read again when that has ended",
+            "reading resumes when the change has ended",
             code="database-unavailable",
         )
 

@@ -1,4 +1,4 @@
-"""A PostgreSQL table as the `gaps` ordering needs it."""
+"""The PostgreSQL queries for the `gaps` ordering."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -31,15 +31,11 @@ _FILE = "gaps"
 
 
 class PostgresGaps:
-    """See :class:`bridge.journals.gaps.database.GapsDatabase`.
+    """A `GapsDatabase` on the writable primary.
 
     Args:
-        url: address of the writable primary.
-        table: one that is read by its ids.
-        limits: bounds of a page.
-        standbys: standbys that must have flushed a row before it is delivered.
-        token: makes witnesses; only tests give another one.
-        shard: whose witness is kept.
+        standbys: how many standbys must have flushed a row before it is returned.
+        token: creates witnesses; only tests replace it.
     """
 
     def __init__(
@@ -72,14 +68,14 @@ class PostgresGaps:
         self._conn = conn = connect(self._url, self._label)
         self._queries = self._queries.on(conn)
         self._barrier.reset()
-        with database_errors(f"attaching journal {self.shown}"):
+        with database_errors(f"opening journal {self.shown}"):
             self._watch = CatalogWatch(conn, self._table)
             sequence = relation(conn, self._table.schema, self._table.sequence)
             self._sequence = sequence.oid if sequence else 0
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         """See the protocol."""
-        with database_errors(f"attaching journal {self.shown}"):
+        with database_errors(f"opening journal {self.shown}"):
             return self._witness.establish(self._live(), cursor.identity if cursor else None)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
@@ -99,38 +95,39 @@ class PostgresGaps:
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
         """See the protocol."""
-        return self._ask("newest", limit=limit)
+        return self._query("newest", limit=limit)
 
     def handed_out(self) -> int | None:
         """See the protocol."""
-        [[last]] = self._ask("handed_out")
+        [[last]] = self._query("handed_out")
         return None if last is None else int(last)
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
         """See the protocol."""
-        return self._ask("with_ids", ids=ids)
+        return self._query("with_ids", ids=ids)
 
     def highest(self) -> int:
         """See the protocol."""
-        [[highest]] = self._ask("highest")
+        [[highest]] = self._query("highest")
         return int(highest)
 
     def increment(self) -> int:
-        """See the protocol; under hi/lo allocation the ids between two steps are used, too."""
+        """Return 1 under hi/lo allocation, where the ids between two steps are used too."""
         found = self._allocation()
         return found.increment if found.by_who_uses_them else 1
 
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
         """See the protocol."""
-        return [(first, last) for first, last in self._ask("newest_gaps", up_to=up_to, limit=limit)]
+        return [
+            (first, last) for first, last in self._query("newest_gaps", up_to=up_to, limit=limit)
+        ]
 
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """See the protocol.
+        """Read a page. After a full one, request at most twice as many rows as it held.
 
-        What does not fit into the page's bytes is asked for again by the next one. So after a full
-        page no more rows are asked for than twice as many as were in it.
+        Rows that exceed the page's bytes are discarded, and would otherwise be fetched repeatedly.
         """
         if self._full_page:
             limits = replace(limits, max_rows=min(limits.max_rows, 2 * self._full_page))
@@ -147,7 +144,7 @@ class PostgresGaps:
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
         """See the protocol."""
-        found = self._ask("recent", up_to=up_to, limit=limit)
+        found = self._query("recent", up_to=up_to, limit=limit)
         return [RowKey(pid, seq) for id_, pid, seq in reversed(found) if id_ not in left_out]
 
     def make_durable(self) -> None:
@@ -156,7 +153,7 @@ class PostgresGaps:
             self._barrier.pass_now(self._live())
 
     def take_fence(self) -> SequenceHorizon | None:
-        """See the protocol; of ids that are taken in advance nobody can tell who holds them."""
+        """Return None if ids are reserved in advance: then locks do not show their holders."""
         if not self._allocation().by_who_uses_them:
             return None
         return SequenceHorizon(self._live(), self._sequence)
@@ -182,7 +179,7 @@ class PostgresGaps:
         with database_errors(f"reading journal {self.shown}"):
             return allocation(self._live(), self._table, self._sequence)
 
-    def _ask(self, name: str, **params: object) -> list[TupleRow]:
+    def _query(self, name: str, **params: object) -> list[TupleRow]:
         table = self._table
         statement = compose(
             _FILE,

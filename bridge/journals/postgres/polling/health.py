@@ -1,4 +1,4 @@
-"""A PostgreSQL journal as :class:`bridge.journals.ports.health.JournalHealth` describes it."""
+"""The health queries of a PostgreSQL journal."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -37,11 +37,7 @@ _Fragment = tuple[str, dict[str, Any]]
 
 
 class PostgresHealth:
-    """Looks at one journal table over a read-only session of its own.
-
-    Args:
-        url: address of the writable primary.
-    """
+    """A `JournalHealth` over its own read-only session on the writable primary."""
 
     def __init__(self, app: str, name: str, url: str, table: JournalTable) -> None:
         self._url = url
@@ -50,7 +46,7 @@ class PostgresHealth:
         self._witness = Witness(self._state)
         self._checkpoints = Checkpoints(self._state)
         self._conn: Connection[TupleRow] | None = None
-        # Whoever has only taken an id holds it back as well.
+        # A transaction that has only allocated an id keeps a gap open too.
         self._ids = [table.sequence] if table.by_id else []
         self._names: dict[str, sql.Composable] = {
             "table": with_parameters(read_source(table)),
@@ -82,7 +78,7 @@ class PostgresHealth:
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port."""
-        text, params = self._rows_behind(position)
+        text, params = self._rows_after(position)
         statement = compose(_FILE, "lag", rows=sql.SQL(text), limit=sql.Literal(limit))
         with self._session() as conn:
             found = conn.execute(statement.encode(), params).fetchone()
@@ -127,7 +123,7 @@ class PostgresHealth:
             "{ordering} DESC" if self._table.by_id else "{txid} DESC NULLS LAST, {ordering} DESC"
         )
         if self._table.reader is not None:
-            by_order = "(SELECT 1)"  # such a journal does not say which are new
+            by_order = "(SELECT 1)"  # such a table has no column that shows which rows are new
         newest_first = sql.SQL(by_order).format(**self._names)
         statement = compose(
             _FILE,
@@ -151,13 +147,13 @@ class PostgresHealth:
             self._conn = None
 
     def _named(self, table: str) -> sql.Literal:
-        """A table's quoted name as text, for ``::regclass``."""
+        """Return a table's quoted name as a string literal, for ``::regclass``."""
         return sql.Literal(parameter_safe(self._table.schema, table).as_string(None))
 
-    def _rows_behind(self, position: Position | None) -> _Fragment:
+    def _rows_after(self, position: Position | None) -> _Fragment:
         match position:
             case None if self._table.by_id:
-                return self._not_taken(GapsPosition(0))
+                return self._unpublished_ids(GapsPosition(0))
             case None:
                 return self._every_row(None)
             case BackfillPosition():
@@ -165,12 +161,12 @@ class PostgresHealth:
             case WindowPosition():
                 return self._after_snapshot(position)
             case GapsPosition() if self._table.by_id:
-                return self._not_taken(position)
+                return self._unpublished_ids(position)
             case _:
                 raise wrong_ordering(self._table.shown, position)
 
     def _every_row(self, position: BackfillPosition | None) -> _Fragment:
-        """What has an order, unless the log tells it, and the history behind the position."""
+        """Select the backfill after the position, and all later rows unless they are in the WAL."""
         ordered = compose(_FILE, "every_row", **self._names)
         if self._table.install is None and self._table.reader is None:
             return ordered, {}
@@ -184,10 +180,10 @@ class PostgresHealth:
             _FILE, "history", is_history=is_history, history_keyset=sql.SQL(keyset), **self._names
         )
         both = history if self._table.reader is not None else f"{history} UNION ALL {ordered}"
-        return both, _place(after)
+        return both, _sort_key(after)
 
     def _after_snapshot(self, position: WindowPosition) -> _Fragment:
-        """What the position's snapshot does not see, without the published part of its window."""
+        """Select the rows that the snapshot does not see, except its window's published part."""
         published: sql.Composable = sql.SQL("")
         params: dict[str, Any] = {
             "old_xmax": str(position.old.xmax),
@@ -195,12 +191,12 @@ class PostgresHealth:
         }
         if position.new is not None and position.after is not None:
             published = sql.SQL(compose(_FILE, "not_published", **self._names))
-            params |= {"new": str(position.new), **_place(position.after)}
+            params |= {"new": str(position.new), **_sort_key(position.after)}
         text = compose(_FILE, "rows_after_snapshot", published=published, **self._names)
         return text, params
 
-    def _not_taken(self, position: GapsPosition) -> _Fragment:
-        """What is there of the ids that the position leaves out, and everything above them."""
+    def _unpublished_ids(self, position: GapsPosition) -> _Fragment:
+        """Select the rows in the position's gaps, and all rows above its highest id."""
         left_out = position.missing | position.retired
         firsts, lasts = zip(*left_out.ranges, strict=True) if left_out else ((), ())
         params = {"above": position.highest, "firsts": list(firsts), "lasts": list(lasts)}
@@ -212,9 +208,9 @@ class PostgresHealth:
             self._conn = connect(self._url, "bridge status")
             # For each transaction, not for the session: a pooler shares that with the application.
             self._conn.read_only = True
-        with database_errors(f"looking at journal {self._table.shown}"), self._conn.transaction():
+        with database_errors(f"querying journal {self._table.shown}"), self._conn.transaction():
             yield self._conn
 
 
-def _place(after: tuple[int | str, ...] | None) -> dict[str, Any]:
+def _sort_key(after: tuple[int | str, ...] | None) -> dict[str, Any]:
     return {f"after_{i}": part for i, part in enumerate(after or ())}

@@ -1,8 +1,8 @@
-"""The PostgreSQL journal with the `snapshot` ordering: the position is a whole snapshot.
+"""The reader for PostgreSQL's `snapshot` ordering: the position is a transaction snapshot.
 
-Each window is what a new snapshot sees and the old one did not, sorted by a number taken at insert.
-A row is in exactly one window, an open transaction delays nobody, and no effect comes before its
-cause: what saw A's commit was inserted later or became visible later.
+A window holds the rows that a new snapshot sees and the previous one did not, sorted by an id that
+is allocated at insert. Each row is in exactly one window, an open transaction delays no other, and
+causality holds: a row written after A's commit was inserted later, or became visible later.
 """
 
 from collections.abc import Callable
@@ -41,17 +41,12 @@ _log = structlog.get_logger("bridge.journals")
 
 
 class PostgresJournal:
-    """One journal table of one database, as :class:`bridge.journals.ports.journal.JournalReader`
-    describes it.
+    """A `JournalReader` on the writable primary.
 
     Args:
-        url: address of the writable primary.
-        table: what to read.
-        limits: bounds of a page.
-        start: ``beginning`` or ``now``: where to begin without a cursor.
-        standbys: standbys that must have flushed a row before it is delivered.
-        token: makes witnesses; only tests give another one.
-        shard: whose witness is kept.
+        start: ``beginning`` or ``now``: where to start without a cursor.
+        standbys: how many standbys must have flushed a row before it is returned.
+        token: creates witnesses; only tests replace it.
         claims: see `bridge.journals.registry.open_journal`.
     """
 
@@ -83,16 +78,15 @@ class PostgresJournal:
         self._catch_up: Connection[TupleRow] | None = None
         self._pages: PostgresPageReader | None = None
         self._watch: CatalogWatch | None = None
-        self._repetitions: DuplicateFilter | None = None
+        self._duplicates: DuplicateFilter | None = None
         self._own_window: WindowPosition | None = None
         self._window_lsn = 0
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.attach`."""
         self.close()
         self._conn = conn = connect(self._url, self._label)
         self._catch_up = catch_up = connect(self._url, f"{self._label} catch-up")
-        with database_errors(f"attaching journal {self._table.shown}"):
+        with database_errors(f"opening journal {self._table.shown}"):
             identity = self._witness.establish(conn, cursor.identity if cursor else None)
             self._watch = CatalogWatch(conn, self._table)
             self._queries = self._queries.on(conn)
@@ -100,7 +94,7 @@ class PostgresJournal:
                 if self._checkpoints is not None:
                     self._checkpoints.register(conn, identity.system, cursor)
                 purged = PostgresPurgedEvents(conn, self._table.schema)
-                self._repetitions = DuplicateFilter(purged)
+                self._duplicates = DuplicateFilter(purged)
             self._barrier.reset()
             self._own_window = None
             self._pages = PostgresPageReader(conn, catch_up, self._queries, self._limits)
@@ -108,7 +102,6 @@ class PostgresJournal:
             return Attached(identity, position, self._recent(conn, position))
 
     def read(self, position: Position, *, settle: bool) -> Page:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.read`."""
         conn, pages, watch = self._live()
         with database_errors(f"reading journal {self._table.shown}"):
             match position:
@@ -125,30 +118,24 @@ class PostgresJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.read_entity`."""
         conn, _, watch = self._live()
         with database_errors(f"reading journal {self._table.shown}"):
             query = self._queries.entity(persistence_id, first, last)
             return watch.guarded(lambda: read_rows(conn, self._queries, self._limits, query))
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
         conn, *_ = self._live()
         with database_errors("writing the witness"):
             return self._witness.renew(conn, committed)
 
     def interrupt(self) -> None:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.interrupt`."""
         interrupt(self._conn, self._catch_up)
 
     def close(self) -> None:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.close`."""
         for conn in (self._conn, self._catch_up):
             if conn is not None:
                 conn.close()
         self._conn = self._catch_up = self._pages = None
-
-    # --- attaching -------------------------------------------------------------------------
 
     def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
         shape = self._table.shape
@@ -177,8 +164,6 @@ class PostgresJournal:
         ]
         return keys[::-1]
 
-    # --- reading ---------------------------------------------------------------------------
-
     def _read_window(self, position: WindowPosition, settle: bool) -> Page:
         conn, pages, watch = self._live()
         window = position if position.new else self._next_window(conn, position)
@@ -191,21 +176,21 @@ class PostgresJournal:
             self._barrier.pass_(conn, self._window_lsn)
         end = WindowPosition(window.new or window.old) if last is None else window.behind(last)
         own = self._own_window is not None and self._own_window.new == window.new
-        found = self._repetitions.without(rows) if self._repetitions else rows
+        found = self._duplicates.without(rows) if self._duplicates else rows
         return Page(found, window, end, drained=own and last is None)
 
     def _next_window(
         self, conn: Connection[TupleRow], position: WindowPosition
     ) -> WindowPosition | None:
-        """The window up to now; None when nothing has ended since the last one."""
+        """Return the window up to now; None if no transaction has ended since the last one."""
         snapshot, self._window_lsn = self._now(conn)
         if snapshot == position.old:
             return None
         if not snapshot.follows(position.old):
             raise OperatorError(
-                f"journal {self._table.shown}: the server's snapshot {snapshot} lies before the "
+                f"journal {self._table.shown}: the server's snapshot {snapshot} is older than the "
                 f"cursor's {position.old}",
-                f"the database was restored or is another one; {REANCHOR}",
+                f"the database was restored or replaced; {REANCHOR}",
                 code="database-changed",
             )
         self._own_window = WindowPosition(position.old, snapshot)
@@ -215,7 +200,7 @@ class PostgresJournal:
         row = conn.execute(load("read")["now"]).fetchone()
         if row is None:
             raise UnavailableError(
-                "PostgreSQL gave no snapshot", "try again", code="database-unavailable"
+                "PostgreSQL returned no snapshot", "try again", code="database-unavailable"
             )
         snapshot, inserted, flushed = row
         self._barrier.note_flushed(lsn(flushed))

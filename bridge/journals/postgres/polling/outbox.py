@@ -1,7 +1,7 @@
-"""The outbox in PostgreSQL, and its purge.
+"""Purge the outbox in PostgreSQL.
 
-A purge is a transaction of some ten milliseconds on a connection of its own. It locks no row that a
-writer needs, and waits for no flush: one that a crash takes back is simply done again.
+A purge is a transaction of some tens of milliseconds on its own connection. It locks no row that a
+writer needs, and does not wait for a flush: if a crash rolls it back, it is simply repeated.
 """
 
 from collections.abc import Iterator
@@ -22,17 +22,12 @@ from bridge.journals.shared.witness import Witness
 
 __all__ = ["PostgresOutbox"]
 
-_Place = tuple[int, int]
-_BEGINNING: _Place = (0, 0)
+_SortKey = tuple[int, int]
+_BEGINNING: _SortKey = (0, 0)
 
 
 class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
-    """See :class:`bridge.journals.ports.outbox.Outbox`.
-
-    Args:
-        app, name: the reader.
-        url: address of the writable primary.
-    """
+    """The `Outbox` of the reader (app, name), on the writable primary."""
 
     def __init__(
         self,
@@ -45,14 +40,15 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
     ) -> None:
         self._url = url
         self._table = table
-        self._label = f"bridge purge {app}/{name}"  # `status` knows it: it is no writer
+        # `status` recognizes this name, and does not list it as a writer
+        self._label = f"bridge purge {app}/{name}"
         self._rows = PostgresState((app, name), table)
         super().__init__(Witness(self._rows), self._rows, policy)
         self._conn: Connection[TupleRow] | None = None
-        self._walk: _Walk | None = None
+        self._scan: _PurgeScan | None = None
 
     def _estimate_rows(self, conn: Connection[TupleRow]) -> int:
-        after = _named("after", self._walk.after if self._walk else _BEGINNING)
+        after = _named("after", self._scan.after if self._scan else _BEGINNING)
         row = conn.execute(self._sql("numbers"), after).fetchone()
         return int(row[0]) if row else 0
 
@@ -61,20 +57,20 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
         with self._session() as conn, conn.transaction():
             conn.execute(self._sql("settings").encode())
             self._rows.lock(conn)
-            walk = self._next_walk(conn)
-            if walk is None:
+            scan = self._next_scan(conn)
+            if scan is None:
                 return False
-            waiting = list(zip(*walk.waiting, strict=True)) or [(), (), ()]
+            waiting = list(zip(*scan.waiting, strict=True)) or [(), (), ()]
             params = {
-                "released": str(walk.released),
-                **_named("after", walk.after),
-                **_named("last", walk.last),
+                "released": str(scan.released),
+                **_named("after", scan.after),
+                **_named("last", scan.last),
                 **dict(zip(("pids", "firsts", "lasts"), map(list, waiting), strict=True)),
                 "limit": PURGE_ROWS,
             }
             row = conn.execute(self._purge_statement(conn), params).fetchone()
-            txid, ordering, rows = row or (*walk.last, 0)
-        walk.after = (txid, ordering)
+            txid, ordering, rows = row or (*scan.last, 0)
+        scan.after = (txid, ordering)
         return bool(rows == PURGE_ROWS)
 
     def close(self) -> None:
@@ -83,15 +79,15 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
             self._conn.close()
             self._conn = None
 
-    def _next_walk(self, conn: Connection[TupleRow]) -> "_Walk | None":
-        """Where to go on; None when no row can go."""
+    def _next_scan(self, conn: Connection[TupleRow]) -> "_PurgeScan | None":
+        """Return the scan to continue; None if no row can be deleted."""
         positions, parked = self._released(conn)
-        places = map(PgSnapshot.parse, positions)
-        released = min(places, key=lambda place: progress_key(WindowPosition(place)), default=None)
+        snapshots = map(PgSnapshot.parse, positions)
+        released = min(snapshots, key=lambda key: progress_key(WindowPosition(key)), default=None)
         if released is None:
             return None
         waiting = tuple(sorted(parked))
-        before = self._walk
+        before = self._scan
         if before is None or (before.released, before.waiting) != (released, waiting):
             params = {
                 "released": str(released),
@@ -101,19 +97,19 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
             last = conn.execute(self._sql("newest_to_go"), params).fetchone()
             if last is None:
                 return None
-            after = before.explored(waiting) if before is not None else _BEGINNING
-            self._walk = _Walk(released, waiting, (last[0], last[1]), after)
-        return self._walk
+            after = before.resume_from(waiting) if before is not None else _BEGINNING
+            self._scan = _PurgeScan(released, waiting, (last[0], last[1]), after)
+        return self._scan
 
     def _purge_statement(self, conn: Connection[TupleRow]) -> str:
-        if self._notes_keys(conn):
+        if self._records_keys(conn):
             key, note = "event_key", self._sql("note_keys")
         else:
             runs = sql.SQL(self._sql("runs", events=sql.Identifier("gone")))
             key, note = "NULL", self._sql("note_runs", runs=runs)
         return self._sql("purge", event_key=sql.SQL(key), note=sql.SQL(note))
 
-    def _notes_keys(self, conn: Connection[TupleRow]) -> bool:
+    def _records_keys(self, conn: Connection[TupleRow]) -> bool:
         """Checked for each purge, because `bridge init` may upgrade the tables at any time."""
         if self._table.shape is None or self._table.shape.identity is None:
             return False
@@ -138,33 +134,37 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
             yield self._conn
 
 
-class _Walk:
-    """A walk along the outbox, from its oldest row to the newest that may go.
+class _PurgeScan:
+    """A scan of the outbox, from its oldest row to the newest one that can be deleted.
 
     Attributes:
-        released, waiting: what all readers have released.
-        last: place of the newest row that may go.
-        after: everything up to this place was looked at.
+        released, waiting: the position that all readers have released, and the parked events.
+        last: sort key of the newest row that can be deleted.
+        after: sort key up to which rows have been scanned.
     """
 
     def __init__(
-        self, released: PgSnapshot, waiting: tuple[ParkedRange, ...], last: _Place, after: _Place
+        self,
+        released: PgSnapshot,
+        waiting: tuple[ParkedRange, ...],
+        last: _SortKey,
+        after: _SortKey,
     ) -> None:
         self.released = released
         self.waiting = waiting
         self.last = last
         self.after = after
 
-    def explored(self, waiting: tuple[ParkedRange, ...]) -> _Place:
-        """Where the next walk begins: before it there is nothing but what is parked.
+    def resume_from(self, waiting: tuple[ParkedRange, ...]) -> _SortKey:
+        """Return where the next scan starts; only parked rows are left before that.
 
-        Else each walk would go over the traces of all rows that the server's vacuum could not
-        remove yet. Rows of transactions that were open come later, below numbers already passed.
+        Otherwise each scan would read all dead tuples that vacuum has not removed yet. Rows of
+        transactions that were open appear later, below ids that the scan has passed.
         """
         if waiting != self.waiting:
             return _BEGINNING
         return min(self.after, (self.released.xmin, 0))
 
 
-def _named(name: str, place: _Place) -> dict[str, str | int]:
-    return {f"{name}_txid": str(place[0]), f"{name}_ordering": place[1]}
+def _named(name: str, key: _SortKey) -> dict[str, str | int]:
+    return {f"{name}_txid": str(key[0]), f"{name}_ordering": key[1]}

@@ -1,4 +1,4 @@
-"""What PostgreSQL knows of events whose copies were purged."""
+"""Query which events were purged from a PostgreSQL outbox."""
 
 from collections.abc import Collection, Mapping
 
@@ -12,7 +12,7 @@ __all__ = ["PostgresPurgedEvents"]
 
 
 class PostgresPurgedEvents:
-    """See :class:`bridge.journals.shared.duplicate_filter.PurgedEvents`."""
+    """Implements :class:`bridge.journals.shared.duplicate_filter.PurgedEvents`."""
 
     def __init__(self, conn: Connection[TupleRow], schema: str) -> None:
         self._conn = conn

@@ -1,4 +1,4 @@
-"""A PostgreSQL journal as one repeatable-read snapshot shows it."""
+"""The verify source for PostgreSQL: one REPEATABLE READ snapshot of the journal."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
@@ -53,11 +53,11 @@ _ALL = sql.SQL("true")
 
 
 class PostgresSource:
-    """See :class:`bridge.journals.ports.verify.VerifySource`.
+    """A `VerifySource` for the `snapshot` and `gaps` orderings.
 
     Args:
-        url: address of the primary; a standby may not have yet what is in the topics.
-        cursor: where the relay stands; None: it never committed anything.
+        url: the primary's; a standby may lack rows that are already in the topics.
+        cursor: the committed cursor; None if the relay has never committed.
     """
 
     def __init__(
@@ -83,7 +83,7 @@ class PostgresSource:
             if row is None or row[0]:
                 raise SetupError(
                     f"journal {table.shown}: the server is a standby, which may lag behind",
-                    "give the address of the primary",
+                    "give the URL of the primary",
                     code="database-not-primary",
                 )
             self._begin()
@@ -97,7 +97,7 @@ class PostgresSource:
         """See the port."""
         position = earlier.position if earlier else None
         if self._table.by_id:
-            return self._rows(since=self._not_taken(position))
+            return self._rows(since=self._unread(position))
         since = self._part(
             "since" if isinstance(position, WindowPosition) else "since_history",
             txid=sql.Identifier(self._table.txid_column),
@@ -170,7 +170,7 @@ class PostgresSource:
             since=since,
             **outbox,
         )
-        position, origin = _places(self._cursor)
+        position, origin = _position_and_origin(self._cursor)
         shape, by_id = table.shape, table.by_id
         for pid, seq, found, gone, tags, tags_fit, digest, kind, time in self._stream(statement):
             state = state_by_id(found, position, origin) if by_id else found
@@ -229,12 +229,12 @@ class PostgresSource:
                 yield from block
 
     def _state(self, cursor: Cursor | None) -> sql.Composable:
-        """State of a row as `cursor` tells it, an expression; the id where that is what tells."""
+        """Return SQL for a row's state at `cursor`; for its id, if the journal is read by id."""
         if self._table.by_id:
             return self._part("id", ordering=sql.Identifier(self._table.ordering_column))
-        position, origin = _places(cursor)
+        position, origin = _position_and_origin(cursor)
         window = _window(position)
-        # Without a place nothing of the window in progress is published: NULL compares so.
+        # Without a sort key no row of the current window is published, and NULL compares that way.
         ordering, pid, seq = window.after or (None,) * 3
         return self._part(
             "state",
@@ -249,8 +249,8 @@ class PostgresSource:
             place_seq=sql.Literal(seq),
         )
 
-    def _not_taken(self, position: Position | None) -> sql.Composable:
-        """Whether a row was not there yet, or not looked at, when a relay stood at `position`."""
+    def _unread(self, position: Position | None) -> sql.Composable:
+        """Return the condition that a row was still unread at `position`."""
         if not isinstance(position, GapsPosition):
             return _ALL
         left_out = (position.missing | position.retired).ranges
@@ -264,7 +264,7 @@ class PostgresSource:
         )
 
     def _history(self, position: Position | None, origin: Position | None) -> sql.Composable:
-        """State of rows from before the installation, which no snapshot can tell about."""
+        """Return SQL for the state of backfill rows, which no snapshot covers."""
         if isinstance(position, BackfillPosition) and position.after is not None:
             row = "journal" if self._table.install == "outbox" else "placed"
             *time, pid, seq = position.after
@@ -276,13 +276,13 @@ class PostgresSource:
                 seq=sql.Literal(seq),
             )
         if isinstance(position, WalPosition):
-            never_meant = not isinstance(origin, BackfillPosition)
-            return sql.Literal(int(RowState.BEFORE_START if never_meant else RowState.EXPECTED))
+            skipped = not isinstance(origin, BackfillPosition)
+            return sql.Literal(int(RowState.BEFORE_START if skipped else RowState.EXPECTED))
         if isinstance(position, WindowPosition):
-            never_meant = isinstance(origin, WindowPosition) and origin.old != GENESIS
-            if self._table.install == "outbox" and not never_meant:
+            skipped = isinstance(origin, WindowPosition) and origin.old != GENESIS
+            if self._table.install == "outbox" and not skipped:
                 return self._part("history_done", purged=self._purged)
-            return sql.Literal(int(RowState.BEFORE_START if never_meant else RowState.EXPECTED))
+            return sql.Literal(int(RowState.BEFORE_START if skipped else RowState.EXPECTED))
         return sql.Literal(int(RowState.PENDING))
 
     def _kept_statement(self, among: dict[str, sql.Composable]) -> str:
@@ -324,13 +324,12 @@ class PostgresSource:
         return sql.Identifier(self._table.schema, PURGED_TABLE)
 
 
-def _places(cursor: Cursor | None) -> tuple[Position | None, Position | None]:
-    """Position and origin."""
+def _position_and_origin(cursor: Cursor | None) -> tuple[Position | None, Position | None]:
     return (cursor.position, cursor.origin) if cursor else (None, None)
 
 
 def _window(position: Position | None) -> WindowPosition:
-    """The position, or the one that sees nothing."""
+    """Return the position, or the initial one that sees no row."""
     return position if isinstance(position, WindowPosition) else WindowPosition(GENESIS)
 
 

@@ -1,4 +1,4 @@
-"""Rows that got into the journal past the trigger."""
+"""Count the rows that were inserted into the journal without firing the trigger."""
 
 from psycopg import sql
 
@@ -17,17 +17,14 @@ __all__ = [
 
 
 def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
-    """Count rows of the journal that were written after the install and will not be relayed.
+    """Count the rows that were written after the installation, and will not be relayed.
 
-    A disabled trigger, an attached partition that held rows before, or a superuser can cause them.
-    The count reads the journal from its beginning, so ask seldom. A row from before the install
-    that was updated since counts as well: journals only append.
-
-    Args:
-        limit: the count ends here.
+    A disabled trigger, a partition that was attached with rows, or a superuser can cause them. The
+    query scans the whole journal, so run it rarely. An older row that was updated after the
+    installation counts too: journals are append-only.
 
     Returns:
-        0 to `limit`; 0 where there is no trigger to pass by, or events have no numbers.
+        0 to `limit`; 0 if there is no trigger, or if events have no sequence numbers.
     """
     if table.install is None or table.shape is None or table.shape.sequence_nr is None:
         return 0
@@ -38,7 +35,7 @@ def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
 def rows_without_number(conn: Connection, table: JournalTable) -> int:
     """Count the rows that a new reader of a journal without sequence numbers cannot publish.
 
-    Their copies were purged, and no note has their identity: the layout has none, format 1 kept
+    Their copies were purged, and `bridge_purged` lacks their keys: the layout has none, format 1 kept
     none, or the row has changed since.
     """
     statement = compose(

@@ -1,4 +1,4 @@
-"""Single checks of an inspection: each asks the catalog one thing and judges the answer."""
+"""The individual checks of an inspection; each queries one fact from the catalog."""
 
 from collections.abc import Iterator, Sequence
 
@@ -37,7 +37,7 @@ _ENABLED = {"D": "disabled", "O": "bypassed by replica sessions", "R": "fired by
 def check_relation(
     conn: Connection, shown: str, found: CatalogRelation, wanted: Sequence[str]
 ) -> Iterator[Finding]:
-    """Rights of the current role on a table, and whether the table keeps and shows its rows."""
+    """Check the current role's privileges on a table, row level security, and logging."""
     lacking = catalog.missing_privileges(conn, found.oid, wanted)
     if lacking:
         yield error(
@@ -56,7 +56,7 @@ def check_relation(
 def check_column_sources(
     table: JournalTable, columns: Sequence[PostgresColumn]
 ) -> Iterator[Finding]:
-    """Where the columns that carry the order get their values from."""
+    """Check the defaults of the columns that carry the order."""
     if not table.is_changed:
         return
     for column in columns:
@@ -64,7 +64,7 @@ def check_column_sources(
             continue
         shown = f"column {column.name} of {table.schema}.{table.read_table}"
         if column.generated or column.identity:
-            yield error(f"{shown} is filled by the server's own rule", f"drop it and {_AGAIN}")
+            yield error(f"{shown} is a generated or identity column", f"drop it and {_AGAIN}")
         elif table.shape is None:
             yield from _check_default(table, column, shown)
     if table.shape is None:
@@ -94,7 +94,7 @@ def _check_order_is_last(
 def check_our_triggers(
     table: JournalTable, members: Sequence[Relation], triggers: Sequence[Trigger]
 ) -> Iterator[Finding]:
-    """Our triggers: there on the table and on each partition, firing always, with their rights."""
+    """Check that bridge's triggers are on each partition, always fire, and are SECURITY DEFINER."""
     if table.install is None:
         return
     wanted = [INSERT_TRIGGER[table.install]]
@@ -119,7 +119,7 @@ def _check_trigger(relation: str, name: str, trigger: Trigger | None) -> Iterato
 
 
 def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> Iterator[Finding]:
-    """BEFORE triggers that run after the order was taken."""
+    """Report the application's BEFORE triggers that run after the order was assigned."""
     if table.install == "outbox" or table.reader is not None or not table.is_changed:
         return
     ours = INSERT_TRIGGER["columns"].encode()
@@ -129,7 +129,7 @@ def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> 
         if table.shape is None:
             yield error(
                 f"BEFORE trigger {trigger.name} on {table.shown} runs after the defaults",
-                "drop it: what it depends on could get a smaller ordering",
+                "drop it: a row that it depends on could get a smaller ordering",
             )
         elif trigger.name.encode() > ours:
             yield error(
@@ -139,7 +139,7 @@ def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> 
 
 
 def check_sequence(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    """The sequence rises with each insert, in whichever session."""
+    """Check that the sequence rises with each insert, in any session."""
     shown = f"sequence {table.schema}.{table.sequence}"
     found = catalog.sequence(conn, table)
     if found is None:
@@ -148,7 +148,7 @@ def check_sequence(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         return
     if found.cache != 1:
         yield error(
-            f"{shown} has CACHE {found.cache}: sessions take values in advance",
+            f"{shown} has CACHE {found.cache}: sessions reserve values in advance",
             "ALTER SEQUENCE … CACHE 1 and let the writers reconnect",
         )
     if found.increment < 1 or found.cycle:
@@ -156,7 +156,7 @@ def check_sequence(conn: Connection, table: JournalTable) -> Iterator[Finding]:
 
 
 def check_allocation(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    """Ids that are not taken by who uses them, in a journal that is read by them."""
+    """Report ids that the inserting transaction did not allocate, in a journal read by id."""
     sequence = catalog.relation(conn, table.schema, table.sequence)
     if not table.by_id or sequence is None:
         return
@@ -169,13 +169,13 @@ def check_allocation(conn: Connection, table: JournalTable) -> Iterator[Finding]
     if found.elsewhere:
         yield warning(
             f"the newest rows of {table.shown} have ids that are not the next ones of its sequence",
-            "applications take them in advance (hi/lo allocation), so a missing id is awaited for "
-            "ever; leave the ids to the database, or use ordering snapshot",
+            "applications reserve them in advance (hi/lo allocation), so a gap never "
+            "expires; leave the ids to the database, or use ordering snapshot",
         )
 
 
 def check_indexes(conn: Connection, table: JournalTable, oid: int) -> Iterator[Finding]:
-    """The index that finds new rows, and the one that keeps the outbox free of doubles."""
+    """Check the index that finds new rows, and the one that keeps duplicates out of the outbox."""
     order = [table.id_column]
     wanted = [(order, True) if table.by_id else ([table.txid_column, *order], False)]
     if table.install == "outbox":
@@ -199,7 +199,7 @@ def check_indexes(conn: Connection, table: JournalTable, oid: int) -> Iterator[F
 def check_purge(
     conn: Connection, table: JournalTable, outbox: CatalogRelation
 ) -> Iterator[Finding]:
-    """What deleting published rows from the outbox takes; without it the relay still works."""
+    """Check the privileges for purging the outbox; the relay also works without them."""
     shown = f"{table.schema}.{PURGED_TABLE}"
     purged = catalog.relation(conn, table.schema, PURGED_TABLE)
     if purged is None:
@@ -222,7 +222,7 @@ def check_purge(
 
 
 def check_ids(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    """Whether this server has given the transaction ids of all rows: those of a dump it has not."""
+    """Check that this server assigned all rows' transaction ids, which is false after a dump."""
     txid = sql.Identifier(table.txid_column)
     statement = compose(
         "state",
@@ -240,10 +240,10 @@ def check_ids(conn: Connection, table: JournalTable) -> Iterator[Finding]:
 
 
 def check_copy(table: JournalTable) -> Iterator[Finding]:
-    """What added columns break."""
+    """Warn of the statements that the added columns break."""
     if table.install == "columns":
         yield warning(
             f"COPY {table.shown} FROM without a column list fails, and so does a prepared "
-            "statement with SELECT * from before `bridge init`: the table has two columns more",
+            "statement with SELECT * from before `bridge init`: the table has two more columns",
             "name the columns, and let the application reconnect; or use install outbox",
         )

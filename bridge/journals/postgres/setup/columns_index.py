@@ -1,4 +1,4 @@
-"""The index of `columns` on a table that may be big, partitioned and written to."""
+"""Build the index of `install: columns` on a large, partitioned table that is in use."""
 
 from collections.abc import Sequence
 
@@ -11,7 +11,7 @@ __all__ = ["index_steps"]
 
 
 def index_steps(names: Names, members: Sequence[Relation]) -> list[InstallStep]:
-    """Indexes are built without holding up writers: leaf by leaf, then hung below the parents'."""
+    """Return steps that block no writer: index each leaf concurrently, then attach the indexes."""
     if not members:
         index = sql.Identifier(COLUMNS_INDEX)
         return [

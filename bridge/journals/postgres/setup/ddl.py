@@ -1,8 +1,8 @@
-"""The statements of an installation and of its removal, as text; nothing here is executed.
+"""Generate the SQL for installing and uninstalling; this module executes nothing.
 
 An installation is a sequence of steps. A transactional step starts with BEGIN, ends with COMMIT and
-may be tried again as a whole; the others are single statements that refuse to run in a transaction
-(CREATE INDEX CONCURRENTLY).
+can be retried as a whole. The others are single statements that cannot run in a transaction (CREATE
+INDEX CONCURRENTLY).
 """
 
 from collections.abc import Iterable, Sequence
@@ -32,7 +32,7 @@ __all__ = [
     "removal_plan",
 ]
 
-_USUAL = TableTraits()
+_DEFAULT_TRAITS = TableTraits()
 _TRIGGER_TYPES = {"AFTER INSERT": 5, "BEFORE INSERT": 7, "BEFORE UPDATE": 19}
 """pg_trigger.tgtype of row triggers."""
 
@@ -41,15 +41,15 @@ def plan(
     table: JournalTable,
     relay_role: str | None = None,
     members: Sequence[Relation] = (),
-    traits: TableTraits = _USUAL,
+    traits: TableTraits = _DEFAULT_TRAITS,
     damage: Damage = Damage.NONE,
 ) -> tuple[str, ...]:
-    """The statements with which `install` prepares the database, in order.
+    """Return the statements that `install` executes, in order.
 
     Args:
-        relay_role: role that gets what the relay needs, if it is not the installing one.
-        members: the partition tree as found (`catalog.members`); nothing for a plain table.
-        damage: the worst that is wrong with an existing installation.
+        relay_role: is granted the relay's privileges, if it is not the installing role.
+        members: the partition tree (`catalog.members`); empty for a plain table.
+        damage: the worst defect of an existing installation.
     """
     return _flat(installation(table, relay_role, members, traits, damage))
 
@@ -60,12 +60,12 @@ def removal_plan(
     drop_events: bool = False,
     relay: tuple[str, str] | None = None,
 ) -> tuple[str, ...]:
-    """The statements with which `uninstall` removes everything again, in order.
+    """Return the statements that `uninstall` executes, in order.
 
     Args:
-        relay_role: role from which the rights on the journal and its schema are taken back.
+        relay_role: its privileges on the journal and its schema are revoked.
         drop_events: drop `bridge_events` (layout `bridge`) even if it holds rows.
-        relay: (app, journal) whose rows in `bridge_state` go, too.
+        relay: the (app, journal) whose rows in `bridge_state` are deleted too.
     """
     return _flat([removal(table, relay_role, drop_events, relay)])
 
@@ -74,10 +74,10 @@ def installation(
     table: JournalTable,
     relay_role: str | None,
     members: Sequence[Relation],
-    traits: TableTraits = _USUAL,
+    traits: TableTraits = _DEFAULT_TRAITS,
     damage: Damage = Damage.NONE,
 ) -> list[InstallStep]:
-    """The steps of `plan`."""
+    """Return the steps of `plan`."""
     names, shape = Names(table), table.shape
     if shape is None:
         body = _events(names)
@@ -107,7 +107,7 @@ def removal(
     drop_events: bool,
     relay: tuple[str, str] | None,
 ) -> InstallStep:
-    """The one step of `removal_plan`."""
+    """Return the single step of `removal_plan`."""
     names = Names(table)
     app, journal = relay or ("", table.table)
     forget = names.remove(
@@ -115,7 +115,7 @@ def removal(
         app=sql.Literal(app),
         journal_text=sql.Literal(journal),
         with_outbox=sql.Literal(table.install == "outbox"),
-        # What is recorded of a table that nothing was added to is somebody else's.
+        # If nothing was added to the table, any record of it belongs to another installation.
         **({"table_text": sql.Literal("")} if table.untouched else {}),
     )
     revokes = [] if relay_role is None else _revokes(names, relay_role)
@@ -164,7 +164,7 @@ def _outbox(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
         ),
         names.install("position_index", index_name=sql.Identifier("bridge_outbox_position")),
         outbox_function(names, function, shape, traits),
-        # Tags in a table of their own are written after the event: they are there at the commit.
+        # Rows of a tag table are written after the event, and exist only at commit time.
         *_trigger(names, trigger, "AFTER INSERT", deferred=isinstance(shape.tags, TagTable)),
         *([] if shape.sequence_nr else [copy_waiting(names)]),
         names.install("record"),
@@ -227,7 +227,7 @@ def _grants(names: Names, relay_role: str) -> list[str]:
     role = sql.Identifier(relay_role)
     table = names.table
     readable = dict.fromkeys(
-        [*_foreign_tables(table), table.read_table, *([table.sequence] * table.by_id)]
+        [*_application_tables(table), table.read_table, *([table.sequence] * table.by_id)]
     )
     purge = ("grant_delete", "grant_purged") if names.table.install == "outbox" else ()
     return [
@@ -244,15 +244,15 @@ def _grants(names: Names, relay_role: str) -> list[str]:
 def _revokes(names: Names, relay_role: str) -> list[str]:
     role = sql.Identifier(relay_role)
     table = names.table
-    kept = [*_foreign_tables(table), *([table.sequence] * table.by_id)] if table.shape else []
+    kept = [*_application_tables(table), *([table.sequence] * table.by_id)] if table.shape else []
     return [
         *(names.remove("revoke_read", relation=names.function(name), role=role) for name in kept),
         names.remove("revoke_schema", role=role),
     ]
 
 
-def _foreign_tables(table: JournalTable) -> list[str]:
-    """The journal, and the table of its tags."""
+def _application_tables(table: JournalTable) -> list[str]:
+    """Return the journal's table and its tag table."""
     tags = table.shape.tags if table.shape else None
     return [table.table, *([tags.table] if isinstance(tags, TagTable) else [])]
 

@@ -1,4 +1,4 @@
-"""Checks of how the owner of a journal treats its entities."""
+"""Checks of the application's keys, column types and deletions."""
 
 from collections.abc import Iterator
 
@@ -36,7 +36,7 @@ _JSONB_BY_DESIGN = ("marten", "message-db")
 def check_merged_ids(
     conn: Connection, table: JournalTable, journal: CatalogRelation
 ) -> Iterator[Finding]:
-    """A collation by which ids are equal that differ in case or accents only."""
+    """Warn of a collation under which ids that differ only in case or accents are equal."""
     ids = table.shape.persistence_id if table.shape else ("persistence_id",)
     params = {"oid": journal.oid, "ids": list(ids)}
     row = conn.execute(load("catalog")["merging_collation"], params).fetchone()
@@ -44,7 +44,7 @@ def check_merged_ids(
     citext = any(column.name in ids and column.type == "citext" for column in columns)
     if row is not None or citext:
         yield warning(
-            f"{table.shown}: {f'collation {row[0]}' if row else 'type citext'} takes ids for equal "
+            f"{table.shown}: {f'collation {row[0]}' if row else 'type citext'} treats ids as equal "
             "that differ in case or accents only: to the application they are one entity, to "
             "bridge they are two",
             "let the application use ids that differ otherwise",
@@ -81,7 +81,7 @@ def check_lossy_columns(
 
 
 def has_unique_key(conn: Connection, shape: Layout, journal: CatalogRelation) -> bool:
-    """Return whether an index keeps two rows from being the same event, where that can be."""
+    """Return whether a unique index prevents two rows for one event, or no key is defined."""
     number = shape.sequence_nr or shape.identity
     return number is None or any(
         index.unique
@@ -93,20 +93,20 @@ def has_unique_key(conn: Connection, shape: Layout, journal: CatalogRelation) ->
 
 
 def check_key(conn: Connection, table: JournalTable, journal: CatalogRelation) -> Iterator[Finding]:
-    """Whether the database keeps two events from having one id and number.
+    """Warn if two events can have the same id and sequence number.
 
-    The key of a partitioned table has further columns: nothing can be told there.
+    Partitioned tables are skipped: their unique keys include the partition key.
     """
     shape = table.shape
     if shape is None or shape.sequence_nr is None or journal.kind != "r":
         return
     if not has_unique_key(conn, shape, journal):
         key = ", ".join([*shape.persistence_id, shape.sequence_nr])
-        fate = "dropped as a repetition"
+        fate = "dropped as a duplicate"
         if table.install == "outbox":
             fate = f"parked, or {fate} once the first is purged"
         yield warning(
-            f"{table.shown} has no unique index on ({key}): of two events with one id and number "
+            f"{table.shown} has no unique index on ({key}): of two events with one such key "
             f"the second would be {fate}",
             KEY_HINT,
         )
@@ -115,7 +115,7 @@ def check_key(conn: Connection, table: JournalTable, journal: CatalogRelation) -
 def check_compaction(
     conn: Connection, table: JournalTable, journal: CatalogRelation
 ) -> Iterator[Finding]:
-    """A journal that deletes old events may delete one that was not relayed yet."""
+    """Warn of a journal that deletes old events, and so may delete an unpublished one."""
     unreadable = catalog.missing_privileges(conn, journal.oid, ["SELECT"])
     if table.install == "outbox" or unreadable:
         return
@@ -123,7 +123,7 @@ def check_compaction(
         return
     evidence = _meta_rows(conn, table) if table.install == "columns" else None
     if evidence is None:
-        evidence = _cut_entity(conn, table)
+        evidence = _truncated_entity(conn, table)
     if evidence is not None:
         if table.install == "columns":
             copy = "use install outbox, which keeps a copy until it is published"
@@ -132,8 +132,8 @@ def check_compaction(
             yield compacted(table.shown, evidence)
 
 
-def _cut_entity(conn: Connection, table: JournalTable) -> str | None:
-    """Looks at the columns as they are, by their index; ids made up of several are left out."""
+def _truncated_entity(conn: Connection, table: JournalTable) -> str | None:
+    """Find an entity whose first event is gone, by the key's index; skip composite ids."""
     shape = table.shape
     pid, *more = shape.persistence_id if shape else ("persistence_id",)
     number = shape.sequence_nr if shape else "sequence_nr"
@@ -149,7 +149,7 @@ def _cut_entity(conn: Connection, table: JournalTable) -> str | None:
         usable_id=sql.SQL(usable_id("id::text")),
     )
     row = conn.execute(statement.encode()).fetchone()
-    return None if row is None else f"entity {shortened(repr(row[0]))} begins with event {row[1]}"
+    return None if row is None else f"entity {shortened(repr(row[0]))} starts with event {row[1]}"
 
 
 def _meta_rows(conn: Connection, table: JournalTable) -> str | None:

@@ -1,4 +1,4 @@
-"""Is a database prepared for the relay, and does the current role have what the relay needs?"""
+"""Check that a PostgreSQL database is prepared for the relay, and that the role has privileges."""
 
 from collections.abc import Iterator
 
@@ -33,11 +33,13 @@ from bridge.layouts import TagTable
 __all__ = ["inspect"]
 
 _INIT = "run `bridge init`"
-_STATE_RIGHTS = ("SELECT", "INSERT", "UPDATE")
+_STATE_PRIVILEGES = ("SELECT", "INSERT", "UPDATE")
 
 
 def inspect(conn: Connection, table: JournalTable) -> Inspection:
-    """Look at everything that the relay depends on, as the current role; changes nothing."""
+    """Check everything that the relay depends on, as the current role, without changing
+    anything.
+    """
     return Inspection(tuple(_findings(conn, table)))
 
 
@@ -97,7 +99,7 @@ def _check_state(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     if state is None:
         yield error(f"table {table.schema}.{STATE_TABLE} does not exist", _INIT)
         return
-    yield from check_relation(conn, f"{table.schema}.{STATE_TABLE}", state, _STATE_RIGHTS)
+    yield from check_relation(conn, f"{table.schema}.{STATE_TABLE}", state, _STATE_PRIVILEGES)
     if not table.untouched and not catalog.missing_privileges(conn, state.oid, ["SELECT"]):
         yield from _check_record(conn, table)
 
@@ -146,7 +148,7 @@ def _check_tag_table(conn: Connection, table: JournalTable) -> Iterator[Finding]
     shown = f"{table.schema}.{table.shape.tags.table}"
     found = catalog.relation(conn, table.schema, table.shape.tags.table)
     if found is None:
-        yield error(f"table {shown} does not exist", "is this the right schema and layout?")
+        yield error(f"table {shown} does not exist", "check `schema` and `layout`")
     else:
         yield from check_relation(conn, shown, found, ["SELECT"])
 
@@ -154,7 +156,7 @@ def _check_tag_table(conn: Connection, table: JournalTable) -> Iterator[Finding]
 def _check_partitions(
     conn: Connection, table: JournalTable, members: list[Relation]
 ) -> Iterator[Finding]:
-    """Row triggers cannot be set on a foreign table, so it would take rows past ours."""
+    """Reject foreign-table partitions: they cannot have row triggers, so rows would bypass ours."""
     for member in members[1:]:
         found = catalog.relation(conn, member.schema, member.name)
         shown = f"{member.schema}.{member.name}"

@@ -20,12 +20,12 @@ __all__ = ["FORMAT", "Damage", "Drift", "drift", "record_statement"]
 FORMAT = 2
 """Version of the triggers and tables that `bridge init` creates. Format 1 has no record."""
 
-_REPLACE = "run `bridge init`, which replaces the trigger while writers go on"
+_REPLACE = "run `bridge init`, which replaces the trigger while writers keep writing"
 _RECOVER = "run `bridge init`, and then `bridge cursors reanchor` if the relay asks for it"
 
 
 class Damage(IntEnum):
-    """What a difference may have done to rows written meanwhile; a higher one includes the rest."""
+    """The possible effect of a difference on rows written meanwhile; each includes the lower."""
 
     NONE = 0
     STALE = 1
@@ -38,7 +38,7 @@ class Damage(IntEnum):
 
 @dataclass(frozen=True)
 class Drift:
-    """One difference between the installation as recorded and as it is or should be."""
+    """One difference between the recorded installation and the actual or configured one."""
 
     damage: Damage
     finding: Finding
@@ -121,7 +121,9 @@ def _format_1(conn: Connection, table: JournalTable) -> Iterator[Drift]:
     if table.install == "outbox":
         risk = "its trigger fails inserts with unusual values and leaves out binary Marten events"
     what = f"{table.shown} was installed in format 1: {risk}"
-    yield Drift(Damage.NONE, warning(what, "run `bridge init`; writers and relays may go on"))
+    yield Drift(
+        Damage.NONE, warning(what, "run `bridge init`; writers and relays can keep running")
+    )
     if table.install == "outbox" and table.shape is not None:
         found = conn.execute(_statement(table, "function_source").encode()).fetchone()
         if found and (keys := _format_1_mismatch(table.shape, found[0])):

@@ -1,4 +1,4 @@
-"""The installer port for PostgreSQL: a connection of its own for each call."""
+"""The `Installer` for PostgreSQL; each call opens its own connection."""
 
 import random
 import time
@@ -20,15 +20,13 @@ from bridge.journals.shared.lock_retry import random_pause
 __all__ = ["PostgresInstaller"]
 
 LOCK_LIMIT_S = 60.0
-"""How long locks are tried for; each try holds up writers for at most 0.1 s."""
+"""How long a lock is retried; each attempt blocks writers for at most 0.1 s."""
 
 _INDEX_BUILD_TIMEOUT_S = 24 * 3600
 """The server is silent while it indexes a large journal."""
 
 
 class PostgresInstaller:
-    """See :class:`bridge.journals.ports.journal.Installer`."""
-
     def __init__(self, app: str, name: str, url: str, table: JournalTable) -> None:
         self._relay = (app, name)
         self._url = url

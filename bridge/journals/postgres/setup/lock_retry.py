@@ -1,8 +1,8 @@
-"""Executing DDL on a table that others write to, without holding them up.
+"""Run DDL on a table in use without blocking its writers.
 
-A DDL statement that waits for its lock makes every later writer queue behind it. So it waits for
-100 ms at most (the statements say so themselves), gives way, pauses for a random time and tries
-again, until a limit.
+A DDL statement that waits for its lock makes all later writers queue up. So it waits for at most
+100 ms (the statements set that themselves), rolls back, pauses for a random time and retries, up to
+a limit.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -47,27 +47,26 @@ class _Holder:
 
 
 def execute(
-    conn: Connection, table: JournalTable, steps: Sequence[InstallStep], patience: LockRetry
+    conn: Connection, table: JournalTable, steps: Sequence[InstallStep], retry: LockRetry
 ) -> None:
     """Execute the steps in order; each gets the whole limit.
 
     Raises:
-        SetupError: a lock could not be had within the limit; names who holds it.
+        SetupError: a lock was not granted within the limit; the message names its holders.
     """
     for step in steps:
         if step.transactional:
-            _transaction(conn, table, step, patience)
+            _transaction(conn, table, step, retry)
         else:
-            _concurrently(conn, table, step, patience)
+            _concurrently(conn, table, step, retry)
 
 
 def _transaction(
-    conn: Connection, table: JournalTable, step: InstallStep, patience: LockRetry
+    conn: Connection, table: JournalTable, step: InstallStep, retry: LockRetry
 ) -> None:
-    deadline = patience.clock() + patience.limit_s
     names = (table.table, table.read_table, STATE_TABLE)
     blockers: list[_Holder] = []
-    while True:
+    for _ in retry.attempts():
         try:
             for statement in step.statements:
                 conn.execute(statement.encode())
@@ -80,23 +79,21 @@ def _transaction(
             raise
         else:
             return
-        if patience.clock() >= deadline:
-            raise _gave_up(table, patience, blockers)
-        patience.pause()
+    raise _lock_timeout(table, retry, blockers)
 
 
 def _lasting(before: list[_Holder], now: list[_Holder]) -> list[_Holder]:
-    """Writers come and go at each try; who is there each time is the likely cause."""
+    """Keep the holders that were present at each attempt, which are the likely cause."""
     known = {holder.who for holder in before}
     return [holder for holder in now if holder.who in known] or now or before
 
 
 def _concurrently(
-    conn: Connection, table: JournalTable, step: InstallStep, patience: LockRetry
+    conn: Connection, table: JournalTable, step: InstallStep, retry: LockRetry
 ) -> None:
-    """Waiting holds up nobody here, so it may take the whole limit; building may take longer."""
+    """Wait for the whole limit, because this wait blocks no writer; the build has no limit."""
     limits = {
-        "lock_timeout": f"{max(1, round(patience.limit_s * 1000))}ms",
+        "lock_timeout": f"{max(1, round(retry.limit_s * 1000))}ms",
         "statement_timeout": "0",
     }
     try:
@@ -104,7 +101,7 @@ def _concurrently(
             for statement in step.statements:
                 conn.execute(statement.encode())
     except errors.LockNotAvailable:
-        raise _gave_up(table, patience, _holders(conn, "snapshot_holders", [])) from None
+        raise _lock_timeout(table, retry, _holders(conn, "snapshot_holders", [])) from None
 
 
 @contextmanager
@@ -125,11 +122,11 @@ def _holders(conn: Connection, statement: str, oids: list[int]) -> list[_Holder]
         return cursor.execute(load("catalog")[statement], {"oids": oids}).fetchall()
 
 
-def _gave_up(table: JournalTable, patience: LockRetry, blockers: list[_Holder]) -> SetupError:
-    named = "; ".join(str(holder) for holder in blockers[:_MAX_NAMED]) or "nobody seen any more"
+def _lock_timeout(table: JournalTable, retry: LockRetry, blockers: list[_Holder]) -> SetupError:
+    named = "; ".join(str(holder) for holder in blockers[:_MAX_NAMED]) or "sessions that have ended"
     return SetupError(
-        f"no lock on {table.shown} within {patience.limit_s:g} s; held up by {named}",
+        f"no lock on {table.shown} within {retry.limit_s:g} s; blocked by {named}",
         "end that transaction or try again when it has ended; nothing was left half done except "
-        "an INVALID index, which the next try replaces",
+        "an INVALID index, which the next attempt replaces",
         code="transaction-blocks",
     )

@@ -1,4 +1,4 @@
-"""Preparing a database for the relay, and taking everything away again."""
+"""Install bridge's objects in a PostgreSQL database, and uninstall them."""
 
 import json
 from collections.abc import Callable, Iterator, Sequence
@@ -38,7 +38,7 @@ _log = structlog.get_logger("bridge.journals")
 
 @dataclass(frozen=True)
 class _Survey:
-    """What an installation finds before it changes anything."""
+    """The state of the database before an installation changes it."""
 
     members: Sequence[Relation] = ()
     traits: TableTraits = field(default_factory=TableTraits)
@@ -48,11 +48,7 @@ class _Survey:
 def plan_for(
     conn: Connection, table: JournalTable, *, relay_role: str | None = None
 ) -> tuple[str, ...]:
-    """The statements that `install` would execute in this database now.
-
-    Raises:
-        SetupError: see `install`.
-    """
+    """Return the statements that `install` would execute now; raises the same errors."""
     found = _precheck(conn, table)
     return ddl.plan(table, relay_role, found.members, found.traits, found.damage)
 
@@ -65,20 +61,20 @@ def install(
     limit_s: float,
     relay_role: str | None = None,
 ) -> None:
-    """Prepare the database; may run again at any time, also after it was cut off.
+    """Prepare the database. It is idempotent, also after an interruption, and writers may write.
 
-    The current role has to own an existing journal and may create in its schema; no superuser is
-    needed. Writers may go on writing.
+    The current role must own an existing journal and have CREATE on its schema; no superuser is
+    needed.
 
     Args:
-        conn: autocommit connection to the writable primary.
-        pause: waits a short random time between two tries to get a lock (`random_pause`).
-        limit_s: seconds after which a lock that cannot be had is an error.
-        relay_role: role that gets what the relay needs, if it is not the current one.
+        conn: an autocommit connection to the writable primary.
+        pause: sleeps between two attempts to get a lock (`random_pause`).
+        limit_s: seconds after which a lock that is not granted is an error.
+        relay_role: is granted the relay's privileges, if it is not the current role.
 
     Raises:
-        SetupError: the server, the table or the rights of the current role are not as required,
-            another journal has been installed in the schema, or a lock could not be had.
+        SetupError: the server, the table or the role's privileges are not as required, the schema
+            has another journal's installation, or a lock was not granted.
     """
     _require_autocommit(conn)
     found = _precheck(conn, table)
@@ -96,17 +92,14 @@ def uninstall(
     drop_events: bool = False,
     relay: tuple[str, str] | None = None,
 ) -> None:
-    """Remove what `install` made: the schema of a foreign journal is as it was found.
+    """Remove everything that `install` created, leaving a third-party schema as it was.
 
-    Args:
-        relay_role: role whose rights on the journal and on its schema are taken back.
-        drop_events: drop `bridge_events` (layout `bridge`) even if it holds rows.
-        relay: (app, journal) whose rows in `bridge_state` (its witness) go, too; the table
-            itself goes when it is empty then.
+    The further arguments are those of `ddl.removal_plan`. `bridge_state` is dropped once it is
+    empty.
 
     Raises:
-        SetupError: `bridge_events` holds rows, the installation is another journal's, or a lock
-            could not be had.
+        SetupError: `bridge_events` holds rows, the installation is another journal's, or a lock was
+            not granted.
     """
     _require_autocommit(conn)
     _require_alone(conn, table)
@@ -115,7 +108,7 @@ def uninstall(
 
 
 def installed(conn: Connection, table: JournalTable) -> dict[str, dict[str, object]]:
-    """The installations recorded in the schema's `bridge_state`, by journal table."""
+    """Return the installations that the schema's `bridge_state` records, by journal table."""
     if catalog.relation(conn, table.schema, STATE_TABLE) is None:
         return {}
     state = sql.Identifier(table.schema, STATE_TABLE)
@@ -124,13 +117,13 @@ def installed(conn: Connection, table: JournalTable) -> dict[str, dict[str, obje
 
 
 def _execute(
-    conn: Connection, table: JournalTable, steps: list[InstallStep], patience: LockRetry
+    conn: Connection, table: JournalTable, steps: list[InstallStep], retry: LockRetry
 ) -> None:
     try:
-        execute(conn, table, steps, patience)
+        execute(conn, table, steps, retry)
     except errors.InsufficientPrivilege as error:
         raise SetupError(
-            f"role {conn.info.user} lacks a right on {table.shown}: {error.diag.message_primary}",
+            f"role {conn.info.user} lacks a privilege on {table.shown}: {error.diag.message_primary}",
             "run this as the owner of the journal",
             code="database-privilege",
         ) from error
@@ -141,7 +134,7 @@ def _execute(
             raise
         raise SetupError(
             f"{table.shown} holds rows; it was not dropped",
-            "say that the events may be dropped, if they may",
+            "add --drop-events if the events may be dropped",
             code="events-present",
         ) from error
 
@@ -152,7 +145,7 @@ def _require_autocommit(conn: Connection) -> None:
 
 
 def _precheck(conn: Connection, table: JournalTable) -> _Survey:
-    """Refuse what cannot work, and log what is risky, before anything is touched."""
+    """Raise for errors and log risks, before anything is changed."""
     _require_server(conn)
     _require_schema(conn, table)
     _require_alone(conn, table)
@@ -271,7 +264,7 @@ def _require_schema(conn: Connection, table: JournalTable) -> None:
 
 
 def _require_alone(conn: Connection, table: JournalTable) -> None:
-    """The names of our objects are fixed, so a schema has room for one foreign journal."""
+    """Allow one third-party journal for each schema, because bridge's object names are fixed."""
     if table.untouched:
         return
     for journal, record in installed(conn, table).items():
@@ -294,14 +287,14 @@ def _require_usable(table: JournalTable, journal: catalog.CatalogRelation) -> No
         )
     if table.install is not None and not journal.owned:
         raise SetupError(
-            f"{table.shown} belongs to role {journal.owner}, which is for the owner to prepare",
+            f"{table.shown} belongs to role {journal.owner}, and only its owner can prepare it",
             "run this as the owner of the table, or as a member of that role",
             code="database-privilege",
         )
 
 
 def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
-    """They are copied while writers wait, when this is the first installation."""
+    """Limit the events without sequence numbers: a first install copies them while writers wait."""
     if table.shape is None or table.shape.sequence_nr or table.table in installed(conn, table):
         return
     statement = compose(
@@ -313,8 +306,8 @@ def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
     row = conn.execute(statement.encode()).fetchone()
     if row is not None and row[0]:
         raise SetupError(
-            f"{table.shown} holds more than {MAX_UNNUMBERED} events without numbers, which would "
-            "have to be copied while its writers wait",
+            f"{table.shown} holds more than {MAX_UNNUMBERED} events without sequence numbers, "
+            "which would have to be copied while its writers wait",
             "delete those that another relay has published already",
             code="install-conflict",
         )

@@ -33,7 +33,7 @@ def begin_repair(names: Names, damage: Damage) -> list[str]:
 
 
 def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: bool) -> list[str]:
-    """Return the statements to run once the trigger is in order. They hold up no writer."""
+    """Return the statements to run once the trigger is correct. They block no writer."""
     table, shape = names.table, names.table.shape
     outbox = shape if table.install == "outbox" else None
     statements = _complete_copies(names, outbox, traits) if outbox else []

@@ -1,4 +1,4 @@
-"""The columns that a table must have, as sentences about what differs."""
+"""Compare a table's columns with those that its layout requires."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -48,10 +48,10 @@ _COPIES: Mapping[str, Sequence[str]] = {
 
 
 def wrong_columns(table: JournalTable, found: Iterable[PostgresColumn]) -> list[str]:
-    """What the journal itself lacks, each naming column, what was found and what is expected."""
+    """Describe each missing or mistyped column of the journal."""
     if table.shape is None:
         return _differences(_EVENTS, found)
-    columns, wanted = list(found), _foreign(table.shape)
+    columns, wanted = list(found), _layout_columns(table.shape)
     optional = {column.name for column in columns} & {table.shape.binary_payload}
     return _differences(wanted | {name: ("bytea",) for name in optional if name}, columns)
 
@@ -64,18 +64,18 @@ def has_formatted_headers(shape: Layout, found: Iterable[PostgresColumn]) -> boo
 
 
 def wrong_read_columns(table: JournalTable, found: Iterable[PostgresColumn]) -> list[str]:
-    """The same for the table that the relay reads, with the columns that carry the order."""
+    """Do the same for the table that the relay reads, including the columns for the order."""
     if table.shape is None:
         return _differences(_EVENTS, found)
     if table.by_id:
-        return _differences(_foreign(table.shape), found)
+        return _differences(_layout_columns(table.shape), found)
     order = {table.txid_column: ("xid8",), table.ordering_column: ("bigint",)}
-    columns = _COPIES if table.install == "outbox" else _foreign(table.shape)
+    columns = _COPIES if table.install == "outbox" else _layout_columns(table.shape)
     return _differences({**columns, **order}, found)
 
 
-def _foreign(shape: Layout) -> dict[str, Sequence[str]]:
-    """The columns that are read, with the types that can be."""
+def _layout_columns(shape: Layout) -> dict[str, Sequence[str]]:
+    """Return the columns that are read, each with its accepted types."""
     wanted: dict[str, Sequence[str]] = dict.fromkeys(shape.persistence_id, _TEXTS)
     if shape.sequence_nr:
         wanted[shape.sequence_nr] = _COUNT

@@ -14,7 +14,7 @@ __all__ = ["InstallStep", "Names", "locked", "on_member", "transaction"]
 
 @dataclass(frozen=True)
 class InstallStep:
-    """Statements that are executed one by one, in one transaction or (a single one) outside any."""
+    """Statements that run in one transaction, or a single statement that runs outside any."""
 
     statements: tuple[str, ...]
     transactional: bool

@@ -31,7 +31,7 @@ _VARIABLES = {
 
 @dataclass(frozen=True)
 class TableTraits:
-    """What the catalog says about a journal, as far as its installation depends on it.
+    """The catalog facts about a journal that its trigger depends on.
 
     Attributes:
         unique_key: a unique index keeps two rows from being the same event.
@@ -81,7 +81,8 @@ def outbox_function(names: Names, name: str, shape: Layout, traits: TableTraits)
     )
     settings = dict(TEXT_FORMS) if traits.formatted_headers else {}
     if isinstance(shape.tags, TagTable):
-        settings["row_security"] = "off"  # an error for the handler, instead of hidden tags
+        # raise into the trigger's exception handler instead of hiding tags
+        settings["row_security"] = "off"
     return _function(names, name, body, settings)
 
 

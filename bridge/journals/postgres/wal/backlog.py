@@ -1,4 +1,4 @@
-"""What was committed behind a place of the log up to now, for whoever looks at a journal."""
+"""List the events that were committed after an LSN, for `status` and `verify`."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -23,22 +23,22 @@ _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
 def rows_behind(
     url: str, label: str, table: JournalTable, position: Position | None
 ) -> Iterator[list[LoggedKey]]:
-    """Yield the keys of the events, in blocks that may be empty while nothing is found.
+    """Yield the keys of the events after a position, in blocks that may be empty.
 
     Args:
-        position: one in the history, or None, means all that is behind the history.
+        position: None or a backfill position means all events after the backfill.
 
     Raises:
-        OperatorError: not all of them can be read any more.
+        OperatorError: some of that WAL is no longer available.
     """
     with (
-        database_errors(f"looking at the write-ahead log for journal {table.shown}"),
+        database_errors(f"reading the write-ahead log for journal {table.shown}"),
         closing(connect(url, label)) as conn,
     ):
         names, slot = require_slot(conn, table)
-        behind = position if isinstance(position, WalPosition) else WalPosition(slot.began)
+        start = position if isinstance(position, WalPosition) else WalPosition(slot.began)
         now = look(conn, names)
-        require_kept(table.shown, slot, now, behind)
+        require_kept(table.shown, slot, now, start)
         barrier = DurabilityBarrier(0)
         barrier.pass_now(conn)
         until = look(conn, names).flushed
@@ -51,7 +51,7 @@ def rows_behind(
         )
         events = WalRowConverter(conn, table, names, ReadQueries(table, _BLOCK), _BLOCK)
         with closing(reader):
-            reader.begin(behind, behind.lsn)
+            reader.begin(start, start.lsn)
             reached = False
             while not reached:
                 rows, _, reached = reader.read(until)

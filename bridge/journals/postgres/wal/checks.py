@@ -1,4 +1,4 @@
-"""What an inspection says of a server whose write-ahead log is to be read."""
+"""The inspection of a server and its replication slot for the `wal` ordering."""
 
 from collections.abc import Iterator
 
@@ -14,49 +14,49 @@ from bridge.journals.shared.deletion_warnings import LOOKED_AT
 __all__ = ["check_log", "check_server"]
 
 LOW_BYTES = 1_073_741_824
-"""Of the log, below which a short outage of relays or brokers can cost the slot."""
+"""With less retained WAL than this, a short outage of relays or brokers can lose the slot."""
 
 _SPARE_SLOTS = 2
-"""Temporary copies of the slot: one for each shard, one for whoever looks at the journal."""
+"""Temporary copies of the slot: one for a shard's relay, one for an operator's command."""
 
 _SIZE = "max_slot_wal_keep_size"
 _DISK = (
-    f"set {_SIZE} to what its disk can spare: what needs more is dropped, and the relay says so, "
-    "instead of the server standing still"
+    f"set {_SIZE} to the space that the disk can spare: beyond it the slot is lost and the relay "
+    "reports that, but the server keeps running"
 )
 
 
 def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    """The server, then the slot itself."""
+    """Check the server, and then the slot."""
     names = WalNames(table, slot_name(conn, table))
     yield from check_server(conn, names)
     if found := tables_of(conn, names).problem(table.shown):
         yield found
     slot = recorded(conn, names)
     if slot is None:
-        yield error(f"no replication slot was made for {table.shown}", "run `bridge init`")
+        yield error(f"no replication slot was created for {table.shown}", "run `bridge init`")
     elif (why := damage(slot, look(conn, names))) is not None:
-        hint = "run `bridge init`, which makes a new slot, then `bridge cursors reanchor`"
+        hint = "run `bridge init`, which creates a new slot, then `bridge cursors reanchor`"
         yield error(f"{table.shown}: {why}", hint)
     else:
         yield from _check_compaction(conn, table, names)
 
 
 def _check_compaction(conn: Connection, table: JournalTable, names: WalNames) -> Iterator[Finding]:
-    """What is deleted from now on arrives from the log; what was gone before cannot."""
+    """Warn of events deleted before the slot was created; later ones still arrive from the WAL."""
     statement = names.statement("cut_before", limit=sql.Literal(LOOKED_AT))
     row = conn.execute(statement.encode()).fetchone()
     if row is not None:
         yield warning(
-            f"{table.shown} was compacted before `bridge init` (entity {row[0]!r} began with event "
-            f"{row[1]}): what had been deleted by then is not published",
-            "nothing, if no consumer needs it: events that are deleted later are published all the "
-            "same, from the log",
+            f"{table.shown} was compacted before `bridge init` (entity {row[0]!r} started with event "
+            f"{row[1]}): the events deleted by then are not published",
+            "ignore this if no consumer needs them: events that are deleted later are still "
+            "published, from the WAL",
         )
 
 
 def check_server(conn: Connection, names: WalNames) -> Iterator[Finding]:
-    """Settings, and the rights of the current role."""
+    """Check the settings, and the current role's privileges."""
     row = conn.execute(names.statement("server").encode()).fetchone()
     if row is None:
         return
@@ -72,7 +72,7 @@ def check_server(conn: Connection, names: WalNames) -> Iterator[Finding]:
     if free < _SPARE_SLOTS:
         yield warning(
             f"{free} of max_replication_slots are free; each shard's relay and each command that "
-            "looks at the journal takes one",
+            "queries the journal takes one",
             "raise max_replication_slots, and max_wal_senders with it",
         )
     if idle_limit is not None:
@@ -93,7 +93,7 @@ def _check_limit(keep: int | None) -> Iterator[Finding]:
         )
     elif keep < LOW_BYTES:
         yield warning(
-            f"{_SIZE} is {keep // 1_048_576} MB: a relay that stands still while more than that is "
-            "written loses its place",
+            f"{_SIZE} is {keep // 1_048_576} MB: a relay that is down while more than that is "
+            "written loses its slot",
             _DISK,
         )

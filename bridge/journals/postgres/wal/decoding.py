@@ -21,7 +21,7 @@ Types = tuple[str, ...] | str
 """The SQL type of each column that is read, or why the columns cannot be identified."""
 
 _KEY_BYTES = 1_024
-"""Longer values, except ids, are of no use where only keys and times are wanted."""
+"""Longer values, except ids, are skipped if only keys and times are needed."""
 
 _HEX_PREFIX = 2
 _LENGTH = len(NULL)
@@ -31,7 +31,7 @@ class WalRow(NamedTuple):
     """The columns of a logged row that are read.
 
     Attributes:
-        place: LSN of its commit, and its number in the transaction.
+        place: the sort key: LSN of its commit, and its index in the transaction.
         values: in the order of `read_columns`; see `elements`.
         left_out: sizes of the values that are over the limits, by column. They count as NULL.
         size: bytes of the other values, roughly as stored.
@@ -45,7 +45,7 @@ class WalRow(NamedTuple):
 
 
 class _Plan(NamedTuple):
-    """How rows of one description are read.
+    """How to read the rows of one relation description.
 
     Attributes:
         slots: for each logged column, its index among those that are read; None if it is not.
@@ -87,7 +87,7 @@ class Decoder:
         self._plans: dict[int, _Plan] = {}
 
     def describe(self, relation: RelationMessage) -> None:
-        """Note what the rows of a relation hold from here on."""
+        """Record the columns that a relation's following rows have."""
         if self._relations.get(relation.oid) != relation:
             self._relations[relation.oid] = relation
             self._plans.pop(relation.oid, None)

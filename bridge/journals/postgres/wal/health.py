@@ -1,4 +1,4 @@
-"""A journal that is read from the write-ahead log, as seen from outside the relay."""
+"""The health queries of a journal with the `wal` ordering."""
 
 import time
 
@@ -11,14 +11,13 @@ from bridge.journals.postgres.wal.slot import damage, look, require_slot
 __all__ = ["PostgresWalHealth"]
 
 COUNT_S = 5.0
-"""How long rows are counted: the log in which they lie may be that of a whole server."""
+"""Time limit for counting lag: the WAL to decode may be that of a whole busy server."""
 
 
 class PostgresWalHealth(PostgresHealth):
-    """See :class:`bridge.journals.ports.health.JournalHealth`."""
+    """A `JournalHealth` that measures lag and retention from the replication slot."""
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        """See the port; counted for a few seconds at most."""
         if isinstance(position, WalPosition):
             found, stopped = [Lag(0, False, None, None)], False
         else:

@@ -1,6 +1,6 @@
-"""The installer port for journals that are read from the write-ahead log.
+"""The `Installer` for the `wal` ordering.
 
-Nothing is added to a table of somebody else: there are a publication, a slot and tables of ours.
+It adds nothing to a third-party table: it creates a publication, a slot and bridge's own tables.
 """
 
 import random
@@ -35,11 +35,7 @@ __all__ = ["WalInstaller"]
 
 
 class WalInstaller:
-    """See :class:`bridge.journals.ports.journal.Installer`.
-
-    Args:
-        table: one that names its reader.
-    """
+    """Installs for the reader that `table` names."""
 
     def __init__(self, url: str, table: JournalTable) -> None:
         self._url = url
@@ -50,11 +46,11 @@ class WalInstaller:
         """See the port."""
         with self._connection() as (conn, names):
             base = install.plan_for(conn, self._table, relay_role=relay_role)
-            made = () if _is_sound(conn, self._table, names) else slot_statements(names)
-            return (*base, *_tables(names, relay_role), *made)
+            slot = () if _is_intact(conn, self._table, names) else slot_statements(names)
+            return (*base, *_tables(names, relay_role), *slot)
 
     def install(self, relay_role: str | None) -> None:
-        """See the port; a slot that is sound stays, any other one is made anew."""
+        """Keep an intact slot, and recreate any other."""
         with self._connection() as (conn, names):
             self._require_replication(conn)
             unfit = tables_of(conn, names).problem(self._table.shown)
@@ -70,7 +66,7 @@ class WalInstaller:
             )
             for statement in _tables(names, relay_role):
                 conn.execute(statement.encode())
-            if not _is_sound(conn, self._table, names):
+            if not _is_intact(conn, self._table, names):
                 create_publication(conn, names)
                 create_slot(conn, self._url, names)
                 conn.execute(names.statement("forget_witnesses").encode())
@@ -82,7 +78,7 @@ class WalInstaller:
             return (*removal_statements(names), *rest)
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port; the slot goes first, for it holds back the log."""
+        """Drop the slot first, because it retains WAL."""
         with self._connection() as (conn, names):
             for statement in removal_statements(names):
                 conn.execute(statement.encode())
@@ -103,11 +99,11 @@ class WalInstaller:
             return inspect(conn, self._table)
 
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """See the port; nothing gets past the log."""
+        """Return 0: there is no trigger to bypass."""
         return 0
 
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
-        """Raise SetupError behind a pooler that does not pass replication connections on."""
+        """Raise `SetupError` if a pooler does not pass replication connections through."""
         if is_pooled(conn):
             connect(self._url, "bridge install", replication=True).close()
 
@@ -128,8 +124,8 @@ def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:
     return (create, names.statement("grant_before", role=sql.Identifier(relay_role)))
 
 
-def _is_sound(conn: Connection[TupleRow], table: JournalTable, names: WalNames) -> bool:
-    """Whether the slot can give everything that was written since it was made."""
+def _is_intact(conn: Connection[TupleRow], table: JournalTable, names: WalNames) -> bool:
+    """Return whether the slot can deliver everything that was written since its creation."""
     if catalog.relation(conn, table.schema, STATE_TABLE) is None:
         return False
     slot = recorded(conn, names)

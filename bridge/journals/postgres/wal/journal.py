@@ -1,7 +1,7 @@
-"""The PostgreSQL journal with the `wal` ordering: transactions come in the order of their commits.
+"""The reader for PostgreSQL's `wal` ordering: logical decoding yields transactions in commit order.
 
-It needs no column and no trigger. Where the relay stands is a place in the write-ahead log, kept in
-the cursor; the journal's slot follows the cursor, and never runs ahead of it.
+It needs no column and no trigger. The position is an LSN in the cursor; the journal's slot follows
+the cursor, and is never ahead of it.
 """
 
 import time
@@ -48,22 +48,19 @@ from bridge.journals.shared.wrong_ordering import wrong_ordering
 __all__ = ["WalJournal"]
 
 _KEEP_ALIVE_SHARE = 0.25
-"""Of `idle_replication_slot_timeout`, after which the slot is used again."""
+"""The share of `idle_replication_slot_timeout` after which the slot is used again."""
 
 
 class WalJournal:
-    """See :class:`bridge.journals.ports.journal.JournalReader`.
+    """A `JournalReader` on the writable primary; the role needs REPLICATION.
 
     Args:
-        url: address of the writable primary; its user may replicate.
-        table: one that names its reader.
-        limits: bounds of a page.
-        start: where to begin without a cursor: ``beginning``, or ``now``: where the slot begins.
-        standbys: standbys that must have flushed a row before it is delivered.
-        token: makes witnesses; only tests give another one.
-        shard: whose witness is kept.
-        renews: whether a beginning that the slot has left behind makes it anew; whoever only looks
-            reads the whole table instead.
+        table: must name its reader.
+        start: where to start without a cursor: ``beginning``, or ``now`` for the slot's start.
+        standbys: how many standbys must have flushed a row before it is returned.
+        token: creates witnesses; only tests replace it.
+        renews: whether to recreate a slot that has advanced past the backfill's snapshot. A caller
+            that only inspects the journal passes False, and reads the whole table instead.
     """
 
     def __init__(
@@ -97,18 +94,19 @@ class WalJournal:
         """See the protocol."""
         self.close()
         conn, catch_up = self._connect(""), self._connect(" catch-up")
-        with database_errors(f"attaching journal {self._table.shown}"):
+        with database_errors(f"opening journal {self._table.shown}"):
             try:
                 identity = self._witness.establish(conn, cursor.identity if cursor else None)
             except OperatorError:
-                self._require_sound_slot(conn)  # a promoted standby: `reanchor` alone is no way out
+                # a promoted standby: `reanchor` alone would not help
+                self._require_intact_slot(conn)
                 raise
             names, slot = require_slot(conn, self._table)
             # Before the inspection, which would only ask to undo the cause of missed rows.
             watch = TableWatch(conn, self._table, names) if self._renews else None
             if watch is not None:
                 watch.check()
-            self._require_sound_slot(conn)
+            self._require_intact_slot(conn)
             errors = inspect(conn, self._table).errors
             if errors:
                 raise SetupError(
@@ -122,10 +120,7 @@ class WalJournal:
             return Attached(identity, position, self._begin(session, position))
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
-        """See the protocol.
-
-        Settling costs nothing: the server sends only what is durable.
-        """
+        """`settle` needs no work: the server sends only durable WAL."""
         session = self._live()
         with database_errors(f"reading journal {self._table.shown}"):
             match position:
@@ -168,9 +163,7 @@ class WalJournal:
         while self._connections:
             self._connections.pop().close()
 
-    # --- attaching -------------------------------------------------------------------------
-
-    def _require_sound_slot(self, conn: Connection[TupleRow]) -> None:
+    def _require_intact_slot(self, conn: Connection[TupleRow]) -> None:
         names, slot = require_slot(conn, self._table)
         require_undamaged(self._table.shown, slot, look(conn, names))
 
@@ -225,8 +218,6 @@ class WalJournal:
         keys = session.rows.keys(passed, published=True)
         return [RowKey(key.persistence_id, key.sequence_nr) for key in keys]
 
-    # --- reading ---------------------------------------------------------------------------
-
     def _read_log(self, session: "_Session", position: WalPosition) -> Page:
         if session.at != position:
             self._begin(session, position)
@@ -267,7 +258,7 @@ class WalJournal:
 
 @dataclass(slots=True)
 class _Session:
-    """What an attachment has opened; `at`: where its reader of the log stands."""
+    """The resources that `attach` has opened; `at` is the WAL reader's position."""
 
     conn: Connection[TupleRow]
     names: WalNames

@@ -1,7 +1,7 @@
-"""Messages of PostgreSQL's replication protocol and of its output plugin `pgoutput`, parsed.
+"""Parse the messages of PostgreSQL's replication protocol and its `pgoutput` plugin.
 
-Only what a publication of inserts sends, in version 1 of the plugin's protocol: whole transactions,
-in the order of their commits. Values come as texts, as the server would print them.
+It covers what an insert-only publication sends in protocol version 1: whole transactions in commit
+order, with values in text format.
 """
 
 from collections.abc import Sequence
@@ -24,20 +24,20 @@ __all__ = [
 
 
 class Keepalive(NamedTuple):
-    """All that was committed before `lsn` has been sent. `asks`: the server wants an answer."""
+    """All commits before `lsn` have been sent. `asks`: the server requests a reply."""
 
     lsn: int
     asks: bool
 
 
 class Begin(NamedTuple):
-    """A transaction that was committed at `lsn`; its rows follow."""
+    """The start of a transaction that was committed at `lsn`."""
 
     lsn: int
 
 
 class Commit(NamedTuple):
-    """Its last row has been sent; its commit ends at `lsn`."""
+    """The end of a transaction; `lsn` is the end of its commit record."""
 
     lsn: int
 
@@ -62,28 +62,28 @@ class Insert(NamedTuple):
 
 Message = Keepalive | Begin | Commit | RelationMessage | Insert
 
-_ALIVE = Struct("!cqqb")  # kind, LSN, clock, whether an answer is wanted
-_STANDING = Struct("!cqqqqb")  # kind, LSN written, flushed and applied, clock, answer wanted
-_HEADER = 25  # of what the plugin says: kind, two LSNs, clock
+_KEEPALIVE = Struct("!cqqb")  # kind, LSN, clock, reply requested
+_STATUS_UPDATE = Struct("!cqqqqb")  # kind, LSN written, flushed and applied, clock, reply requested
+_HEADER = 25  # before the plugin's message: kind, two LSNs, clock
 _LSN = Struct("!q")
 _COUNT = Struct("!h")
 _LENGTH = Struct("!i")
 _OID = Struct("!I")
 _COPIED_BYTES = 65_536  # up to this size, a copy of a message is faster to read than a view
-_KIND, _INSERTED = _HEADER, _HEADER + 6  # behind it: table, "N"
+_KIND, _INSERTED = _HEADER, _HEADER + 6  # the tuple follows the table's oid and "N"
 
 NULL = _LENGTH.pack(-1)
 
 
 def parse(view: memoryview) -> Message | None:
-    """One message of the copy stream; None for what says nothing about rows.
+    """Parse one message of the copy stream; return None for one that is irrelevant to rows.
 
     Raises:
-        ValueError: it is none of the messages that a publication of inserts causes.
+        ValueError: an insert-only publication does not send this kind of message.
     """
     data = bytes(view[:_COPIED_BYTES])
     if data[:1] == b"k":
-        _, lsn, _, asks = _ALIVE.unpack(data)
+        _, lsn, _, asks = _KEEPALIVE.unpack(data)
         return Keepalive(lsn, bool(asks))
     match data[_KIND : _KIND + 1]:
         case b"I":
@@ -95,7 +95,7 @@ def parse(view: memoryview) -> Message | None:
             return Commit(_LSN.unpack_from(data, _KIND + 10)[0])
         case b"R":
             return _relation(bytes(view))
-        case b"O" | b"Y" | b"M":  # where it came from, a type, a message of somebody's own
+        case b"O" | b"Y" | b"M":  # origin, type, logical decoding message
             return None
         case b"U" | b"D" | b"T":  # the publication was changed, which its catalog entry shows
             return None
@@ -104,8 +104,8 @@ def parse(view: memoryview) -> Message | None:
 
 
 def standing(lsn: int, *, asks: bool) -> bytes:
-    """What a reader answers: it needs nothing before `lsn` any more. `asks` for an `Keepalive`."""
-    return _STANDING.pack(b"r", lsn, lsn, lsn, 0, asks)
+    """Encode a standby status update that confirms `lsn`; `asks` requests a `Keepalive`."""
+    return _STATUS_UPDATE.pack(b"r", lsn, lsn, lsn, 0, asks)
 
 
 def elements(
@@ -141,7 +141,7 @@ def element(value: bytes | memoryview) -> bytes:
 
 
 def _relation(data: bytes) -> RelationMessage:
-    """The table's oid, schema, name and replica identity come first."""
+    """Parse a Relation message, which starts with oid, schema, name and replica identity."""
     at = data.index(0, data.index(0, _KIND + 5) + 1) + 2
     [count] = _COUNT.unpack_from(data, at)
     at += 2

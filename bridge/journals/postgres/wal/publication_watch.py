@@ -29,7 +29,7 @@ class Tables(NamedTuple):
     version: str
 
     def problem(self, shown: str) -> Finding | None:
-        """Return why the log cannot give all events of these tables; None if it can."""
+        """Return why the WAL cannot deliver all events of these tables; None if it can."""
         if self.generated is not None:
             return error(
                 f"{shown}: column {self.generated} is generated, and the write-ahead log lacks it",
@@ -80,7 +80,7 @@ class TableWatch:
         self._checked: str | None = None
 
     def check(self) -> None:
-        """Look at the tables as they are now.
+        """Check the tables' current state.
 
         Raises:
             SetupError: the table is gone, or a column that is read is generated.
@@ -88,7 +88,7 @@ class TableWatch:
         tables = tables_of(self._conn, self._names)
         if not tables.exists:
             what = f"table {self._shown} does not exist"
-            raise SetupError(what, "give it its name back", code="journal-unfit")
+            raise SetupError(what, "rename it back", code="journal-unfit")
         if tables.generated and (found := tables.problem(self._shown)):
             raise SetupError(found.what, found.hint, code="journal-unfit")
         if tables.unlogged:
@@ -121,5 +121,5 @@ class TableWatch:
 
     def _note(self, key: str, value: str) -> None:
         with self._conn.transaction():
-            self._conn.execute("SET LOCAL synchronous_commit = local")  # not held up by standbys
+            self._conn.execute("SET LOCAL synchronous_commit = local")  # do not wait for standbys
             note(self._conn, self._names, key, value)

@@ -1,4 +1,4 @@
-"""Letting go of the write-ahead log that nobody needs any more."""
+"""Advance the replication slot, so that the server can remove WAL that is published."""
 
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, suppress
@@ -27,19 +27,17 @@ from bridge.journals.shared.witness import Witness
 __all__ = ["KEPT_BYTES", "WalRetention"]
 
 KEPT_BYTES = 16_777_216
-"""Of the log before the cursor, kept so that a relay that starts knows what was published last."""
+"""WAL that is retained before the cursor, so that a starting relay can see the latest events."""
 
 
 class WalRetention:
-    """Moves the journal's slot behind the committed cursors; see
-    `bridge.journals.ports.outbox.Outbox`.
+    """An `Outbox` that advances the journal's slot after the committed cursors.
 
-    A parked event is read from the journal's table, so it holds back nothing.
+    A parked event is read from the journal's table, so it retains no WAL.
 
     Args:
-        app, name: the reader.
-        url: address of the writable primary; its user may replicate.
-        kept: bytes of the log before the cursors that stay.
+        url: the writable primary's; the role needs REPLICATION.
+        kept: bytes of WAL before the cursors that are retained.
     """
 
     def __init__(
@@ -55,9 +53,9 @@ class WalRetention:
         self._published = 0
 
     def claim(self) -> PurgeCheckpoint | None:
-        """See the port; the slot itself is the claim, and each move of it is checked anew."""
-        names, now = self._look()
-        if now.idle_limit_s:  # this thread runs on while the brokers are down, and nothing is read
+        """Return a dummy: the slot itself is the checkpoint, and each advance is checked."""
+        names, now = self._query_slot()
+        if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
             with self._errors():
                 keep_alive(self._live(), names)
         return PurgeCheckpoint("", "") if now.flushed - (now.confirmed or 0) > self._kept else None
@@ -72,12 +70,11 @@ class WalRetention:
             self._published = cursor.position.lsn
 
     def purge(self) -> bool:
-        """See the port; it is done at once."""
-        names, now = self._look()
-        place = self._published - self._kept
-        if place > (now.confirmed or 0):
-            advance = names.statement("advance", lsn=sql.Literal(lsn_text(place)))
-            # Another relay may be moving it just now, and somebody copying it.
+        names, now = self._query_slot()
+        lsn = self._published - self._kept
+        if lsn > (now.confirmed or 0):
+            advance = names.statement("advance", lsn=sql.Literal(lsn_text(lsn)))
+            # Another relay may be advancing or copying it right now.
             with self._errors(), suppress(errors.ObjectInUse):
                 self._live().execute(advance.encode())
         return False
@@ -88,7 +85,7 @@ class WalRetention:
             self._conn.close()
             self._conn = None
 
-    def _look(self) -> tuple[WalNames, SlotNow]:
+    def _query_slot(self) -> tuple[WalNames, SlotNow]:
         with self._errors():
             names, slot = require_slot(self._live(), self._table)
             now = look(self._live(), names)

@@ -1,8 +1,8 @@
-"""Convert logged rows by the same expressions as rows of the table.
+"""Convert logged rows with the same SQL expressions as rows of the table.
 
-The log holds printed values. They go back to the server, one array for each column, and are cast
-to the types that they were written with. So a layout means the same here as everywhere, also when
-its row has been deleted since.
+The WAL stream has values in text format. They are sent back to the server, one array for each
+column, and cast to the types that they were written with. So a layout means the same here as in
+every other ordering, even if the row has been deleted since.
 """
 
 from collections.abc import Mapping, Sequence
@@ -118,7 +118,7 @@ class WalRowConverter:
         return rows, [row.place for row in alike].index(raws[used][_PLACE:])
 
     def keys(self, found: Sequence[WalRow], *, published: bool = False) -> list[LoggedKey]:
-        """Return which events the rows are.
+        """Return the keys of the rows' events.
 
         Args:
             published: leave out rows whose columns no longer fit, in place of raising.

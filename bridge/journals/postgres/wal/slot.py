@@ -1,6 +1,6 @@
-"""The replication slot of a journal: what it was when it was made, and whether it still is that.
+"""A journal's replication slot: its record from creation time, and checks that it is intact.
 
-It holds the log for everybody who reads the journal for one application, and is never read itself.
+It retains the WAL for all readers of one app's journal. Readers stream from temporary copies.
 """
 
 import hashlib
@@ -35,9 +35,9 @@ __all__ = [
 ]
 
 _FILE = "wal"
-_ANEW = (
-    "run `bridge init`, which makes a new slot, and then `bridge cursors reanchor`, which "
-    "publishes what was written meanwhile"
+_RECREATE = (
+    "run `bridge init`, which creates a new slot, and then `bridge cursors reanchor`, which "
+    "publishes the events written meanwhile"
 )
 _OWN_COLUMNS = (
     "persistence_id",
@@ -55,11 +55,11 @@ _OWN_COLUMNS = (
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """A slot as it was made.
+    """A slot as it was created. The field names are a stored format.
 
     Attributes:
         name: of the slot and of its publication.
-        began: place in the log; what was committed before it is listed in `bridge_before`.
+        began: its first LSN; `bridge_before` lists the events that were committed earlier.
         publication: identifies the publication and its tables.
     """
 
@@ -69,28 +69,28 @@ class Slot:
 
     @classmethod
     def parse(cls, text: str) -> "Slot":
-        """Read what `text` gave."""
+        """Decode a stored record."""
         return cls(**json.loads(text))
 
     @property
     def text(self) -> str:
-        """As it is kept in `bridge_state`."""
+        """The form in `bridge_state`."""
         return json.dumps(asdict(self))
 
 
 @dataclass(frozen=True, slots=True)
 class SlotNow:
-    """What the server says of a slot; places in the log and amounts in bytes.
+    """The current state of a slot, in LSNs and bytes.
 
     Attributes:
-        flushed: the log is durable up to here.
-        kept: `wal_status` of the slot; None: there is no such slot.
-        confirmed: what was committed before it cannot be read any more.
-        retained: how much of the log the slot holds back.
-        left: how much more may be written until the server drops it; None: no limit.
-        replaced: another table than the published one has the journal's name.
+        flushed: the server's flush LSN.
+        kept: the slot's `wal_status`; None if the slot does not exist.
+        confirmed: transactions committed before this LSN can no longer be read.
+        retained: the WAL that the slot retains.
+        left: how much more may be written before the server invalidates it; None: no limit.
+        replaced: a table other than the published one has the journal's name.
         lost: why a relay has missed rows; see `TableWatch`.
-        idled_out: the server has invalidated the slot for `idle_limit_s`.
+        idled_out: the server has invalidated the slot after `idle_limit_s`.
         idle_limit_s: `idle_replication_slot_timeout`; 0 for none.
     """
 
@@ -135,7 +135,6 @@ class WalNames:
         self._composed: dict[str, str] = {}
 
     def statement(self, name: str, **more: sql.Composable) -> str:
-        """A statement by its name."""
         if more:
             return compose(_FILE, name, **{**self._values, **more})
         if name not in self._composed:  # some run at every poll
@@ -151,37 +150,37 @@ def read_columns(table: JournalTable) -> tuple[str, ...]:
 
 
 def reader_of(table: JournalTable) -> tuple[str, str]:
-    """App and journal that read the log for such a table."""
+    """Return the (app, journal) that reads this table from the WAL."""
     if table.reader is None:
         raise ValueError(f"{table.shown} is not read from the log")
     return table.reader
 
 
 def slot_name(conn: Connection[Any], table: JournalTable) -> str:
-    """Of the slot in this database; at most 63 characters, none of them special."""
+    """Return the slot's name in this database: at most 63 characters, none of them special."""
     app, journal = reader_of(table)
     row = conn.execute(load(_FILE)["names"]).fetchone()
     if row is None:
         raise UnavailableError(
-            "PostgreSQL does not name its database", "try again", code="database-unavailable"
+            "PostgreSQL returned no database name", "try again", code="database-unavailable"
         )
     unique = hashlib.sha256(f"{app}/{journal}/{row[0]}".encode()).hexdigest()[:12]
     return f"bridge_{f'{app}_{journal}'.replace('-', '_')[:40]}_{unique}"
 
 
 def recorded(conn: Connection[Any], names: WalNames) -> Slot | None:
-    """The slot that was made for the journal's reader; None: none was."""
+    """Return the record of the reader's slot; None if none was created."""
     row = conn.execute(names.statement("slot").encode()).fetchone()
     return None if row is None else Slot.parse(row[0])
 
 
 def look(conn: Connection[Any], names: WalNames) -> SlotNow:
-    """Ask the server how the slot and its publication are now."""
+    """Query the current state of the slot and its publication."""
     with conn.cursor(row_factory=class_row(SlotNow)) as cursor:
         found = cursor.execute(names.statement("look").encode()).fetchone()
     if found is None:
         raise UnavailableError(
-            "PostgreSQL tells nothing of its slots", "try again", code="database-unavailable"
+            "PostgreSQL returned no slot state", "try again", code="database-unavailable"
         )
     return found
 
@@ -194,11 +193,11 @@ def keep_alive(conn: Connection[Any], names: WalNames) -> None:
 
 
 def damage(slot: Slot, now: SlotNow) -> str | None:
-    """Why the slot cannot give all that was written since it was made; None if it can."""
+    """Return why the slot cannot deliver all rows written since its creation; None if it can."""
     if now.kept is None:
         return (
-            f"its replication slot {slot.name} is gone: it was dropped, or this server has taken "
-            "another one's place"
+            f"its replication slot {slot.name} is gone: it was dropped, or this server has replaced "
+            "another one"
         )
     if now.idled_out:
         return (
@@ -218,26 +217,19 @@ def damage(slot: Slot, now: SlotNow) -> str | None:
 
 
 def require_undamaged(shown: str, slot: Slot, now: SlotNow) -> None:
-    """Make sure that the slot is the one that was made; raises OperatorError."""
+    """Raise `OperatorError` if `damage` finds a problem."""
     if (why := damage(slot, now)) is not None:
-        raise OperatorError(f"journal {shown}: {why}", _ANEW, code="log-lost")
+        raise OperatorError(f"journal {shown}: {why}", _RECREATE, code="log-lost")
 
 
 def require_kept(shown: str, slot: Slot, now: SlotNow, position: Position) -> None:
-    """Make sure that everything behind a position can be read.
-
-    Args:
-        shown: the journal as errors name it.
-
-    Raises:
-        OperatorError: something is missing.
-    """
+    """Raise `OperatorError` unless all WAL after a position can be read."""
     require_undamaged(shown, slot, now)
     if (now.confirmed or 0) > _needed(slot, position):
         raise OperatorError(
             f"journal {shown}: its replication slot begins at {lsn_text(now.confirmed or 0)}, "
-            f"behind the cursor's {position}: it was made anew or moved by somebody else",
-            _ANEW,
+            f"after the cursor's {position}: it was recreated, or advanced by another client",
+            _RECREATE,
             code="log-lost",
         )
 
@@ -247,11 +239,7 @@ def _needed(slot: Slot, position: Position) -> int:
 
 
 def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalNames, Slot]:
-    """The slot that was made for the journal's reader.
-
-    Raises:
-        SetupError: none was.
-    """
+    """Return the reader's slot; raise `SetupError` if none was created."""
     names = WalNames(table, slot_name(conn, table))
     slot = recorded(conn, names)
     if slot is None:

@@ -1,7 +1,7 @@
-"""Making a journal's slot: what was there before it is told from what comes, to the row.
+"""Create a journal's slot, with an exact boundary between the backfill and the stream.
 
-The slot and a snapshot of the database are made together: the snapshot sees exactly what was
-committed before the first transaction that the slot will give. Which events those are is noted.
+The slot exports a snapshot that sees exactly the transactions committed before the first one that
+it will stream. The events in that snapshot are recorded in `bridge_before`.
 """
 
 import time
@@ -19,8 +19,8 @@ from bridge.journals.postgres.wal.slot import Slot, WalNames, look
 
 __all__ = ["create_publication", "create_slot", "removal_statements", "slot_statements"]
 
-PATIENCE_S = 60
-"""How long each transaction that is open when the slot is made may take to end."""
+OPEN_TRANSACTION_TIMEOUT_S = 60
+"""How long slot creation waits for each open transaction."""
 
 _END_IT = "end it (pg_stat_activity and pg_prepared_xacts show it) or wait, then run `bridge init`"
 
@@ -29,23 +29,23 @@ _BEFORE = ("forget_before", "note_before")
 
 
 def slot_statements(names: WalNames) -> tuple[str, ...]:
-    """What `create_slot` executes."""
+    """Return the statements that `create_publication` and `create_slot` execute."""
     return tuple(map(names.statement, (*_PUBLICATION, "create_slot", *_BEFORE)))
 
 
 def removal_statements(names: WalNames) -> tuple[str, ...]:
-    """What takes away everything that `create_slot` has made."""
+    """Return the statements that drop everything that those two create."""
     return tuple(map(names.statement, ("drop_slot", "drop_publication", "drop_before")))
 
 
 def create_publication(conn: Connection[Any], names: WalNames) -> None:
-    """Make it, in the place of an earlier one, before the slot; the role has to own the table."""
+    """Recreate the publication, which must precede the slot; the role must own the table."""
     for statement in _PUBLICATION:
         conn.execute(names.statement(statement).encode())
 
 
 def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
-    """Make it, in the place of an earlier one; writers go on.
+    """Recreate the slot; writers are not blocked.
 
     Args:
         conn: autocommit connection; its role may replicate.
@@ -55,29 +55,30 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
     """
     conn.execute(names.statement("drop_slot").encode())
     partitions = partitions_entry(conn, names)  # the slot's snapshot sees at least their rows
-    with closing(connect(url, "bridge install", replication=True)) as maker:
-        maker.execute(f"SET lock_timeout = '{PATIENCE_S}s'")
+    with closing(connect(url, "bridge install", replication=True)) as walsender:
+        walsender.execute(f"SET lock_timeout = '{OPEN_TRANSACTION_TIMEOUT_S}s'")
         try:
-            made = maker.execute(names.statement("create_slot").encode()).fetchone()
+            created = walsender.execute(names.statement("create_slot").encode()).fetchone()
         except psycopg.errors.LockNotAvailable as e:
             raise SetupError(
                 "a replication slot begins only when each transaction that is open in the server "
-                f"has ended, and one did not within {PATIENCE_S} s ({e.diag.context})",
+                f"has ended, and one did not within {OPEN_TRANSACTION_TIMEOUT_S} s "
+                f"({e.diag.context})",
                 _END_IT,
                 code="transaction-blocks",
             ) from None
-        if made is None:
-            raise SetupError("PostgreSQL has made no replication slot", "try again")
+        if created is None:
+            raise SetupError("PostgreSQL created no replication slot", "try again")
         try:
-            _note_before(conn, names, made[2])
-            slot = Slot(names.slot, lsn(made[1]), look(conn, names).publication or "")
+            _note_before(conn, names, created[2])
+            slot = Slot(names.slot, lsn(created[1]), look(conn, names).publication or "")
             with conn.transaction():
                 note(conn, names, "slot", slot.text)
                 note(conn, names, "partitions", partitions)
                 conn.execute(names.statement("forget_lost").encode())
         except BaseException:
             conn.rollback()
-            conn.execute(names.statement("drop_slot").encode())  # it would hold the log for ever
+            conn.execute(names.statement("drop_slot").encode())  # it would retain WAL forever
             raise
     return slot
 
@@ -92,19 +93,19 @@ def _note_before(conn: Connection[Any], names: WalNames, snapshot: str) -> None:
 
 
 def _await_commits(conn: Connection[Any], names: WalNames) -> None:
-    """Return when all that is committed for the snapshot is so for everybody.
+    """Wait until every transaction that the snapshot sees as committed is visible to all sessions.
 
-    A slot's snapshot goes by the log, in which a commit stands before the rest of the server knows
-    of it. While it waits for a standby, the history would be read without its rows. And for a
-    moment its rows would even pass for aborted, and be marked so for good ("Race conditions in
+    A slot's snapshot is built from the WAL, which has a commit before the rest of the server knows
+    of it. While that commit waits for a standby, the backfill would be read without its rows. For a
+    moment its rows would even look aborted, and be marked so permanently ("Race conditions in
     logical decoding", pgsql-hackers, January 2026).
     """
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + OPEN_TRANSACTION_TIMEOUT_S
     while waiting := conn.execute(names.statement("committing").encode()).fetchone():
         if time.monotonic() > deadline:
             raise SetupError(
-                f"transaction {waiting[0]} is committed, but did not end within {PATIENCE_S} s: "
-                "it may be waiting for a synchronous standby",
+                f"transaction {waiting[0]} is committed, but did not end within "
+                f"{OPEN_TRANSACTION_TIMEOUT_S} s: it may be waiting for a synchronous standby",
                 _END_IT,
                 code="transaction-blocks",
             )

@@ -1,8 +1,8 @@
-"""A reader's way along the write-ahead log, in the order of commits.
+"""A logical replication connection that streams transactions in commit order.
 
-The journal's replication slot belongs to nobody: each reader takes a temporary copy of it, which
-ends with its connection. So several may read at a time, nobody waits for a dead one to let go, and
-what a reader has confirmed says nothing about what is published.
+No reader uses the journal's slot itself: each takes a temporary copy, which is dropped with its
+connection. So several can read at once, none waits for a dead reader to release the slot, and a
+reader's confirmed LSN says nothing about what is published.
 """
 
 import secrets
@@ -20,21 +20,21 @@ from bridge.journals.postgres.wal.pgoutput import Keepalive, Message, parse, sta
 __all__ = ["WalStream", "lsn_text"]
 
 SILENCE_MS = 300_000
-"""How long the server bears a reader that is silent: while brokers are away nothing is read."""
+"""`wal_sender_timeout`. It is long, because nothing is read while Kafka is down."""
 
 _CONFIRM_S = 5.0
-"""How often the server is told what the copy of the slot needs no more."""
+"""How often the copy of the slot is advanced."""
 
 _START_POLL_S = 1.0
 
 
 def lsn_text(lsn: int) -> str:
-    """A place in the log as PostgreSQL writes it."""
+    """Format an LSN as PostgreSQL does."""
     return f"{lsn >> 32:X}/{lsn & 0xFFFFFFFF:X}"
 
 
 class WalStream:
-    """Begins with the first transaction that was committed at `begin` or behind it.
+    """Starts with the first transaction that was committed at or after `begin`.
 
     Args:
         slot: name of the journal's slot, and of its publication.
@@ -58,7 +58,8 @@ class WalStream:
                 self._conn.execute(
                     "SELECT pg_catalog.pg_copy_logical_replication_slot(%s, %s, true)", (slot, copy)
                 )
-                # No conversion: one byte without a Unicode character would end the stream for good.
+                # No conversion: one byte without a Unicode character would break the stream
+                # permanently.
                 self._conn.execute("SET client_encoding = SQL_ASCII")
                 self._pg = self._conn.pgconn
                 self._pg.send_query(start.as_string(None).encode())
@@ -72,13 +73,13 @@ class WalStream:
             self._conn.close()
             raise
 
-    def next(self, patience_s: float) -> Message | None:
-        """The next message; None when there is none for that long."""
+    def next(self, timeout_s: float) -> Message | None:
+        """Return the next message; None if none arrives in time."""
         while True:
             with database_errors("reading the write-ahead log"):
                 size, data = self._pg.get_copy_data(1)
                 if size == 0:
-                    if not self._arrives(patience_s):
+                    if not self._arrives(timeout_s):
                         return None
                     continue
             if size < 0:
@@ -88,19 +89,19 @@ class WalStream:
                 return message
 
     def answer(self, message: Keepalive, reached: int) -> None:
-        """Tell the server that all before `reached` was read, if it asks or it is time to."""
+        """Confirm `reached`, if the server requests a reply or one is due."""
         now = time.monotonic()
         if message.asks or now - self._confirmed_at > _CONFIRM_S:
             self._send(reached, asks=False)
             self._confirmed_at = now
 
     def ask(self, reached: int) -> None:
-        """Ask how far the server is; an `Keepalive` says it."""
+        """Request a `Keepalive` with the server's position."""
         self._send(reached, asks=True)
         self._asked_at = self._asked_at or time.monotonic()
 
     def close(self) -> None:
-        """End it; the server drops the copy of the slot."""
+        """Disconnect; the server drops the copy of the slot."""
         self._conn.close()
 
     def _send(self, reached: int, *, asks: bool) -> None:
@@ -108,8 +109,8 @@ class WalStream:
             self._pg.put_copy_data(standing(reached, asks=asks))
             self._pg.flush()
 
-    def _arrives(self, patience_s: float) -> bool:
-        if not select([self._pg.socket], [], [], patience_s)[0]:
+    def _arrives(self, timeout_s: float) -> bool:
+        if not select([self._pg.socket], [], [], timeout_s)[0]:
             limit_s = failures.RESPONSE_TIMEOUT_S
             if self._asked_at is not None and time.monotonic() - self._asked_at > limit_s:
                 raise psycopg.OperationalError(f"the server did not respond within {limit_s:g} s")
@@ -119,9 +120,9 @@ class WalStream:
         return True
 
     @staticmethod
-    def _ended(said: bytes) -> UnavailableError:
+    def _ended(reason: bytes) -> UnavailableError:
         return failures.outage(
-            f"PostgreSQL does not send its write-ahead log: {said.decode(errors='replace')}",
-            "each shard's relay, and each command that looks at the "
+            f"PostgreSQL does not send its write-ahead log: {reason.decode(errors='replace')}",
+            "each shard's relay, and each command that queries the "
             "journal, takes one of max_replication_slots and one of max_wal_senders",
         )

@@ -1,6 +1,6 @@
-"""A journal's side of the comparison where its rows do not say when they were committed.
+"""The verify source for the `wal` ordering, whose rows do not show when they were committed.
 
-The log says it of those behind the cursor. What it lists is pending, everything else is published.
+The WAL after the cursor lists the pending rows; all other rows are published.
 """
 
 from collections.abc import Iterator
@@ -23,8 +23,6 @@ _FILE = "verify"
 
 
 class PostgresWalSource(PostgresSource):
-    """See :class:`bridge.journals.ports.verify.VerifySource`."""
-
     def __init__(
         self,
         url: str,
@@ -36,15 +34,15 @@ class PostgresWalSource(PostgresSource):
         self._url = url
         self._listed_from: WalPosition | None = None
         try:
-            self._list_behind(_place(cursor))
+            self._list_after(_wal_position(cursor))
         except BaseException:
             self.close()
             raise
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
-        """See the port; every row, if the log from then on is gone."""
+        """Fall back to every row if the WAL since `earlier` is gone."""
         try:
-            self._list_behind(_place(earlier))
+            self._list_after(_wal_position(earlier))
         except OperatorError:
             return self._rows()
         return self._rows(since=self._part("since_history", state=self._state(earlier)))
@@ -55,8 +53,8 @@ class PostgresWalSource(PostgresSource):
         self._conn.execute(compose(_FILE, "create_listed").encode())
         self._conn.execute("SET TRANSACTION READ ONLY")
 
-    def _list_behind(self, place: WalPosition | None) -> None:
-        """List what was committed behind a place, keys only; None: behind the history."""
+    def _list_after(self, place: WalPosition | None) -> None:
+        """List the keys committed after a position; None: after the backfill."""
         before = self._listed_from
         if before is not None and place is not None and place >= before:
             return
@@ -86,12 +84,12 @@ class PostgresWalSource(PostgresSource):
         )
 
 
-def _place(cursor: Cursor | None) -> WalPosition | None:
+def _wal_position(cursor: Cursor | None) -> WalPosition | None:
     position = cursor.position if cursor else None
     return position if isinstance(position, WalPosition) else None
 
 
 def _other(position: Position | None) -> RowState:
-    """State of a row that is neither listed nor from before the log was read."""
+    """Return the state of a row that is neither listed nor part of the backfill."""
     in_history = position is None or isinstance(position, BackfillPosition)
     return RowState.PENDING if in_history else RowState.EXPECTED

@@ -1,9 +1,9 @@
-"""Making sure that what was read survives a power failure, whatever the writer's settings are.
+"""The durability barrier: make the rows that were read survive a power failure.
 
-A commit in WAL mode with ``synchronous=NORMAL``, or in rollback mode without ``EXTRA``, can be
-taken back by a power failure (not by a crash of the program). Published rows must not vanish, and
-their numbers must not be handed out again. Another program's PRAGMA cannot be seen from here, so
-the relay flushes the files itself: all that a reader saw was written before, to one of them.
+A power failure (but not a process crash) can roll back a commit in WAL mode with
+``synchronous=NORMAL``, or in rollback mode without ``EXTRA``. Published rows must not vanish, and
+their ids must not be reused. The writer's PRAGMAs are invisible to other processes, so the relay
+fsyncs the files itself: everything that a reader saw was written to one of them before.
 """
 
 import os
@@ -19,11 +19,11 @@ descriptor of a file drops all POSIX locks that this process has on it, SQLite's
 
 
 def flush_files(path: str) -> None:
-    """Flush a database with its side files and its folder.
+    """Fsync a database file, its side files and its folder.
 
-    The write-ahead log goes first: what a checkpoint moves out of it meanwhile is in the database
-    file by the time that one is flushed. A rollback journal is flushed, and its removal with the
-    folder, because it would undo the last commit when it came back.
+    The WAL goes first: pages that a checkpoint moves out of it meanwhile are in the database file
+    by the time that is flushed. A rollback journal is flushed, and so is its deletion through the
+    folder, because it would undo the last commit if it reappeared.
 
     Raises:
         OSError: a file cannot be flushed.

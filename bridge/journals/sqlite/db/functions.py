@@ -1,4 +1,6 @@
-"""SQL functions for the statements that read. The trigger uses none: writers do not have them."""
+"""User-defined SQL functions for the relay's queries. The trigger cannot use them: writers lack
+them.
+"""
 
 import sqlite3
 
@@ -34,5 +36,5 @@ def _key(id_bytes: bytes | None, id_type: str, bad_number: str | None) -> str:
     if id_type == "text" and bad_number is None and not text.startswith(STAND_IN_PREFIX):
         return usable_id(text) or ""
     found = stand_in_id(data + f"/{id_type}/{bad_number}".encode())
-    is_duplicate = text.startswith(STAND_IN_PREFIX) and "/duplicate" in text  # says the trigger
+    is_duplicate = text.startswith(STAND_IN_PREFIX) and "/duplicate" in text  # set by the trigger
     return found.replace(":", ":duplicate ") if is_duplicate else found

@@ -47,7 +47,7 @@ class _Row(NamedTuple):
 
 
 class LargeRows:
-    """Measures and fetches raw rows whose first place column is `ordering`, or NULL in history.
+    """Measures and fetches raw rows whose sort key starts with `ordering`, or NULL in the backfill.
 
     Both methods need the snapshot in which the row was found.
     """

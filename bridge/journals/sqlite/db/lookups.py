@@ -27,7 +27,7 @@ def entity_lookup(
 
 
 def place_params(place: SortKey) -> dict[str, object]:
-    """Return a sort key of the history as parameters; ids compare as UTF-8 in any file."""
+    """Return a backfill sort key as parameters; ids compare as UTF-8 in any file encoding."""
     return {
         f"after_{i}": part.encode() if isinstance(part, str) else part
         for i, part in enumerate(place)

@@ -1,8 +1,8 @@
-"""Pages of an SQLite journal, in bounded memory and without a transaction between them.
+"""Read pages of a SQLite journal, in bounded memory and with no transaction between them.
 
-Rows are stepped one at a time, so a page of large events never holds more than its byte budget and
-one row. A statement that stayed open between pages would block writers (rollback mode) or keep the
-write-ahead log from being reset.
+Rows are stepped one at a time, so a page of large events never holds more than its byte budget plus
+one row. A statement that stayed open between pages would block writers (rollback mode) or prevent
+WAL resets.
 """
 
 import sqlite3
@@ -23,16 +23,12 @@ from bridge.journals.sqlite.db.table import SqliteTable
 
 __all__ = ["SqlitePageReader"]
 
-_PLACE = 9
+_SORT_KEY = 9
 _ORDERS = {False: "time, id_bytes, nr", True: "id_bytes, nr"}
 
 
 class SqlitePageReader:
-    """Reads one attached journal page by page.
-
-    Args:
-        conn: used by this reader alone, also for the temporary table of the history.
-    """
+    """Reads one journal page by page; it needs `conn` to itself, for a temporary table."""
 
     def __init__(self, conn: sqlite3.Connection, table: SqliteTable, limits: PageLimits) -> None:
         self._conn = conn
@@ -65,9 +61,9 @@ class SqlitePageReader:
 
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
             nonlocal number
-            _, number, time = raw[_PLACE:]
+            _, number, time = raw[_SORT_KEY:]
             place = raw[:2] if position.by_entity else (time, *raw[:2])
-            return self._make((*raw[:_PLACE], *place), payload)
+            return self._make((*raw[:_SORT_KEY], *place), payload)
 
         rows, more = self._page("history_page", {"after": number}, make)
         self._history_number = number
@@ -77,7 +73,8 @@ class SqlitePageReader:
     def _page(
         self, name: str, params: Mapping[str, object], make: RowMaker, **values: str
     ) -> tuple[list[JournalRow], bool]:
-        params = {**params, "limit": self._limits.max_rows + 1}  # the extra row shows more
+        # the extra row shows whether more follow
+        params = {**params, "limit": self._limits.max_rows + 1}
         statement = self._sql("read", name, selected=self._sql("read", "columns"), **values)
         # SQLite refuses a large value before loading it, so that this block is left early.
         with (

@@ -1,4 +1,4 @@
-"""What the tables of an SQLite journal look like, and what differs from what they must be."""
+"""Compare a table's columns with those that its layout requires."""
 
 import json
 import re
@@ -48,12 +48,12 @@ _NOT_A_KEYWORD = re.compile(
 
 
 def table_exists(conn: sqlite3.Connection, name: str) -> bool:
-    """Whether there is a table (not a view) of this name."""
+    """Return whether there is a table (not a view) of this name."""
     return _sql_of(conn, name) is not None
 
 
 def columns(conn: sqlite3.Connection, name: str) -> dict[str, int]:
-    """Columns of a table, each with its place in the primary key, 0 for none."""
+    """Return a table's columns, each with its position in the primary key, or 0."""
     found = conn.execute(f"PRAGMA table_xinfo({quoted(name)})")
     return {row[1]: row[5] for row in found}
 
@@ -89,7 +89,7 @@ def has_text_ids(conn: sqlite3.Connection, table: SqliteTable) -> bool:
 
 
 def wrong_columns(conn: sqlite3.Connection, table: SqliteTable) -> list[str]:
-    """The columns that a journal lacks."""
+    """Describe the columns that a journal lacks."""
     shape = table.shape
     if shape and shape.id and without_rowid(conn, table.table):
         return ["it is WITHOUT ROWID, so there is no rising id"]
@@ -97,7 +97,7 @@ def wrong_columns(conn: sqlite3.Connection, table: SqliteTable) -> list[str]:
 
 
 def wrong_copies(conn: sqlite3.Connection, name: str) -> list[str]:
-    """The columns that the outbox lacks."""
+    """Describe the columns that the outbox lacks."""
     return _missing(conn, name, _COPIES)
 
 
@@ -107,7 +107,7 @@ def _missing(conn: sqlite3.Connection, name: str, wanted: Iterable[str]) -> list
 
 
 def is_autoincrement(conn: sqlite3.Connection, name: str) -> bool:
-    """Whether `ordering` is the table's AUTOINCREMENT key.
+    """Return whether `ordering` is the table's AUTOINCREMENT key.
 
     SQLite allows that word on an INTEGER PRIMARY KEY only, and never WITHOUT ROWID.
     """
@@ -117,7 +117,6 @@ def is_autoincrement(conn: sqlite3.Connection, name: str) -> bool:
 
 
 def without_rowid(conn: sqlite3.Connection, name: str) -> bool:
-    """Whether a table has no implicit number."""
     text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, name) or "")
     return re.search(r"\bWITHOUT\s+ROWID\b", text, re.IGNORECASE) is not None
 

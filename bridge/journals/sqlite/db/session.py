@@ -1,4 +1,4 @@
-"""Connections to SQLite files, and the errors of the driver as ours."""
+"""Connect to a SQLite file, and translate the driver's errors."""
 
 import os
 import sqlite3
@@ -13,7 +13,7 @@ from bridge.journals.sqlite.db.functions import add_functions
 __all__ = ["connect", "database_errors", "file_id", "immediate", "path_of", "sqlite_error"]
 
 BUSY_TIMEOUT_S = 5.0
-"""How long a relay waits for another program's lock; it tries again by itself."""
+"""How long a relay waits for another process's lock before it backs off and retries."""
 
 _TRY_AGAIN = frozenset(
     {
@@ -28,18 +28,14 @@ _TRY_AGAIN = frozenset(
     }
 )
 _WRONG_FILE = frozenset({sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT})
-_NO_RIGHT = frozenset(
+_ACCESS_DENIED = frozenset(
     {sqlite3.SQLITE_READONLY, sqlite3.SQLITE_PERM, sqlite3.SQLITE_AUTH, sqlite3.SQLITE_CANTOPEN}
 )
 
 
 def path_of(url: str) -> str:
-    """Absolute path of the file in a ``sqlite:///path`` address.
-
-    Raises:
-        SetupError: the address names no file.
-    """
-    # A third of the time that a command takes to start, and other databases do without it.
+    """Return the absolute path in a ``sqlite:///path`` URL; raise `SetupError` if it has none."""
+    # This import takes a third of a command's start-up, and other backends do not need it.
     from sqlalchemy.engine import make_url  # noqa: PLC0415
 
     database = make_url(url).database
@@ -51,14 +47,13 @@ def path_of(url: str) -> str:
     return os.path.abspath(database)
 
 
-def connect(url: str, patience_s: float | None = None) -> sqlite3.Connection:
-    """Open an existing file; never creates one.
+def connect(url: str, timeout_s: float | None = None) -> sqlite3.Connection:
+    """Open an existing file; never create one.
 
-    The connection begins no transaction by itself and may move between threads. What it commits is
-    flushed to the disk.
+    The connection is in autocommit mode, may move between threads, and flushes its commits to disk.
 
     Args:
-        patience_s: how long another program's lock is waited for; None: as long as a relay does.
+        timeout_s: how long to wait for another process's lock; None: `BUSY_TIMEOUT_S`.
     """
     path = path_of(url)
     if not os.path.exists(path):
@@ -72,18 +67,18 @@ def connect(url: str, patience_s: float | None = None) -> sqlite3.Connection:
         conn = sqlite3.connect(
             f"file:{quote(path)}?mode=rw",
             uri=True,
-            timeout=BUSY_TIMEOUT_S if patience_s is None else patience_s,
+            timeout=BUSY_TIMEOUT_S if timeout_s is None else timeout_s,
             isolation_level=None,
             check_same_thread=False,
         )
         add_functions(conn)
-        # EXTRA flushes the folder as well, so that no journal file comes back to undo a commit.
+        # EXTRA also flushes the folder, so that no rollback journal reappears and undoes a commit.
         conn.execute("PRAGMA synchronous = EXTRA")
         return conn
 
 
 def file_id(path: str) -> tuple[int, int] | None:
-    """Tells a file from another one that has taken its place; None: it is gone."""
+    """Return device and inode, which change when the file is replaced; None if it is gone."""
     try:
         status = os.stat(path)
     except FileNotFoundError:
@@ -93,7 +88,7 @@ def file_id(path: str) -> tuple[int, int] | None:
 
 @contextmanager
 def immediate(conn: sqlite3.Connection) -> Iterator[None]:
-    """A transaction that holds the write lock from its beginning."""
+    """Run the block in a transaction that takes the write lock at its start."""
     conn.execute("BEGIN IMMEDIATE")
     try:
         yield
@@ -106,7 +101,7 @@ def immediate(conn: sqlite3.Connection) -> Iterator[None]:
 
 @contextmanager
 def database_errors(doing: str) -> Iterator[None]:
-    """Turn errors of the driver into errors that say what the caller must do."""
+    """Translate the driver's errors into those of `bridge.errors`."""
     try:
         yield
     except sqlite3.Error as e:
@@ -122,9 +117,9 @@ def sqlite_error(error: sqlite3.Error, doing: str) -> BridgeError:
         return outage(what, "check the disk, and whether another program holds a lock on the file")
     if primary in _WRONG_FILE:
         return OperatorError(
-            what, "the file is damaged or no database: restore it", code="database-error"
+            what, "the file is damaged or is not a database: restore it", code="database-error"
         )
-    if primary in _NO_RIGHT:
+    if primary in _ACCESS_DENIED:
         hint = "give the relay's user write access to the file and its folder"
         return refused("database-privilege", what, hint)
     if isinstance(error, sqlite3.OperationalError):

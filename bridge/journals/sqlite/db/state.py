@@ -24,14 +24,14 @@ _SYSTEM = "system"
 
 
 def read_state(conn: sqlite3.Connection, app: str, journal: str) -> dict[str, str]:
-    """What is remembered under these keys."""
+    """Return the keys and values stored for (app, journal)."""
     return dict(conn.execute(_sql("state", "read"), {"app": app, "journal": journal}))
 
 
 def write_state(
     conn: sqlite3.Connection, relay: tuple[str, str], values: Mapping[str, str], *, once: bool
 ) -> None:
-    """Remember values for (app, journal); with `once`, what is there already stays."""
+    """Store values for (app, journal); with `once`, existing keys keep their values."""
     statement = _sql("state", "write_once" if once else "write")
     app, journal = relay
     for key, value in values.items():

@@ -1,4 +1,4 @@
-"""What is read from an SQLite journal, and what the objects of an installation are called."""
+"""A journal table's description, and the names of the objects that are installed for it."""
 
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -21,16 +21,15 @@ _EVENTS = "bridge_events"
 
 @dataclass(frozen=True)
 class SqliteTable:
-    """A journal table in an SQLite file and how bridge gets at its order.
+    """A journal table in a SQLite file, and where its order comes from.
 
     Attributes:
-        layout: name of the table's layout.
-        install: ``outbox`` for somebody else's table, None for layout `bridge`.
-        table: the journal itself, the table that applications write to.
-        columns: what the configuration says of them; None: as the layout has them.
+        install: ``outbox`` for a third-party table, None for layout `bridge`.
+        table: the table that the application writes to.
+        columns: the configured columns; None: those of the layout.
 
     Raises:
-        ConfigError: `install` or `table` does not belong to the layout.
+        ConfigError: `install` or `table` does not fit the layout.
     """
 
     layout: str
@@ -48,7 +47,7 @@ class SqliteTable:
         if (self.shape is None) != (self.install is None):
             raise ConfigError(
                 f"install {self.install!r} does not fit layout {self.layout!r}",
-                "somebody else's table takes install outbox, layout bridge takes none",
+                "a third-party table takes install outbox, layout bridge takes none",
             )
         if self.shape is None and self.table != _EVENTS:
             raise ConfigError(
@@ -58,11 +57,11 @@ class SqliteTable:
 
     @property
     def shape(self) -> Layout | None:
-        """The columns of somebody else's table; None for our own."""
+        """The columns of a third-party table; None for `bridge_events`."""
         found = self.columns or (
             None if self.layout == "bridge" else THIRD_PARTY_LAYOUTS[self.layout]
         )
-        # The row's own number is what other databases need a column for.
+        # The rowid serves as the rising id, for which other databases need a column.
         return replace(found, id="rowid") if found and found.id else found
 
     @property
@@ -72,7 +71,7 @@ class SqliteTable:
 
     @property
     def row_maker(self) -> RowMaker:
-        """How raw rows of the reading statements become journal rows."""
+        """The converter for raw rows of the reading statements."""
         return row_maker(self.shape)
 
     def sql(self, file: str, name: str, **values: str) -> str:

@@ -1,4 +1,4 @@
-"""An SQLite journal as :class:`bridge.journals.ports.health.JournalHealth` describes it."""
+"""The health queries of a SQLite journal."""
 
 import sqlite3
 from collections.abc import Iterator, Sequence
@@ -25,11 +25,7 @@ _FILE = "health"
 
 
 class SqliteHealth:
-    """Looks at one journal table over a connection of its own.
-
-    Args:
-        url: ``sqlite:///path`` of an existing file.
-    """
+    """A `JournalHealth` over its own read-only connection."""
 
     def __init__(self, app: str, name: str, url: str, table: SqliteTable) -> None:
         self._url = url
@@ -61,18 +57,18 @@ class SqliteHealth:
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         """See the port."""
-        statement, params = self._rows_behind(position)
+        statement, params = self._rows_after(position)
         with self._session() as conn:
             found = conn.execute(statement, {**params, "limit": limit}).fetchone()
         rows, oldest_ms, newest_ms = found
         return Lag(rows, rows >= limit, oldest_ms, newest_ms)
 
     def blockers(self) -> Sequence[Blocker]:
-        """See the port; SQLite does not tell who holds its one write lock."""
+        """Return none: SQLite does not show who holds its write lock."""
         return []
 
     def outbox(self, limit: int) -> OutboxSize | None:
-        """See the port; SQLite does not tell what a single table takes."""
+        """Report no bytes: SQLite does not show a single table's size."""
         if self._table.install != "outbox":
             return None
         with self._session() as conn:
@@ -98,12 +94,12 @@ class SqliteHealth:
             self._conn.close()
             self._conn = None
 
-    def _rows_behind(self, position: Position | None) -> tuple[str, dict[str, Any]]:
+    def _rows_after(self, position: Position | None) -> tuple[str, dict[str, Any]]:
         match position:
             case None if self._table.install is None:
-                return self._rows_behind(SequencePosition(0))
+                return self._rows_after(SequencePosition(0))
             case None:
-                return self._rows_behind(BackfillPosition(by_entity=True))
+                return self._rows_after(BackfillPosition(by_entity=True))
             case BackfillPosition(by_entity, after):
                 condition = self._table.sql(_FILE, "after_entity" if by_entity else "after_time")
                 statement = self._table.sql(_FILE, "lag_history", after=condition if after else "1")
@@ -118,5 +114,5 @@ class SqliteHealth:
         if self._conn is None:
             self._conn = connect(self._url)
             self._conn.execute("PRAGMA query_only = ON")
-        with database_errors(f"looking at journal {self._table.table}"):
+        with database_errors(f"querying journal {self._table.table}"):
             yield self._conn

@@ -1,4 +1,4 @@
-"""What tells that an SQLite journal's numbers were handed out again."""
+"""The queries with which `IdReuseDetector` checks a SQLite journal."""
 
 import json
 import sqlite3
@@ -12,7 +12,7 @@ __all__ = ["SqliteSentinels"]
 
 
 class SqliteSentinels:
-    """See :class:`bridge.journals.shared.id_reuse.SentinelStore`; `relay`: (app, journal)."""
+    """A `SentinelStore` for the relay (app, journal)."""
 
     def __init__(
         self, conn: sqlite3.Connection, table: SqliteTable, relay: tuple[str, str]
@@ -34,7 +34,7 @@ class SqliteSentinels:
         return self._conn.execute(self._table.sql("read", "newest"), {"limit": limit}).fetchall()
 
     def handed_out(self) -> int | None:
-        """See the protocol; set back, it still has no effect below the highest row."""
+        """Return None: a lowered `sqlite_sequence` has no effect below the highest row."""
         return None
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:

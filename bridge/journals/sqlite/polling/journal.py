@@ -1,7 +1,7 @@
-"""The SQLite journal with the `sequence` ordering: the position is the last row's number.
+"""The reader for SQLite's `sequence` ordering: the position is the id of the last row.
 
-SQLite has one writer at a time, so rows are numbered in the order in which they are committed, and
-AUTOINCREMENT never hands out a number again that a committed row had.
+SQLite has one writer at a time, so ids are allocated in commit order, and AUTOINCREMENT never
+reuses the id of a committed row.
 """
 
 import sqlite3
@@ -31,17 +31,12 @@ __all__ = ["SqliteJournal"]
 
 
 class SqliteJournal:
-    """One journal table of one file, as :class:`bridge.journals.ports.journal.JournalReader`
-    describes it.
+    """A `JournalReader` for one table of an existing file.
 
     Args:
-        url: ``sqlite:///path`` of an existing file.
-        table: what to read.
-        limits: bounds of a page.
-        start: ``beginning`` or ``now``: where to begin without a cursor.
-        token: makes witnesses and the file's id; only tests give another one.
-        shard: whose witness is kept.
-        flush: makes the files at a path durable; only tests give another one.
+        start: ``beginning`` or ``now``: where to start without a cursor.
+        token: creates witnesses and the file's id; only tests replace it.
+        flush: makes the files at a path durable; only tests replace it.
         claims: see `bridge.journals.registry.open_journal`.
     """
 
@@ -71,18 +66,17 @@ class SqliteJournal:
         self._flush = flush
         self._conn: sqlite3.Connection | None = None
         self._pages: SqlitePageReader | None = None
-        self._numbering: IdReuseDetector | None = None
+        self._id_reuse: IdReuseDetector | None = None
         self._path = self._system = ""
         self._schema_version = 0
         self._file: tuple[int, int] | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.attach`."""
         self.close()
         self._path = path_of(self._url)
         self._conn = conn = connect(self._url)
         self._file = file_id(self._path)
-        with database_errors(f"attaching journal {self._table.table} in {self._path}"):
+        with database_errors(f"opening journal {self._table.table} in {self._path}"):
             self._schema_version = self._check_schema(conn)
             identity = self._witness.establish(conn, cursor.identity if cursor else None)
             self._system = identity.system
@@ -94,26 +88,22 @@ class SqliteJournal:
                 self._require_not_reset(conn, position)
             begun = isinstance(position, SequencePosition) and cursor is not None
             begun = begun and position != SequencePosition(0)
-            notes = SqliteSentinels(conn, self._table, self._relay)
-            self._numbering = IdReuseDetector(
-                f"{self._table.table} in {self._path}", notes, begun=begun
+            sentinels = SqliteSentinels(conn, self._table, self._relay)
+            self._id_reuse = IdReuseDetector(
+                f"{self._table.table} in {self._path}", sentinels, begun=begun
             )
-            self._numbering.check()
+            self._id_reuse.check()
             return Attached(identity, position, self._recent(conn, position))
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
-        """See :meth:`bridge.journals.ports.journal.JournalReader.read`.
-
-        Settling costs nothing here: a position without rows behind it is that of a row delivered
-        before, and so durable.
-        """
-        conn, pages, numbering = self._live()
+        """`settle` needs no work: an empty page keeps the position of an earlier, durable row."""
+        conn, pages, id_reuse = self._live()
         with database_errors(f"reading journal {self._table.table} in {self._path}"):
             match position:
                 case BackfillPosition():
                     page = self._read_history(pages, position)
                 case SequencePosition():
-                    page = self._read_rows(conn, pages, numbering, position)
+                    page = self._read_rows(conn, pages, id_reuse, position)
                 case _:
                     raise wrong_ordering(self._table.table, position)
             self._watch_schema(conn)
@@ -122,16 +112,14 @@ class SqliteJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.read_entity`."""
         _, pages, _ = self._live()
         with database_errors(f"reading journal {self._table.table} in {self._path}"):
             return pages.read_entity(persistence_id, first, last)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.renew_witness`."""
-        conn, _, numbering = self._live()
+        conn, _, id_reuse = self._live()
         with database_errors(f"writing the witness into {self._path}"):
-            numbering.renew()
+            id_reuse.renew()
             self._watch_schema(conn)
             if self._table.install is not None:
                 with immediate(conn):
@@ -140,17 +128,13 @@ class SqliteJournal:
             return self._witness.renew(conn, committed)
 
     def interrupt(self) -> None:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.interrupt`."""
         if self._conn is not None:
             self._conn.interrupt()
 
     def close(self) -> None:
-        """See :meth:`bridge.journals.ports.journal.JournalReader.close`."""
         if self._conn is not None:
             self._conn.close()
-        self._conn = self._pages = self._numbering = None
-
-    # --- attaching -------------------------------------------------------------------------
+        self._conn = self._pages = self._id_reuse = None
 
     def _watch_schema(self, conn: sqlite3.Connection) -> None:
         """Raise if a change of the schema may have hidden rows."""
@@ -160,7 +144,7 @@ class SqliteJournal:
             self._schema_version = version
 
     def _check_schema(self, conn: sqlite3.Connection) -> int:
-        """Inspect the file; return the version of the schema that was found sound."""
+        """Inspect the file, and return the schema version that passed."""
         version = schema_version(conn)
         errors = inspect(conn, self._table).errors
         if errors:
@@ -189,8 +173,6 @@ class SqliteJournal:
         found = conn.execute(self._table.sql("read", "recent"), params).fetchall()
         return [RowKey(pid, nr) for pid, nr in reversed(found)]
 
-    # --- reading ---------------------------------------------------------------------------
-
     def _read_history(self, pages: SqlitePageReader, position: BackfillPosition) -> Page:
         rows, more = pages.read(position)
         if rows:
@@ -202,25 +184,25 @@ class SqliteJournal:
         self,
         conn: sqlite3.Connection,
         pages: SqlitePageReader,
-        numbering: IdReuseDetector,
+        id_reuse: IdReuseDetector,
         position: SequencePosition,
     ) -> Page:
         rows, more = pages.read(position)
         if not rows:
             self._require_not_reset(conn, position)
             return Page((), position, position, drained=True)
-        numbering.check()
+        id_reuse.check()
         self._make_durable()
         return Page(rows, position, position.behind(rows[-1].place), drained=not more)
 
     def _require_not_reset(self, conn: sqlite3.Connection, position: SequencePosition) -> None:
-        """Numbers that begin anew would be below the cursor, and never read."""
+        """Refuse ids that have restarted: they would be below the cursor, and never be read."""
         highest = self._highest(conn)
         if highest < position.after:
             raise OperatorError(
-                f"journal {self._table.table} in {self._path}: its rows are numbered up to "
-                f"{highest}, the cursor stands behind {position.after}",
-                "the table was made anew, its sqlite_sequence was reset, or the file was restored; "
+                f"journal {self._table.table} in {self._path}: its ids go up to "
+                f"{highest}, but the cursor is after id {position.after}",
+                "the table was recreated, its sqlite_sequence was reset, or the file was restored; "
                 f"{REANCHOR}",
                 code="ids-reused",
             )
@@ -238,13 +220,13 @@ class SqliteJournal:
             ) from e
 
     def _live(self) -> tuple[sqlite3.Connection, SqlitePageReader, IdReuseDetector]:
-        if self._conn is None or self._pages is None or self._numbering is None:
+        if self._conn is None or self._pages is None or self._id_reuse is None:
             raise not_connected(self._table.table)
         if file_id(self._path) != self._file:
-            # What was opened is no longer what the application writes to.
+            # The open file is no longer the one that the application writes to.
             raise UnavailableError(
                 f"file {self._path} was replaced or removed",
                 "check that the file is the journal",
                 code="database-unavailable",
             )
-        return self._conn, self._pages, self._numbering
+        return self._conn, self._pages, self._id_reuse

@@ -1,7 +1,7 @@
-"""The outbox in an SQLite file, and its purge.
+"""Purge the outbox in a SQLite file.
 
-SQLite has one writer at a time, so a purge is a short transaction, and leaves the writers room
-before the next one. Freed pages are used again: the file does not grow, nor does it shrink.
+SQLite has one writer at a time, so a purge is a short transaction, with a pause for the writers
+before the next one. Freed pages are reused: the file neither grows nor shrinks.
 """
 
 import sqlite3
@@ -21,12 +21,7 @@ __all__ = ["SqliteOutbox"]
 
 
 class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
-    """See :class:`bridge.journals.ports.outbox.Outbox`.
-
-    Args:
-        app, name: the reader.
-        url: ``sqlite:///path`` of an existing file.
-    """
+    """The `Outbox` of the reader (app, name)."""
 
     def __init__(
         self,
@@ -58,7 +53,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
             released, parked = self._released(conn)
             if not released:
                 return False
-            self._leave(parked, conn)
+            self._set_parked(parked, conn)
             last = min(map(int, released)) - self._policy.kept
             params = {"after": self._after, "last": last, "limit": PURGE_ROWS}
             conn.execute(_sql("forget_page"))
@@ -75,8 +70,8 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
             self._conn.close()
             self._conn = None
 
-    def _leave(self, waiting: frozenset[ParkedRange], conn: sqlite3.Connection) -> None:
-        """Know what is parked; when that has changed, older rows may go as well."""
+    def _set_parked(self, waiting: frozenset[ParkedRange], conn: sqlite3.Connection) -> None:
+        """Load the parked events; if they have changed, scan the older rows again."""
         if waiting == self._waiting:
             return
         conn.execute(_sql("forget_waiting"))
@@ -90,7 +85,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
                 self._file = file_id(self._path)
                 self._conn = self._connected()
             elif file_id(self._path) != self._file:
-                # Side files are found by name: writing on could damage the file that is there now.
+                # Side files are found by name, so further writes could damage the new file.
                 raise UnavailableError(
                     f"file {self._path} was replaced or removed", code="database-unavailable"
                 )
@@ -99,8 +94,8 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
     def _connected(self) -> sqlite3.Connection:
         conn = connect(self._url)
         if conn.execute("PRAGMA journal_mode").fetchone()[0] == "wal":
-            # Writers wait for no flush of ours: a purge that a power failure takes back is done
-            # again. In other modes less flushing could damage the file.
+            # Do not make writers wait for our flush: a purge that a power failure rolls back is
+            # repeated. In other modes, less flushing could damage the file.
             conn.execute("PRAGMA synchronous = NORMAL")
         conn.execute(_sql("page_table"))
         conn.execute(_sql("waiting_table"))

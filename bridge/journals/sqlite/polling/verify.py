@@ -1,4 +1,4 @@
-"""A SQLite journal as one read transaction shows it."""
+"""The verify source for SQLite: one read transaction on the journal."""
 
 import json
 import sqlite3
@@ -33,7 +33,8 @@ SELECT {key}, {number}, {tags}, ordering, NULL, 0, 0, {payload}, {event_type}, t
 FROM (SELECT *, ordering AS row_id FROM bridge_events)
 WHERE {entities} AND {since}
 """
-# A copy without its row was committed, too: its owner deleted it, perhaps before it was relayed.
+# A copy without its row was committed too: the application deleted the row, possibly before it was
+# relayed.
 _OUTBOX = """
 SELECT {key}, {number}, {tags}, o.ordering, j.moment, 0,
        o.ordering IS NULL AND EXISTS (
@@ -56,7 +57,7 @@ _TEXT = (
 )
 _AMONG = "persistence_id IN (SELECT value FROM json_each(:entities))"
 _PURGED = "SELECT persistence_id, first_nr, last_nr FROM bridge_purged WHERE {entities}"
-# Purged events without a row: between two rows of their entity, behind its last one, or all of it.
+# Purged events without a row: between two rows of their entity, after its last one, or all of it.
 _PURGED_AND_DELETED = """
 WITH noted AS (SELECT * FROM bridge_purged WHERE {entities}),
      kept AS (SELECT persistence_id, sequence_nr FROM {journal} AS j WHERE {entities}),
@@ -91,12 +92,10 @@ was purged; `PayloadDigests.column`, type, and time in ms."""
 
 
 class SqliteSource:
-    """See :class:`bridge.journals.ports.verify.VerifySource`.
+    """A `VerifySource` that opens the file read-only.
 
     Args:
-        file: the database; it is opened for reading only.
-        table: what the relay reads.
-        cursor: where the relay stands; None: it never committed anything.
+        cursor: the committed cursor; None if the relay has never committed.
     """
 
     def __init__(
@@ -231,7 +230,7 @@ class SqliteSource:
 
 
 def _state(cursor: Cursor | None, row: _Raw) -> int:
-    """State of a row as `cursor` tells it."""
+    """Return a row's state at `cursor`."""
     pid, seq, _, ordering, time, _, purged = row[:7]
     position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
     began = origin.after if isinstance(origin, SequencePosition) else 0

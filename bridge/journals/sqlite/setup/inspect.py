@@ -1,4 +1,4 @@
-"""Is a file prepared for the relay?"""
+"""Check that a SQLite file is prepared for the relay."""
 
 import json
 import sqlite3
@@ -28,12 +28,12 @@ _INIT = "run `bridge init`"
 
 
 def inspect(conn: sqlite3.Connection, table: SqliteTable) -> Inspection:
-    """Look at everything that the relay depends on; changes nothing."""
+    """Check everything that the relay depends on, without changing anything."""
     return Inspection(tuple(_findings(conn, table)))
 
 
 def installed(conn: sqlite3.Connection) -> dict[str, dict[str, object]]:
-    """The installations recorded in `bridge_state`, by journal table."""
+    """Return the installations that `bridge_state` records, by journal table."""
     if not table_exists(conn, STATE_TABLE):
         return {}
     rows = conn.execute(named_statements("bridge.journals.sqlite", "state")["installs"])
@@ -41,12 +41,12 @@ def installed(conn: sqlite3.Connection) -> dict[str, dict[str, object]]:
 
 
 def order_problem(conn: sqlite3.Connection, name: str) -> Finding | None:
-    """Why the order of a table's rows cannot be relied on, None if it can."""
+    """Return why the order of a table's rows is unreliable; None if it is reliable."""
     if is_autoincrement(conn, name):
         return None
     found = "is WITHOUT ROWID" if without_rowid(conn, name) else "is not AUTOINCREMENT"
     return error(
-        f"{name} {found}: SQLite would hand out the numbers of deleted rows again, and their "
+        f"{name} {found}: SQLite would reuse the ids of deleted rows, and their "
         "events would never be seen",
         "copy the rows, in order, into a table with `ordering INTEGER PRIMARY KEY AUTOINCREMENT`, "
         "as `bridge init --dry-run` shows it",
@@ -61,7 +61,7 @@ def _findings(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]
         return
     problems = wrong_columns(conn, table)
     for problem in problems:
-        yield error(f"{table.table}: {problem}", "correct layout and table, or mend the table")
+        yield error(f"{table.table}: {problem}", "correct layout and table, or fix the table")
     if table.install is not None:
         yield from _check_outbox(conn, table)
     else:
@@ -76,7 +76,7 @@ def _findings(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]
 def _check_compaction(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
     row = conn.execute(table.sql("inspect", "cut_entity"), {"limit": LOOKED_AT}).fetchone()
     if row is not None:
-        yield compacted(table.table, f"entity {shortened(repr(row[0]))} begins with event {row[1]}")
+        yield compacted(table.table, f"entity {shortened(repr(row[0]))} starts with event {row[1]}")
 
 
 def _check_merged_ids(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
@@ -85,7 +85,7 @@ def _check_merged_ids(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[
     row = conn.execute(statement, {"table": name, "ids": json.dumps(ids)}).fetchone()
     if row is not None:
         yield warning(
-            f"{name}: collation {row[0]} takes ids for equal that are not the same: to the "
+            f"{name}: collation {row[0]} treats different ids as equal: to the "
             "application they are one entity, to bridge they are two",
             "let the application use ids that differ otherwise",
         )

@@ -1,4 +1,4 @@
-"""The installer port for SQLite: a connection of its own for each call."""
+"""The `Installer` for SQLite; each call opens its own connection."""
 
 import json
 import sqlite3
@@ -31,15 +31,13 @@ from bridge.journals.sqlite.setup.trigger_check import (
 __all__ = ["SqliteInstaller"]
 
 LOCK_LIMIT_S = 60.0
-"""How long the write lock is waited for: a writer's transaction may take its time."""
+"""How long to wait for the write lock, which a long application transaction may hold."""
 
 _INSTALLED_ROWID = "installed_rowid"
 
 
 class SqliteInstaller:
-    """See :class:`bridge.journals.ports.journal.Installer`. SQLite has no roles: `relay_role` is
-    refused.
-    """
+    """Refuses a `relay_role`, because SQLite has no roles."""
 
     def __init__(self, app: str, name: str, url: str, table: SqliteTable) -> None:
         self._relay = (app, name)
@@ -69,7 +67,7 @@ class SqliteInstaller:
                 audit(conn, table)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port; `bridge_state` goes only when nothing else is in it."""
+        """`bridge_state` is dropped only if it is empty afterwards."""
         _refuse_role(relay_role)
         kept = "" if drop_events or self._table.install else " -- only if it is empty"
         *statements, last = self._drops()
@@ -81,7 +79,7 @@ class SqliteInstaller:
         return [*statements, last + kept, *forgets, self._sql("drop_state")]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port. Only `sqlite_sequence`, which SQLite itself made, cannot be removed."""
+        """Only `sqlite_sequence`, which SQLite itself created, cannot be removed."""
         _refuse_role(relay_role)
         with self._connection() as conn, immediate(conn):
             self._require_alone(conn)
@@ -98,11 +96,7 @@ class SqliteInstaller:
             return inspect(conn, self._table)
 
     def bypassed(self, limit: int) -> int:
-        """See the port.
-
-        New rows are told by SQLite's implicit row number, so that rows of a table WITHOUT ROWID
-        are not counted.
-        """
+        """Identify new rows by their rowid; a table WITHOUT ROWID is therefore not counted."""
         with self._connection() as conn:
             state = read_state(conn, "", self._table.table)
             if self._table.install is None or _INSTALLED_ROWID not in state:
@@ -110,10 +104,8 @@ class SqliteInstaller:
             params = {"installed": int(state[_INSTALLED_ROWID]), "limit": limit}
             return int(conn.execute(self._sql("bypassed"), params).fetchone()[0])
 
-    # --- installing ------------------------------------------------------------------------
-
     def _precheck(self, conn: sqlite3.Connection) -> None:
-        """Refuse what cannot work before anything is touched."""
+        """Raise for unfixable problems before anything is changed."""
         table = self._table
         self._require_alone(conn)
         if not table_exists(conn, table.table):
@@ -140,7 +132,7 @@ class SqliteInstaller:
             raise SetupError(problem.what, problem.hint, code="journal-unfit")
 
     def _require_alone(self, conn: sqlite3.Connection) -> None:
-        """The names of our objects are fixed, so a file has room for one foreign journal."""
+        """Allow one third-party journal for each file, because bridge's object names are fixed."""
         for journal, record in installed(conn).items():
             both_foreign = record["install"] is not None and self._table.install is not None
             if both_foreign and journal != self._table.table:
@@ -168,8 +160,6 @@ class SqliteInstaller:
             values[_INSTALLED_ROWID] = str(last)
         write_state(conn, ("", table.table), values, once=True)
 
-    # --- removing --------------------------------------------------------------------------
-
     def _drops(self) -> list[str]:
         more = [] if self._table.install is None else ["drop_trigger", "drop_purged"]
         return [self._sql(name) for name in (*more, "drop_read_table")]
@@ -184,7 +174,7 @@ class SqliteInstaller:
         if conn.execute(self._sql("has_rows")).fetchone()[0]:
             raise SetupError(
                 f"{table.table} holds rows; it was not dropped",
-                "say that the events may be dropped, if they may",
+                "add --drop-events if the events may be dropped",
                 code="events-present",
             )
 
@@ -214,6 +204,6 @@ def _refuse_role(relay_role: str | None) -> None:
     if relay_role is not None:
         raise SetupError(
             "SQLite has no roles",
-            "leave the role out; rights on the file are its folder's matter",
+            "leave the role out; file permissions control access",
             code="unsupported",
         )

@@ -1,4 +1,4 @@
-"""Is the trigger the one that the configuration needs, and has it copied every row?"""
+"""Check that the trigger matches the configuration, and has copied every row."""
 
 import sqlite3
 from collections.abc import Iterator
@@ -31,7 +31,7 @@ def schema_version(conn: sqlite3.Connection) -> int:
 
 
 def check_trigger(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
-    """Report a trigger that is missing, outdated or made for other columns."""
+    """Report a trigger that is missing, outdated or created for other columns."""
     if problem := _misplaced(conn, table):
         yield error(f"{problem}: new events are not seen", RESTORE_TRIGGER)
     elif _FORMAT not in _installed(conn)[1]:

@@ -275,7 +275,7 @@ def test_history_and_log_meet_without_a_gap_while_others_write(database_url: str
 def test_an_open_transaction_is_waited_for_when_the_slot_is_made_but_not_for_ever(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(creation, "PATIENCE_S", 1)
+    monkeypatch.setattr(creation, "OPEN_TRANSACTION_TIMEOUT_S", 1)
     shop.drop_slot()
     with psycopg.connect(shop.url) as open_:
         open_.execute("SELECT pg_current_xact_id()")
