@@ -1,4 +1,4 @@
-"""Configuration: one YAML file, environment overrides, everything checked before use."""
+"""Configuration: one YAML file with environment overrides, validated before use."""
 
 from bridge.config.load import load_config
 from bridge.config.models import Config, Journal, Kafka, Relay, Service, Topics

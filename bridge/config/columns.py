@@ -1,4 +1,4 @@
-"""Names of the columns of somebody else's journal, where its layout does not know them."""
+"""The `columns` section: column names that override or complete a layout's."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -33,25 +33,25 @@ Identifiers = Annotated[tuple[Identifier, ...], Field(strict=False), OneOrMany]
 
 
 class Columns(BaseModel):
-    """What the columns of a journal are called; those left out are as the layout has them.
+    """A journal's column names. Keys that are left out keep the layout's value.
 
     Attributes:
-        persistence_id: columns that make up the id, joined by ``/`` where there are several.
-        sequence_nr: number of an event in its entity.
-        payload: the event.
-        payload_format: whether it holds text (JSON as well) or bytes.
-        content_type: media type of all payloads.
+        persistence_id: the columns that form the id, joined by ``/`` if there are several.
+        sequence_nr: the event's sequence number within its entity.
+        payload: the event's content.
+        payload_format: whether the payload is text (including JSON) or bytes.
+        content_type: the media type of all payloads.
         timestamp: the event's own time.
-        timestamp_format: a date with time, or milliseconds or seconds since 1970-01-01 UTC.
+        timestamp_format: a date and time, or epoch milliseconds or seconds.
         event_type: becomes ``ce_type``.
-        headers: columns with single values that become headers of the same names.
-        metadata: column with a JSON object whose members become headers.
-        deleted: column that is true in rows that are no events.
-        id: column that rises with each insert over the whole table, unique.
+        headers: scalar columns that become headers of the same names.
+        metadata: a column with a JSON object whose members become headers.
+        deleted: a column that is true in rows that are not events.
+        id: a unique column that increases with every insert into the table.
         event_id: identifies an event that has no sequence number.
-        tags: the tags of every event.
-        tags_column, tags_format: where an event's own tags are, and how.
-        tags_path: where they are in a column that holds JSON, as ``$.name.name``.
+        tags: tags that apply to every event.
+        tags_column, tags_format: the column with each event's own tags, and its format.
+        tags_path: the path to the tags in a JSON column, as ``$.name.name``.
     """
 
     model_config = ConfigDict(frozen=True, strict=True, extra="forbid", hide_input_in_errors=True)
@@ -83,14 +83,14 @@ class Columns(BaseModel):
         if "" in (self.tags or ()):
             yield ("tags",), "holds an empty tag, which has no topic"
         if self.tags is not None and self.tags_column is not None:
-            yield ("tags",), "is for every event the same, tags_column is each event's own: use one"
+            yield ("tags",), "conflicts with tags_column; set only one"
         if self.tags_column is None:
             for key in ("tags_format", "tags_path"):
                 if getattr(self, key) is not None:
-                    yield (key,), "tells about tags_column, which is missing"
+                    yield (key,), "needs tags_column, which is missing"
 
     def over(self, layout: Layout) -> Layout:
-        """The layout with these columns."""
+        """Return `layout` with these columns applied."""
         given: dict[str, Any] = {key: value for key in _SAME if (value := getattr(self, key))}
         if self.persistence_id:
             given["persistence_id"] = self.persistence_id
@@ -120,7 +120,7 @@ class Columns(BaseModel):
 
 
 def shape_of(layout: str, columns: Columns | None) -> Layout | None:
-    """The columns of a journal; None for our own."""
+    """Return a journal's effective layout, or None for layout ``bridge``."""
     known: Mapping[str, Layout | None] = {"bridge": None, "custom": _CUSTOM, **THIRD_PARTY_LAYOUTS}
     found = known.get(layout)
     return columns.over(found) if columns and found else found

@@ -26,7 +26,7 @@ _BROKERS: Final = ("kafka", "bootstrap_servers")
 def read_environment(
     environ: Mapping[str, str], journals: tuple[str, ...], referenced: Collection[str] = ()
 ) -> Source:
-    """Read all variables with our prefix, the more specific ones last.
+    """Read all ``BRIDGE_`` variables, the more specific ones last.
 
     Args:
         environ: the environment.

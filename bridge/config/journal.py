@@ -60,18 +60,17 @@ def _registry() -> _Registry:
 
 
 class Watermark(Section):
-    """How events are looked for in a store without an order.
+    """Scan intervals and time limits for stores without a commit order.
 
     Attributes:
-        eventual_consistency_delay_ms: age at which an event is taken to be visible to the relay.
-        index_period_ms: pause between two looks at the index by time; None: as suits the store.
-        backtrack_window_ms: how far back the index by time is looked through again.
-        backtrack_period_ms: how often.
-        reconcile_period_ms: how often all entities are compared with what is published.
-        hole_timeout_ms: how long a number is missing before the events behind it are published.
-        sweep_percent: how much of the time that comparison may read.
-        partition_size: on Cassandra, how many events of an entity another framework puts
-            into one partition.
+        eventual_consistency_delay_ms: the age at which an event is assumed to be visible.
+        index_period_ms: the pause between scans of the time index. None uses the store's default.
+        backtrack_window_ms: how far back the time index is rescanned.
+        backtrack_period_ms: how often it is rescanned.
+        reconcile_period_ms: how often all entities are compared with their published heads.
+        hole_timeout_ms: how long a missing sequence number blocks the events after it.
+        sweep_percent: the share of time that reconciliation may spend reading.
+        partition_size: on Cassandra, the number of events per partition in a third-party layout.
     """
 
     eventual_consistency_delay_ms: LookMs = 1_000
@@ -84,13 +83,13 @@ class Watermark(Section):
     partition_size: PartitionSize = 500_000
 
     @model_validator(mode="after")
-    def _nothing_falls_between_looks(self) -> "Watermark":
+    def _scans_leave_no_gaps(self) -> "Watermark":
         delay = "eventual_consistency_delay_ms"
         limits = [
             ("backtrack_window_ms", "backtrack_period_ms", "it would leave gaps"),
-            ("hole_timeout_ms", delay, "events would be given up that are still in time"),
+            ("hole_timeout_ms", delay, "holes would expire before late events are visible"),
         ]
-        if self.reconcile_period_ms:  # 0 declares no bound: one sweep follows the other
+        if self.reconcile_period_ms:  # 0 sets no bound: sweeps run back to back
             limits.append(("reconcile_period_ms", delay, "no event is published that soon"))
         refuse(
             ((key,), f"is less than {least}={getattr(self, least)}: {why}")
@@ -104,26 +103,26 @@ class Journal(Section):
     """One journal to relay.
 
     Attributes:
-        url: address of the database; absent when `url_file` is given. Use `read_url`.
-        url_file: file that holds the address.
-        layout: shape of the tables.
-        install: how ordering is added to somebody else's table; None for our own layout, and where
-            nothing is added (key ``none``).
-        columns: names of columns that the layout does not know, or otherwise.
-        ordering: strategy; ``auto`` takes the strongest the database offers.
+        url: the database URL, unless `url_file` is given. Use `read_url`.
+        url_file: a file that contains the URL.
+        layout: the table layout.
+        install: how a commit order is added to the application's table. None for layout ``bridge``,
+            and if nothing is added (``install: none``).
+        columns: column names that override or complete the layout's.
+        ordering: the ordering strategy. ``auto`` picks the strongest that the database supports.
         start: whether rows from before the first start are published.
-        schema_name: key ``schema``; None means the server's default, ``public``.
-        table: name of the journal's table.
-        metadata_table, index_table: names of the tables that another framework keeps beside it in
-            Cassandra or MongoDB; None: as the layout calls them.
+        schema_name: key ``schema``. None means the server's default, ``public``.
+        table: the name of the journal's table.
+        metadata_table, index_table: a third-party layout's auxiliary tables in Cassandra or
+            MongoDB. None uses the layout's names.
         durability: when a row counts as durable.
-        on_inversion: what to do when an entity's numbers were committed in the wrong order.
-        outbox_retention_ms: how long published rows stay in the outbox; -1: for ever.
-        watermark: how events are looked for in a store without an order.
-        kept_log_max_bytes: how much of its log the server may keep for relays before `status` and
-            `check` call it too much; it stops nothing.
-        source: ``ce_source`` of the records.
-        topics: keys that replace those of the top-level ``topics`` for this journal.
+        on_inversion: what to do when an entity's events were committed out of order.
+        outbox_retention_ms: how long published rows stay in the outbox. -1 keeps them forever.
+        watermark: scan settings for a store without a commit order.
+        kept_log_max_bytes: the amount of retained WAL above which `status` and `check` report a
+            problem. It stops nothing.
+        source: the records' ``ce_source``.
+        topics: overrides of the top-level ``topics`` for this journal.
     """
 
     url: SecretStr | None = None
@@ -186,7 +185,7 @@ class Journal(Section):
             if not shape.sequence_nr and not (
                 isinstance(columns, dict) and "sequence_nr" in columns
             ):
-                # Their numbers say only when bridge saw them: a late commit is no fault of theirs.
+                # bridge assigns their sequence numbers, so a late commit is not an error.
                 derived["on_inversion"] = "late"
         return derived | data
 
@@ -197,7 +196,7 @@ class Journal(Section):
 
     @property
     def shape(self) -> Layout | None:
-        """The columns of somebody else's table; None for our own."""
+        """The effective layout, or None for layout ``bridge``."""
         return shape_of(self.layout, self.columns)
 
     @property
@@ -207,31 +206,31 @@ class Journal(Section):
 
     @property
     def database(self) -> str:
-        """Kind of the database, from the scheme of the URL."""
+        """The name of the backend, such as ``postgresql``."""
         return self.backend.name
 
     @property
     def strategy(self) -> str:
-        """The ordering in use: the strongest that the database offers, unless one was chosen.
+        """The ordering in use: the configured one, or the strongest that the database supports.
 
-        ``watermark`` stands for ``change_stream``, too, which falls back on it: only the server
-        knows whether it has one.
+        ``change_stream`` is reported as ``watermark``, on which it falls back: only the server
+        knows whether it has change streams.
         """
         ordering: str = self.ordering
         if ordering == "auto":
             offered = self.backend.orderings
-            # With nothing installed, the table's own ids are the only order there is.
+            # With nothing installed, the table's own ids are the only order.
             by_id = self.shape and self.install is None and "gaps" in offered
             ordering = "gaps" if by_id else offered[0]
         return "watermark" if ordering == "change_stream" else ordering
 
     @property
     def standbys(self) -> int:
-        """How many standbys must have flushed a row before it is published; 0: none."""
+        """The number of standbys that must flush a row before it is published."""
         return self.durability.standbys if isinstance(self.durability, Standbys) else 0
 
     def read_url(self) -> str:
-        """Return the address with its password; a `url_file` is read anew by each call.
+        """Return the URL with its password. Each call rereads a `url_file`.
 
         Raises:
             ConfigError: the file cannot be read.
@@ -249,13 +248,13 @@ class Journal(Section):
 def _violations(journal: Journal) -> Iterator[Violation]:
     if journal.shape is None:
         if journal.install is not None:
-            yield ("install",), "must be absent: layout bridge carries its order in its own columns"
+            yield ("install",), "must be absent: layout bridge has its own ordering columns"
         if journal.columns is not None:
-            yield ("columns",), "must be absent: layout bridge has the columns that it makes"
+            yield ("columns",), "must be absent: layout bridge has fixed columns"
     else:
         yield from _shape_problems(journal, journal.shape)
     if journal.outbox_retention_ms and journal.install != "outbox":
-        yield ("outbox_retention_ms",), "is for install outbox: there is no outbox otherwise"
+        yield ("outbox_retention_ms",), "needs install outbox: there is no outbox otherwise"
     if (journal.url is None) == (journal.url_file is None):
         given = "neither is given" if journal.url is None else "both are given"
         yield (), f"exactly one of url and url_file is needed, {given}"
@@ -280,7 +279,7 @@ def _shape_problems(journal: Journal, shape: Layout) -> Iterator[Violation]:
     if shape.tags == FixedTags(()):
         yield ("columns",), "neither tags nor tags_column is given: no event would have a topic"
     if journal.install == "columns" and shape.sequence_nr is None:
-        what = "columns needs numbers, which the events do not have: use outbox, which numbers them"
+        what = "columns needs a sequence_nr column: use outbox, which assigns sequence numbers"
         yield ("install",), what
 
 
@@ -296,7 +295,7 @@ def _names_unordered_store(data: Mapping[str, object]) -> bool:
 
 
 def _canonical(url: str) -> str:
-    """Spell the scheme as every driver takes it: lower case, and PostgreSQL's in full."""
+    """Normalize the scheme for the drivers: lower case, and ``postgresql`` in full."""
     scheme, separator, rest = url.partition("://")
     if not separator:
         return url

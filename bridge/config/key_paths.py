@@ -1,4 +1,4 @@
-"""The keys that exist, walked over the models: for environment names and nearest matches."""
+"""Lists the configuration keys and their types, for environment overrides and suggestions."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -30,7 +30,7 @@ def type_at(path: KeyPath) -> Annotation:
 
 
 def member_of(annotation: Annotation, key: str) -> Annotation:
-    """Return the type of `key` in a section or a mapping of that type, None if it has no such."""
+    """Return the type of `key` in a section or mapping type, or None if it has no such key."""
     fields = _fields(annotation)
     if fields is not None:
         return fields.get(key)
@@ -41,12 +41,12 @@ def member_of(annotation: Annotation, key: str) -> Annotation:
 
 
 def is_integer(annotation: Annotation) -> bool:
-    """True when a value of that type may be an integer."""
+    """Check whether a value of this type may be an integer."""
     return int in _members(annotation)
 
 
 def is_text(annotation: Annotation) -> bool:
-    """True when every value of that type is written as text (None aside)."""
+    """Check whether every value of this type, except None, is a string."""
     return all(_text_member(member) for member in _members(annotation))
 
 
@@ -76,7 +76,7 @@ def _fields(annotation: Annotation) -> dict[str, Annotation] | None:
 
 
 def _members(annotation: Annotation) -> Iterator[Annotation]:
-    """Take unions and annotations apart."""
+    """Yield the members of a union, without annotations."""
     if hasattr(annotation, "__metadata__"):
         yield from _members(get_args(annotation)[0])
     elif get_origin(annotation) in (Union, UnionType):

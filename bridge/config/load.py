@@ -1,4 +1,4 @@
-"""Reading the configuration: file, then environment, then validation; all problems at once."""
+"""Loads the configuration from the file and the environment, and reports all problems at once."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -36,7 +36,7 @@ def load_config(path: Path | None, environ: Mapping[str, str]) -> Config:
             "create bridge.yaml in the working directory, or name a file with -c FILE",
         )
     if path is not None and not file.values and file.problems:
-        raise config_error(problems)  # nothing was read: every other complaint would be noise
+        raise config_error(problems)  # nothing was read, so other problems would be noise
     unexpanded = [one for one in file.unexpanded if one.path not in environment.origins]
     problems += unexpanded
     origins: dict[KeyPath, str] = file.origins | environment.origins

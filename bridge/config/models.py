@@ -45,12 +45,12 @@ __all__ = ["Config", "Journal", "Kafka", "Relay", "Section", "Service", "Topics"
 
 
 class Kafka(Section):
-    """How to reach the brokers.
+    """The connection to the brokers.
 
     Attributes:
         bootstrap_servers: ``host:port``, several separated by commas.
-        properties: further librdkafka properties, as text; none that safety rests on. Includes
-            the values read from `property_files`.
+        properties: extra librdkafka properties as strings, except those that the guarantees depend
+            on. Includes the values read from `property_files`.
         property_files: property → file that holds its value. Never show these values.
     """
 
@@ -96,28 +96,28 @@ class Kafka(Section):
 
 
 class Relay(Section):
-    """How relays share the work, and how rows are cut into transactions.
+    """How relays share the work, and how rows are batched into transactions.
 
     Attributes:
-        shards: how many relays can publish a journal's events side by side; it has to divide the
-            partitions of every topic. Changed by `bridge cursors reshard` only.
-        session_timeout_ms: how long a relay may give no sign of life before others take its shards.
-        stall_ms: how long one step of a shard may take before its relay ends.
-        batch_max_records: records of one transaction at most.
-        batch_max_bytes: bytes of one transaction at most; a single larger record still fits.
+        shards: how many relays can publish a journal in parallel. It must divide every topic's
+            partition count, and only `bridge cursors reshard` changes it.
+        session_timeout_ms: how long a relay may miss heartbeats before others take its shards.
+        stall_ms: how long one step of a shard may take before its relay exits.
+        batch_max_records: the most records in one transaction.
+        batch_max_bytes: the most bytes in one transaction. A single larger record still fits.
         max_payload_bytes: an event with a larger payload is parked without being fetched.
-        max_metadata_bytes: the same for its tags, type and metadata together.
+        max_metadata_bytes: the same limit for its tags, type and metadata together.
         max_tags: an event with more tags is parked.
-        transaction_max_ms: a transaction is committed after this time at the latest.
-        transaction_max_partitions: partitions one transaction touches at most.
-        poll_interval_ms: pause between two looks at an idle journal.
-        cache_dir: where relays of stores without an order keep what they know of published events;
-            None: nowhere, it is read anew at each start.
-        on_poison: what to do with an event that cannot be published: it and the later ones of its
-            entity wait in the dead-letter topic (`park`), or the relay stops before it (`stop`).
-        on_fatal: after an error that stops the relay, the process exits (`exit`), or it stays up,
-            unready, and tries again (`hold`).
-        hold_retry_ms: pause between those tries when the error needs an operator.
+        transaction_max_ms: the longest that a transaction stays open.
+        transaction_max_partitions: the most partitions that one transaction writes to.
+        poll_interval_ms: the pause between polls of an idle journal.
+        cache_dir: where relays of watermark journals cache published heads. With None, the heads
+            are reread from Kafka at each start.
+        on_poison: what to do with an event that cannot be published. `park` sends it and its
+            entity's later events to the dead-letter topic; `stop` stops the relay before it.
+        on_fatal: what the process does after an error that stops the relay: `exit`, or `hold` to
+            stay up, unready, and retry.
+        hold_retry_ms: the pause between those retries when the error needs an operator.
     """
 
     shards: Shards = 1
@@ -216,7 +216,7 @@ class Config(Section):
         return self._origins
 
     def with_origins(self, origins: Mapping[KeyPath, str]) -> "Config":
-        """Return the same configuration, knowing where its values came from."""
+        """Return a copy of the configuration that records where its values came from."""
         known = self.model_copy()
         known._origins = dict(origins)
         return known

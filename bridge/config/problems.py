@@ -1,4 +1,4 @@
-"""What is wrong with a configuration: collected first, then reported together."""
+"""Configuration problems, which are collected and then reported together."""
 
 import difflib
 from collections.abc import Iterable, Sequence
@@ -12,13 +12,13 @@ __all__ = ["KeyPath", "Problem", "config_error", "dotted", "suggestion"]
 
 KeyPath = tuple[str, ...]
 
-_HINT: Final = "docs/configuration.md lists every key with its meaning and bounds"
+_HINT: Final = "`bridge config schema` lists every key with its default and bounds"
 _SHOWN_CANDIDATES: Final = 20
 
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One thing to correct.
+    """One configuration problem.
 
     Attributes:
         what: what is wrong and what is expected; never holds the value of a secret.
@@ -43,7 +43,7 @@ def dotted(path: Sequence[str]) -> str:
 
 
 def config_error(problems: Sequence[Problem]) -> ConfigError:
-    """Make one error of all `problems`."""
+    """Combine all `problems` into one error."""
     if len(problems) == 1:
         return ConfigError(f"configuration: {problems[0]}", hint=_HINT)
     lines = "".join(f"\n  - {problem}" for problem in problems)
@@ -51,11 +51,11 @@ def config_error(problems: Sequence[Problem]) -> ConfigError:
 
 
 def suggestion(word: str, candidates: Iterable[str]) -> str:
-    """Name the candidate that `word` was probably meant to be, else all of them if few."""
+    """Suggest the candidate closest to `word`, or list all candidates if there are few."""
     known = sorted(set(candidates))
     near = difflib.get_close_matches(word, known, n=1, cutoff=0.6)
     if near:
         return f"did you mean {near[0]}?"
     if not known or len(known) > _SHOWN_CANDIDATES:
-        return "no known name is near"
+        return "no known name is similar"
     return f"known here: {', '.join(known)}"

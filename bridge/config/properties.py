@@ -9,9 +9,9 @@ from bridge.config.problems import suggestion
 __all__ = ["REFUSED", "property_problems"]
 
 _FENCING: Final = "it identifies the relay to the broker; another one would not fence the last"
-_ONCE: Final = "exactly once rests on it; bridge sets it"
-_ORDER: Final = "the order within a partition rests on it; bridge sets it"
-_COMMITTED: Final = "reading back only what was committed rests on it; bridge sets it"
+_ONCE: Final = "exactly-once delivery depends on it; bridge sets it"
+_ORDER: Final = "the order within a partition depends on it; bridge sets it"
+_COMMITTED: Final = "reading only committed records depends on it; bridge sets it"
 _CURSOR: Final = "positions are kept in the relay's transactions, never in group offsets"
 _DEADLINE: Final = "the relay's commit deadlines are built on it; bridge sets it"
 _SIZE: Final = "bridge sets it from the topics' limits, else small records fail beside a large one"
@@ -45,7 +45,7 @@ REFUSED: Final[Mapping[str, str]] = {
     "queue.buffering.max.ms": _BATCHING,
     "isolation.level": _COMMITTED,
     "enable.partition.eof": _COMMITTED,
-    "auto.offset.reset": "nothing may jump to another place when a position is out of range",
+    "auto.offset.reset": "a reset would skip or repeat records when an offset is out of range",
     "allow.auto.create.topics": "topics are created explicitly, with the configured settings",
     "enable.auto.commit": _CURSOR,
     "auto.commit.enable": _CURSOR,
@@ -58,7 +58,7 @@ REFUSED: Final[Mapping[str, str]] = {
     "group.remote.assignor": _GROUP,
     "partition.assignment.strategy": _GROUP,
     "default.topic.config": "name the properties directly under kafka.properties",
-    "plugin.library.paths": "it loads foreign code between bridge and the broker",
+    "plugin.library.paths": "it loads third-party code between bridge and the broker",
     "logger": _CALLBACK,
     "on_commit": _CALLBACK,
     "on_delivery": _CALLBACK,
@@ -106,13 +106,13 @@ _COMMON: Final = (
     "statistics.interval.ms",
 )
 
-# librdkafka applies properties in the order given and refuses the first bad one, so a name that
-# cannot exist, put last, checks the others without a client ever being made.
+# librdkafka applies properties in order and rejects the first bad one. An invalid name placed last
+# therefore validates the others without creating a client.
 _SENTINEL: Final = "bridge.no.such.property"
 
 
 def property_problems(properties: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield (property, what is wrong) for each that is refused, unknown or ill-valued.
+    """Yield (property, problem) for each property that is reserved, unknown or invalid.
 
     Values never appear in the messages.
     """

@@ -24,7 +24,7 @@ def refuse(violations: Iterable[Violation]) -> None:
 
 
 class Section(BaseModel):
-    """A part of the configuration: unknown keys and loose types are refused, nothing changes."""
+    """An immutable configuration section that rejects unknown keys and loose types."""
 
     model_config = ConfigDict(
         frozen=True, strict=True, extra="forbid", hide_input_in_errors=True, validate_default=True

@@ -1,7 +1,7 @@
-"""Kafka security properties read as a whole: what they select, and where they contradict.
+"""Validates the Kafka security properties as a whole.
 
-librdkafka ignores every property that `security.protocol` does not use. A CA or a password beside
-the default protocol would therefore end in an unencrypted, anonymous connection without a word.
+librdkafka ignores every property that `security.protocol` does not use. A CA or a password with the
+default protocol would therefore silently give an unencrypted, anonymous connection.
 """
 
 from collections.abc import Iterator, Mapping

@@ -21,7 +21,7 @@ _ORIGIN_COLUMN: Final = 48
 
 @dataclass(frozen=True, slots=True)
 class ShownValue:
-    """One value of the configuration, fit to be shown to anybody.
+    """One configuration value that is safe to print.
 
     Attributes:
         path: the key.

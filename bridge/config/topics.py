@@ -1,4 +1,4 @@
-"""Which topic names may be configured: legal, readable back, never internal, never shared."""
+"""The `topics` section. Names must be legal, decodable, not internal, and unique to a journal."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -22,9 +22,11 @@ from bridge.config.values import (
 __all__ = ["TopicRouting", "Topics", "shared_topic_violations"]
 
 TOPIC_LENGTH_MAX: Final = 249
-# What is left of a topic name must hold the digest that stands for an over-long tag.
+# The rest of a topic name must have room for the digest that replaces an over-long tag.
 TEMPLATE_LENGTH_MAX: Final = 150
-_ALL_IS_MAPPED: Final = "is also a topic of topics.map: rows of that tag would be there twice"
+_ALL_IS_MAPPED: Final = (
+    "is also a topic of topics.map: events with that tag would be duplicated in it"
+)
 
 _PLACEHOLDERS: Final = ("{app}", "{journal}", "{tag}")
 _PLACEHOLDER: Final = re.compile(r"\{[^{}]*\}")
@@ -33,14 +35,14 @@ Texts = Annotated[tuple[str, ...], Field(strict=False), OneOrMany]
 
 
 class TopicRouting(Section):
-    """Which topics the tags of a journal go to.
+    """Maps a journal's tags to topics.
 
     Attributes:
-        name: template with ``{tag}``, possibly ``{app}`` and ``{journal}``.
-        include: globs of the tags that are relayed.
-        exclude: globs of the tags that are not; stronger than `include`.
-        map: tag → topic name, stronger than `name`.
-        all: topic that gets every row, or None.
+        name: a template with ``{tag}``, and optionally ``{app}`` and ``{journal}``.
+        include: globs of the tags to relay.
+        exclude: globs of the tags to skip. It overrides `include`.
+        map: tag → topic name. It overrides `name`.
+        all: a topic that receives every event, or None.
     """
 
     name: str = "{app}.{tag}"
@@ -76,11 +78,11 @@ class TopicRouting(Section):
 
 
 class Topics(TopicRouting):
-    """Which topics there are and how they are created.
+    """Topic routing, and the settings for new topics.
 
     Attributes:
-        partitions: number of partitions of a topic that is created.
-        replication_factor: of a topic that is created; -1 is the broker's default.
+        partitions: the partition count of new topics.
+        replication_factor: the replication factor of new topics. -1 is the broker's default.
         max_topics: how many tag topics the relay may create.
     """
 
@@ -96,7 +98,7 @@ class Topics(TopicRouting):
 
 
 def _template_problems(template: str) -> Iterator[Violation]:
-    """Yield what is wrong with a name template, whatever app and journals are."""
+    """Yield the problems of a name template that do not depend on app or journal."""
     found = _PLACEHOLDER.findall(template)
     for unknown in sorted(set(found) - set(_PLACEHOLDERS)):
         yield (), f"unknown placeholder {unknown}; known are {', '.join(_PLACEHOLDERS)}"
@@ -112,7 +114,7 @@ def _template_problems(template: str) -> Iterator[Violation]:
 
 
 def _map_problems(mapping: Mapping[str, str]) -> Iterator[Violation]:
-    """Yield what is wrong with tag → topic name, whatever the app is."""
+    """Yield the problems of `topics.map` that do not depend on the app."""
     if "" in mapping:
         yield (), "holds an empty tag; tags are never empty"
     for tag, topic in mapping.items():
@@ -120,9 +122,9 @@ def _map_problems(mapping: Mapping[str, str]) -> Iterator[Violation]:
 
 
 def _name_problems(topic: str) -> Iterator[Violation]:
-    """Yield what is wrong with the name of one topic."""
+    """Yield the problems of one topic name."""
     if topic in ("", ".", "..") or not _LEGAL.fullmatch(topic):
-        yield (), "is no topic name: letters A-Z a-z, digits, '.', '_' and '-', not '.' or '..'"
+        yield (), "is not a topic name: letters A-Z a-z, digits, '.', '_' and '-', not '.' or '..'"
     if len(topic) > TOPIC_LENGTH_MAX:
         yield (), f"is longer than {TOPIC_LENGTH_MAX} characters"
     if topic.startswith("__"):
@@ -184,11 +186,11 @@ def _pair_problems(
             "its own under journals.NAME.topics.name",
         )
     # The narrower of two templates owns the names that both match: see `TopicNames.other_owner`.
-    elif _can_meet(a, b) and (first.name == second.name or not (_within(a, b) or _within(b, a))):
+    elif _can_collide(a, b) and (first.name == second.name or not (_within(a, b) or _within(b, a))):
         yield (
             "name",
-            f"journals {one} and {other} could meet in one topic: "
-            'set {journal} off with "." or "_"',
+            f"journals {one} and {other} could share a topic: "
+            'separate {journal} from {tag} with "." or "_"',
         )
 
 
@@ -212,8 +214,8 @@ def _around_tag(template: str, app: str, journal: str) -> tuple[str, str]:
     return before, after
 
 
-def _can_meet(one: tuple[str, str], other: tuple[str, str]) -> bool:
-    """True when some tag of one journal gives the same name as some tag of the other."""
+def _can_collide(one: tuple[str, str], other: tuple[str, str]) -> bool:
+    """Check whether two templates can produce the same topic name."""
     prefixes = one[0].startswith(other[0]) or other[0].startswith(one[0])
     suffixes = one[1].endswith(other[1]) or other[1].endswith(one[1])
     return prefixes and suffixes

@@ -1,4 +1,4 @@
-"""Validation errors in the words of the configuration file."""
+"""Translates pydantic's validation errors into messages about configuration keys."""
 
 import difflib
 import re
@@ -34,7 +34,7 @@ _PROPERTY_SECTIONS: Final = (("kafka", "properties"), ("kafka", "property_files"
 
 
 def explain(error: ValidationError, origins: Mapping[KeyPath, str]) -> list[Problem]:
-    """Turn each part of `error` into a problem; texts that may be secret are not quoted."""
+    """Convert `error` to problems, without quoting values that may be secret."""
     return [problem for details in error.errors() for problem in _problems(details, origins)]
 
 
@@ -109,7 +109,7 @@ def _what(details: ErrorDetails, path: KeyPath) -> str:
 
 
 def _meant(path: KeyPath) -> str:
-    """Name the key that was meant: the same one elsewhere, else the nearest one here."""
+    """Suggest the same key in another section, or else the closest key in this one."""
     journal = path[1] if path[0] == "journals" and len(path) > 1 else "NAME"
     same = [dotted(known) for known in known_paths((journal,)) if known[-1] == path[-1]]
     if same:

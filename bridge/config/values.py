@@ -74,7 +74,7 @@ __all__ = [
 
 # Two names and the longest internal suffix must stay within Kafka's 249 characters of a topic.
 NAME_LENGTH_MAX: Final = 63
-# PostgreSQL cuts longer identifiers off, which would make two tables one.
+# PostgreSQL truncates longer identifiers, so two table names could collide.
 IDENTIFIER_BYTES_MAX: Final = 63
 PARTITIONS_MAX: Final = 10_000
 # The protocol carries it as a signed 16-bit number.
@@ -84,7 +84,7 @@ TOPICS_MAX: Final = 100_000
 BATCH_RECORDS_MAX: Final = 100_000
 # Each shard is a producer, and reads the whole journal.
 SHARDS_MAX: Final = 64
-# Below it, a pause of the machine looks like a death; brokers refuse less than 6 s unless told so.
+# Below this, a short pause looks like a crash. By default, brokers reject less than 6 s.
 SESSION_MS_MIN: Final = 1_000
 SESSION_MS_MAX: Final = 300_000
 STALL_MS_MIN: Final = 5_000
@@ -97,13 +97,13 @@ EVENT_BYTES_MAX: Final = 1_000_000_000  # the highest message.max.bytes of librd
 TRANSACTION_MS_MAX: Final = 10_000
 TRANSACTION_PARTITIONS_MAX: Final = 10_000
 POLL_INTERVAL_MS_MAX: Final = 60_000
-# Ten years; whoever wants more wants -1.
+# Ten years. For longer, use -1.
 RETENTION_MS_MAX: Final = 315_360_000_000
 # A server writes that much in a few seconds.
 LOG_BYTES_MIN: Final = 67_108_864
 LOG_BYTES_MAX: Final = 1_125_899_906_842_624
 STANDBYS_MAX: Final = 100
-# A week: the index by time forgets what is older.
+# A week, after which rows of the time index expire.
 LOOK_MS_MAX: Final = 604_800_000
 PARTITION_SIZE_MAX: Final = 2_147_483_647
 
@@ -117,20 +117,20 @@ _URI_REFERENCE: Final = re.compile(r"[\x21-\x7e]{1,1024}")
 
 
 def problem(message: str) -> PydanticCustomError:
-    """Make a validation error whose `message` is shown as it is; it must hold no secret."""
+    """Return a validation error that shows `message` verbatim. It must contain no secret."""
     # Braces are placeholders to pydantic and cannot be escaped there, so the text is an argument.
     return PydanticCustomError("bridge", "{message}", {"message": message})
 
 
 def _whole(value: object) -> object:
-    """Take 1.048576e+06 for 1048576: Helm and others print large whole numbers that way."""
+    """Accept 1.048576e+06 as 1048576: Helm and others print large integers that way."""
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
 def _name(value: str) -> str:
     if len(value) > NAME_LENGTH_MAX or not _NAME.fullmatch(value):
         raise problem(
-            "is no name: expected groups of lower-case letters and digits, joined by single "
+            "is not a valid name: expected groups of lower-case letters and digits, joined by single "
             f"hyphens, at most {NAME_LENGTH_MAX} characters"
         )
     return value
@@ -140,7 +140,7 @@ def _identifier(value: str) -> str:
     size = len(value.encode("utf-8", "surrogatepass"))
     if not 1 <= size <= IDENTIFIER_BYTES_MAX or not value.isprintable() or '"' in value:
         raise problem(
-            f"is no usable SQL name: 1 to {IDENTIFIER_BYTES_MAX} bytes, printable, "
+            f"is not a valid SQL name: 1 to {IDENTIFIER_BYTES_MAX} bytes, printable, "
             "without double quotes"
         )
     return value
@@ -148,7 +148,7 @@ def _identifier(value: str) -> str:
 
 def _json_path(value: str) -> str:
     if not _JSON_PATH.fullmatch(value):
-        raise problem("is no path of members: expected $.name or $.name.name")
+        raise problem("is not a valid JSON path: expected $.name or $.name.name")
     return value
 
 
@@ -187,7 +187,7 @@ def _source(value: str) -> str:
 
 
 def _durability(value: object, handler: ValidatorFunctionWrapHandler) -> object:
-    """Say in one sentence what a union would report as one error for each of its members."""
+    """Report one message instead of one error for each member of the union."""
     try:
         return handler(value)
     except ValidationError:
@@ -197,7 +197,7 @@ def _durability(value: object, handler: ValidatorFunctionWrapHandler) -> object:
 
 
 class Standbys(BaseModel):
-    """Rows count as durable when so many standbys have flushed them, besides the primary."""
+    """Rows count as durable once the primary and this many standbys have flushed them."""
 
     model_config = ConfigDict(frozen=True, strict=True, extra="forbid")
 

@@ -28,8 +28,8 @@ EXTENSION_PREFIX: Final = "x-"
 _TAG: Final = "tag:yaml.org,2002:"
 _INTEGER: Final = re.compile(r"[-+]?(?:0|[1-9][0-9]*)")
 _FLOAT: Final = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
-# librdkafka takes text only; a number that went through Python could come back changed
-# ("0123", "1e3"), so what was written is passed on.
+# librdkafka takes only strings. Parsing a number could change it ("0123", "1e3"), so the text is
+# passed on verbatim.
 _VERBATIM: Final = ("kafka", "properties")
 
 
@@ -117,7 +117,7 @@ def _compose(source: Source, text: str) -> Node | None:
 
 
 def _unquoted(problem: str | None) -> str:
-    """Drop what the parser quotes from the file (an alias may be a password); keep one sign."""
+    """Remove quoted file content, except single characters: an alias may be a password."""
     return re.sub(r"(['\"]).{2,}\1", "…", problem or "syntax error")
 
 

@@ -1,4 +1,4 @@
-"""PyMySQL and mysqlclient: connections whose waits have limits, and the meaning of errors."""
+"""Connects with PyMySQL or mysqlclient, with time-outs, and classifies their errors."""
 
 import re
 from collections.abc import Mapping
@@ -46,8 +46,8 @@ def connect(driver: Any, options: Mapping[str, Any]) -> Any:
         raise refused("database-tls", f"MySQL: reading the TLS files in the URL: {e}") from None
     except (TypeError, ValueError) as e:
         raise ConfigError(
-            f"MySQL: an option in the URL is not for {driver.__name__}: {e}",
-            "correct what follows the question mark; mysql+pymysql:// chooses PyMySQL",
+            f"MySQL: an option in the URL is not supported by {driver.__name__}: {e}",
+            "correct the URL's query parameters; mysql+pymysql:// chooses PyMySQL",
         ) from None
 
 

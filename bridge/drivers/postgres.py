@@ -1,4 +1,4 @@
-"""psycopg: connections whose waits have limits, and the meaning of its errors."""
+"""Connects with psycopg, with time-outs, and classifies its errors."""
 
 import re
 import time

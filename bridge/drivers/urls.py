@@ -1,4 +1,4 @@
-"""Database URLs as people write them, in the form that SQLAlchemy reads."""
+"""Converts database URLs, including libpq's forms, for SQLAlchemy."""
 
 import re
 from typing import Final

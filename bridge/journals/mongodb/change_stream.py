@@ -1,4 +1,4 @@
-"""A collection's change stream as :class:`bridge.journals.watermark.store.ChangeFeed` has it."""
+"""Reads a collection's change stream. Implements `watermark.store.ChangeFeed`."""
 
 from collections.abc import Callable
 from typing import Any
@@ -24,8 +24,8 @@ _PIPELINE = [{"$match": {"operationType": {"$in": ["insert", "invalidate"]}}}]
 _NOT_OFFERED = {
     115,  # CommandNotSupported
     238,  # NotImplemented: FerretDB
-    40324,  # the pipeline's stage is unknown
-    40573,  # a stand-alone server
+    40324,  # the pipeline stage is unknown
+    40573,  # a standalone server
 }
 _LOST = {
     136,  # CappedPositionLost: the oplog has overtaken an open stream
@@ -34,19 +34,21 @@ _LOST = {
     286,  # ChangeStreamHistoryLost
     10334,  # BSONObjectTooLarge: the document fits into 16 MB, its change event does not
 }
-"""Errors that the same token meets again and again."""
+"""Errors that repeat for the same resume token, so retrying cannot help."""
 
 _MAX_TIMEOUTS = 3
-"""In a row, each after connecting anew. The server answers only once it has searched its oplog up
-to the next event, and behind an old token that may never be in time."""
+"""Consecutive time-outs, each on a new connection, after which the resume token counts as lost. The
+server responds only after scanning its oplog up to the next event. For an old token, that scan may
+always outlast the time-out.
+"""
 
 
 class ChangeStream:
-    """Inserts that a majority of the replicas has; places are resume tokens.
+    """Returns majority-committed inserts. Positions are resume tokens.
 
     Args:
-        documents: gives the collection, over the present connection.
-        require_same: raises unless the collection is still the one that the cursor names.
+        documents: returns the collection on the current connection.
+        require_same: raises if the collection is no longer the one the cursor belongs to.
     """
 
     def __init__(
@@ -62,7 +64,7 @@ class ChangeStream:
         self._timeouts = 0
 
     def is_offered(self) -> bool:
-        """Whether the server has change streams."""
+        """Check whether the server supports change streams."""
         with mongodb_errors("opening a change stream"):
             try:
                 self._documents().watch(_PIPELINE).close()
@@ -73,42 +75,41 @@ class ChangeStream:
         return True
 
     def end(self) -> str:
-        """See the protocol."""
         with mongodb_errors("opening a change stream"):
-            # By itself it would begin behind writes that no majority has yet, which no read finds.
-            read_to = self._readable_to()
+            # By default the stream would start after writes that are not yet majority-committed.
+            # Neither the stream nor a scan would then see them.
+            read_to = self._majority_commit_point()
             start = Timestamp(read_to.time, read_to.inc + 1)
             watch = self._documents().watch
             with watch(_PIPELINE, start_at_operation_time=start, batch_size=0) as stream:
                 return _token(stream)
 
     def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
-        """See the protocol."""
         with mongodb_errors("following the change stream"):
             try:
-                answer = self._read(self._behind(after), limits)
+                result = self._read(self._resume_after(after), limits)
             except OperationFailure as e:
                 if e.code not in _LOST:
                     raise
-                answer = FeedLost(f"{(e.details or {}).get('codeName')} ({e.code})")
+                result = FeedLost(f"{(e.details or {}).get('codeName')} ({e.code})")
             except NetworkTimeout:
                 self._timeouts += 1
                 if self._timeouts < _MAX_TIMEOUTS:
                     raise
-                answer = FeedLost(f"no answer within socketTimeoutMS, {_MAX_TIMEOUTS} times")
+                result = FeedLost(f"no response within socketTimeoutMS, {_MAX_TIMEOUTS} times")
         self._timeouts = 0
-        if isinstance(answer, FeedLost):
+        if isinstance(result, FeedLost):
             self.close()
             self._require_same()
-        return answer
+        return result
 
     def close(self) -> None:
-        """End the stream; the next read opens another one."""
+        """Close the stream. The next read opens a new one."""
         stream, self._stream = self._stream, None
         if stream is not None:
             stream.close()
 
-    def _behind(self, token: str) -> _Stream:
+    def _resume_after(self, token: str) -> _Stream:
         if self._stream is None or _token(self._stream) != token:
             self.close()
             watch = self._documents().watch
@@ -124,14 +125,14 @@ class ChangeStream:
             events = events_of(self._collection, change["fullDocument"]) or []
             rows += events
             size += sum([len(row.payload or b"") for row in events])
-            until = until or self._readable_to()  # busy writers never let it come to an end
+            until = until or self._majority_commit_point()  # bounds the read under constant writes
             drained = change["clusterTime"] > until
             if drained or len(rows) >= limits.max_rows or size >= limits.max_bytes:
                 return FeedRead(rows, _token(stream), drained)
         return FeedRead(rows, _token(stream), drained=True)
 
-    def _readable_to(self) -> Timestamp:
-        """The time in the oplog up to which a read sees everything: the majority commit point."""
+    def _majority_commit_point(self) -> Timestamp:
+        """Return the majority commit point: the oplog time up to which a read sees every write."""
         documents = self._documents()
         with documents.database.client.start_session() as session:
             documents.find_one({"_id": 0}, {"_id": 1}, session=session)
@@ -141,7 +142,7 @@ class ChangeStream:
 
 
 def _token(stream: _Stream) -> str:
-    """Behind all that the server has searched, so it moves while the collection is idle."""
+    """Return the post-batch resume token, which advances even while the collection is idle."""
     token = (stream.resume_token or {}).get("_data")
     if not isinstance(token, str):
         raise _incomplete("resume token")
@@ -150,7 +151,7 @@ def _token(stream: _Stream) -> str:
 
 def _incomplete(what: str) -> UnavailableError:
     return UnavailableError(
-        f"MongoDB: the server offers change streams, and tells no {what}",
-        "if it only imitates MongoDB, set `ordering: watermark`",
+        f"MongoDB: the server supports change streams, but returned no {what}",
+        "if it is only MongoDB-compatible, set `ordering: watermark`",
         code="database-unavailable",
     )

@@ -1,4 +1,4 @@
-"""Connections to MongoDB, and what the driver's errors mean."""
+"""Connects to MongoDB and translates the driver's errors."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -40,7 +40,7 @@ _KIND = "mongodb"
 
 
 class _Heartbeats(ServerHeartbeatListener):
-    """Notices the first contact: the driver connects in the background."""
+    """Records the first successful contact, because the driver connects in the background."""
 
     def started(self, event: object) -> None:
         pass
@@ -53,12 +53,12 @@ class _Heartbeats(ServerHeartbeatListener):
 
 
 class MongodbClient:
-    """One journal's database; the driver connects, and connects anew, by itself.
+    """A client for one journal's database. The driver connects and reconnects automatically.
 
     Args:
         url: ``mongodb://user:password@host,host:port/database?…`` or ``mongodb+srv://…``, with the
-            driver's options. Whatever they say, only the primary is read, and only what a majority
-            of the replicas has: all else may be rolled back.
+            driver's options. Reads always go to the primary with read concern ``majority``,
+            whatever the options say: any other data may be rolled back.
     """
 
     def __init__(self, url: str) -> None:
@@ -66,13 +66,13 @@ class MongodbClient:
         self._client: MongoClient[dict[str, Any]] | None = None
 
     def database(self) -> Database[dict[str, Any]]:
-        """The url's database.
+        """Return the database named in the URL.
 
         Raises:
             ConfigError: the url has an option that the driver does not know.
         """
         if self._client is None:
-            options = _further_options(self._url)
+            options = _default_options(self._url)
             with mongodb_errors("connecting"), _url_errors():
                 self._client = MongoClient(self._url, event_listeners=[_Heartbeats()], **options)
         return self._client.get_default_database(
@@ -87,12 +87,12 @@ class MongodbClient:
         )
 
     def hello(self) -> Document:
-        """What the server says of itself."""
-        with mongodb_errors("asking the server for its time"):
+        """Return the server's response to the ``hello`` command."""
+        with mongodb_errors("reading the server's time"):
             return self.database().command("hello")
 
     def close(self) -> None:
-        """End the connections; they can be made again."""
+        """Close the connections. The next call reconnects."""
         client, self._client = self._client, None
         if client is not None:
             client.close()
@@ -100,7 +100,7 @@ class MongodbClient:
 
 @contextmanager
 def mongodb_errors(doing: str) -> Iterator[None]:
-    """Turn the driver's errors into those of :mod:`bridge.errors`; `doing` says what failed."""
+    """Translate driver errors into `bridge.errors`. `doing` names the failed operation."""
     try:
         yield
     except PyMongoError as e:
@@ -130,15 +130,15 @@ def _url_errors() -> Iterator[None]:
         if isinstance(e.__context__, DNSException):  # of mongodb+srv://
             raise
         raise ConfigError(
-            f"MongoDB: the journal's url: {redact(str(e))}", "correct what follows the ? in it"
+            f"MongoDB: the journal's url: {redact(str(e))}", "correct the URL's query parameters"
         ) from None
 
 
-def _further_options(url: str) -> Mapping[str, Any]:
-    """Those that the url does not give.
+def _default_options(url: str) -> Mapping[str, Any]:
+    """Return the default options that the URL does not override.
 
     Raises:
-        ConfigError: it gives one that the driver would only warn of, and leave out.
+        ConfigError: the URL has an invalid option. The driver alone would warn and ignore it.
     """
     query = urlsplit(url).query
     with _url_errors():

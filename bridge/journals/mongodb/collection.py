@@ -1,4 +1,4 @@
-"""What to read in MongoDB, and how its documents become events."""
+"""Describes a journal collection and converts its documents to events."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -18,11 +18,12 @@ _MAX_APPEND = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class Fields:
-    """Where a document has its keys.
+    """The field names of a layout.
 
     Attributes:
-        first, last: numbers of its events; the same field where a document is one event.
-        time: by which the index finds it, milliseconds since 1970.
+        first, last: the first and last sequence number in the document. They are the same field if
+            a document holds one event.
+        time: the indexed timestamp, in epoch milliseconds.
     """
 
     persistence_id: str
@@ -32,9 +33,9 @@ class Fields:
 
 
 _FIELDS = {
-    # A document is an append: it is stored as a whole or not at all, without a transaction.
+    # One document per append, so an append is atomic without a transaction.
     "bridge": Fields("persistence_id", "first", "last", "appended_ms"),
-    # A document is an event. Those of one append are inserted one after the other.
+    # One document per event. The events of an append are inserted one by one.
     "actor-ts": Fields("persistenceId", "sequenceNr", "sequenceNr", "timestamp"),
 }
 
@@ -45,7 +46,7 @@ class MongodbCollection:
 
     Attributes:
         layout: ``bridge`` or ``actor-ts``.
-        metadata_name: another name than actor-ts's own for the collection beside it.
+        metadata_name: overrides the default name of actor-ts's metadata collection.
     """
 
     layout: str
@@ -54,17 +55,19 @@ class MongodbCollection:
 
     @property
     def metadata(self) -> str:
-        """The collection in which actor-ts notes what it has deleted."""
+        """The collection in which actor-ts records deletions."""
         return self.metadata_name or "events_meta"
 
     @property
     def fields(self) -> Fields:
-        """Where its documents have their keys."""
+        """The field names of this layout."""
         return _FIELDS[self.layout]
 
     @property
     def entity_index(self) -> list[tuple[str, int]]:
-        """Keys of the index by entity and number; with actor-ts it is the application's own."""
+        """Keys of the index on entity and sequence number. With actor-ts, the application owns
+        it.
+        """
         return [(self.fields.persistence_id, 1), (self.fields.last, 1)]
 
     @property
@@ -73,22 +76,23 @@ class MongodbCollection:
         return [(self.fields.time, 1), *self.entity_index]
 
     def ending_in(self, wanted: EventRange) -> dict[str, Any]:
-        """The filter for documents whose last event is in a range: a range of the index."""
+        """Return an index range filter for documents whose last event is in `wanted`."""
         numbers = {"$gte": wanted.first, "$lte": wanted.last}
         return {self.fields.persistence_id: wanted.persistence_id, self.fields.last: numbers}
 
     def rows(self, document: dict[str, Any]) -> Iterator[JournalRow]:
-        """The events of a document; an `UnreadableRow` for each that is none of this layout.
+        """Yield a document's events, with an `UnreadableRow` for each one that is malformed.
 
         Raises:
-            KeyError, TypeError, ValueError, ArithmeticError: it names no entity or no numbers.
+            KeyError, TypeError, ValueError, ArithmeticError: the document has no valid persistence
+                id or sequence numbers.
         """
         fields = self.fields
         pid, first, last = (
             document[key] for key in (fields.persistence_id, fields.first, fields.last)
         )
         if not isinstance(pid, str) or not 0 <= last - first < _MAX_APPEND:
-            raise ValueError("its entity or its numbers are unusable")
+            raise ValueError("its persistence id or sequence numbers are invalid")
         if self.layout == "actor-ts":
             yield converted(pid, int(last), partial(_foreign_row, document))
             return
@@ -96,7 +100,7 @@ class MongodbCollection:
             yield converted(pid, number, partial(_own_row, document, number))
 
     def tags(self, document: dict[str, Any]) -> Iterator[Sequence[str]]:
-        """The tags of each event of a document, as far as they are strings."""
+        """Yield each event's tags, skipping values that are not strings."""
         events = [document] if self.layout == "actor-ts" else document.get("events")
         for event in events if isinstance(events, list) else ():
             tags = event.get("tags") if isinstance(event, dict) else None
@@ -120,12 +124,12 @@ def _own_row(document: dict[str, Any], number: int) -> JournalRow:
 
 def _tags(found: object) -> tuple[str, ...]:
     if not isinstance(found, list | None):
-        raise TypeError("its tags are no array")
+        raise TypeError("its tags are not an array")
     return tuple(dict.fromkeys(tag for tag in found or () if tag))
 
 
 def _foreign_row(document: dict[str, Any]) -> JournalRow:
-    """JavaScript's numbers may come as floats."""
+    """Convert an actor-ts document. JavaScript numbers may be stored as floats."""
     text = document["payload"]
     data = None if text is None else text.encode()
     return JournalRow(

@@ -1,5 +1,5 @@
--- Layout `actor-ts`. A writer claims numbers in `metadata` and then writes events: the claim may be
--- ahead of them, for ever if the writer has died.
+-- Layout `actor-ts`. A writer reserves sequence numbers in `metadata`, then writes the events. So
+-- `metadata` may be ahead of the events, permanently if the writer crashed.
 
 -- name: entities
 SELECT persistence_id, max_sequence_nr, token(persistence_id) FROM {keyspace}.{metadata}

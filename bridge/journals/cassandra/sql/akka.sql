@@ -1,5 +1,5 @@
--- Layouts `akka-cassandra` and `pekko-cassandra`. Numbers are not claimed, and no table has an
--- entity's last one. `tag_views` is written behind the events, in batches.
+-- Layouts `akka-cassandra` and `pekko-cassandra`. No table holds an entity's last sequence number.
+-- `tag_views` is written after the events, in batches.
 
 -- name: entities
 SELECT DISTINCT persistence_id, partition_nr, token(persistence_id, partition_nr)

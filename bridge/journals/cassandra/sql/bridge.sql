@@ -1,6 +1,6 @@
--- Layout `bridge`. An append is one conditional batch in the entity's partition: all or nothing,
--- without gaps. The index by time is written behind it, and may lack events: it only helps to find
--- them soon. It spreads each hour over a few partitions and forgets what is a week old.
+-- Layout `bridge`. An append is one conditional batch in the entity's partition, so it is atomic
+-- and leaves no gaps. The time index is written afterwards and may lack events: it only lowers
+-- latency. It spreads each hour over a few partitions, and its rows expire after a week.
 
 -- name: make_events
 CREATE TABLE IF NOT EXISTS {keyspace}.{table} (

@@ -1,4 +1,4 @@
--- What a relay keeps beside the journal.
+-- The `bridge_state` table, and catalog queries.
 
 -- name: make
 CREATE TABLE IF NOT EXISTS {keyspace}.bridge_state (

@@ -1,4 +1,4 @@
--- The binary log, and where it begins to be read.
+-- Binary log settings and positions, and the list of rows that predate the start position.
 
 -- name: settings
 SHOW GLOBAL VARIABLES WHERE variable_name IN (
@@ -7,18 +7,18 @@ SHOW GLOBAL VARIABLES WHERE variable_name IN (
   'binlog_transaction_compression')
 
 -- name: extent_mariadb
--- What was logged, what of it is known to be gone, and whether transactions get ids.
+-- Returns the executed GTIDs, the purged GTIDs, and whether GTIDs are enabled.
 SELECT @@GLOBAL.gtid_binlog_pos, '', 'ON'
 
 -- name: extent_mysql
 SELECT @@GLOBAL.gtid_executed, @@GLOBAL.gtid_purged, @@GLOBAL.gtid_mode
 
 -- name: committing
--- MySQL: transactions that have an id and are not in gtid_executed yet, as uuid:number#session:….
+-- MySQL: transactions that have a GTID but are not yet in gtid_executed, as uuid:number#session:….
 SELECT @@GLOBAL.gtid_owned
 
 -- name: status
--- File, place in it, databases that are logged, databases that are not.
+-- Returns the file, the offset in it, and the included and excluded databases.
 SHOW BINARY LOG STATUS
 
 -- name: master_status
@@ -29,15 +29,15 @@ SHOW MASTER STATUS
 SHOW BINARY LOGS
 
 -- name: event
--- What is at a place of a file; an error when nothing begins there.
+-- Returns the event at a file offset. Fails if no event starts there.
 SHOW BINLOG EVENTS IN %(file)s FROM {place} LIMIT 1
 
 -- name: rights
--- Those of the session's role are among them.
+-- Includes the grants of the session's role.
 SHOW GRANTS
 
 -- name: stored_name
--- As the server writes it into its log.
+-- The table's name as the server writes it to the binary log.
 SELECT table_schema, table_name FROM information_schema.tables
 WHERE table_schema = DATABASE() AND table_name = %(table)s
 
@@ -48,7 +48,7 @@ SELECT id, character_set_name FROM information_schema.collations WHERE id IS NOT
            FROM information_schema.collation_character_set_applicability */
 
 -- name: snapshot
--- The place in the log that a consistent snapshot belongs to.
+-- The binary log position of a consistent snapshot.
 SHOW STATUS WHERE variable_name IN ('Binlog_snapshot_file', 'Binlog_snapshot_position')
 
 -- name: gtids_at

@@ -1,5 +1,5 @@
--- Tables of our own. The columns are a public contract. {collation} compares byte by byte, trailing
--- spaces included: utf8mb4_nopad_bin on MariaDB, utf8mb4_0900_bin on MySQL.
+-- The tables that bridge creates. Their columns are a public contract. {collation} compares byte by
+-- byte, trailing spaces included: utf8mb4_nopad_bin on MariaDB, utf8mb4_0900_bin on MySQL.
 
 -- name: create_events
 CREATE TABLE IF NOT EXISTS bridge_events (
@@ -16,8 +16,8 @@ CREATE TABLE IF NOT EXISTS bridge_events (
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
 
 -- name: create_outbox
--- The payload as UTF-8 bytes, whatever character set the journal has. An event without a sequence number
--- gets its `ordering`.
+-- Stores the payload as UTF-8 bytes, whatever the journal's character set. An event without a
+-- sequence number gets its `ordering` as one.
 CREATE TABLE IF NOT EXISTS bridge_outbox (
   ordering       BIGINT       NOT NULL AUTO_INCREMENT PRIMARY KEY,
   persistence_id VARCHAR(255) NOT NULL,
@@ -31,7 +31,8 @@ CREATE TABLE IF NOT EXISTS bridge_outbox (
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
 
 -- name: create_tags
--- Tags that the journal has in a table of their own; `event` is in the `tags` of the event's copy.
+-- Copies of tags that the journal keeps in a separate table. `event` matches the `tags` column of
+-- the event's outbox row.
 CREATE TABLE IF NOT EXISTS bridge_tags (
   id    BIGINT       NOT NULL AUTO_INCREMENT PRIMARY KEY,
   event VARCHAR(300) NOT NULL,
@@ -40,7 +41,7 @@ CREATE TABLE IF NOT EXISTS bridge_tags (
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
 
 -- name: create_keys
--- Events without sequence numbers of their own: the number that each one was given.
+-- The sequence number assigned to each event of a journal that has none.
 CREATE TABLE IF NOT EXISTS bridge_keys (
   number    BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,
   event_key BINARY(16),
@@ -48,7 +49,7 @@ CREATE TABLE IF NOT EXISTS bridge_keys (
 ) ENGINE = InnoDB
 
 -- name: create_purged
--- Which events had a row in the outbox that is purged: runs of their numbers.
+-- Ranges of sequence numbers whose outbox rows were purged.
 CREATE TABLE IF NOT EXISTS bridge_purged (
   persistence_id VARCHAR(255) NOT NULL,
   first_nr       BIGINT       NOT NULL,
@@ -57,7 +58,7 @@ CREATE TABLE IF NOT EXISTS bridge_purged (
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
 
 -- name: create_before
--- Which events were there when the binary log began to be read for a reader: they are its history.
+-- The events that existed at a relay's start position in the binary log: its backfill.
 CREATE TABLE IF NOT EXISTS bridge_before (
   app            VARCHAR(64)  NOT NULL,
   journal        VARCHAR(64)  NOT NULL,
@@ -67,7 +68,7 @@ CREATE TABLE IF NOT EXISTS bridge_before (
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE {collation}
 
 -- name: create_state
--- What the relay remembers in the journal's own database, so that a restored copy can be told.
+-- Relay state kept in the journal's own database, so that a restored copy can be detected.
 CREATE TABLE IF NOT EXISTS bridge_state (
   app     VARCHAR(64) NOT NULL,
   journal VARCHAR(64) NOT NULL,

@@ -1,4 +1,4 @@
--- What the server and the tables are like.
+-- Catalog queries about the server and the tables.
 
 -- name: variables
 SHOW GLOBAL VARIABLES WHERE variable_name IN (
@@ -6,7 +6,7 @@ SHOW GLOBAL VARIABLES WHERE variable_name IN (
   'innodb_flush_log_at_trx_commit')
 
 -- name: flushed
--- How far the redo log is written, and how far it is on the disk.
+-- The redo log's current LSN and its flushed LSN.
 SHOW GLOBAL STATUS WHERE variable_name IN ('Innodb_lsn_current', 'Innodb_lsn_flushed')
 
 -- name: columns
@@ -28,7 +28,7 @@ SELECT index_name, column_name FROM information_schema.statistics
 WHERE table_schema = DATABASE() AND table_name = %(table)s AND non_unique = 0
 
 -- name: blockers
--- Open transactions that have changed rows, of whatever table; a prepared one has no session.
+-- Open transactions that have changed rows in any table. A prepared transaction has no session.
 SELECT trx.trx_id, NULLIF(trx.trx_mysql_thread_id, 0), session.user, session.command,
        TIMESTAMPDIFF(MICROSECOND, trx.trx_started, NOW(6)) / 1000000.0
 FROM information_schema.innodb_trx AS trx
@@ -36,7 +36,7 @@ LEFT JOIN information_schema.processlist AS session ON session.id = trx.trx_mysq
 WHERE trx.trx_rows_modified > 0 ORDER BY trx.trx_started LIMIT 100
 
 -- name: cut_entity
--- An entity whose first events are gone, among some. One look into the index for each.
+-- Samples entities for one whose first events were deleted. One index lookup per entity.
 SELECT CONVERT(CONVERT(persistence_id USING utf16) USING utf8mb4), first_nr
 FROM (SELECT persistence_id, MIN(sequence_nr) AS first_nr FROM {journal}
       GROUP BY persistence_id LIMIT %(limit)s) AS heads

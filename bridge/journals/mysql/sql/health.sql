@@ -1,4 +1,4 @@
--- Statements of the view from outside the relay; they share nothing with its own.
+-- Queries of `bridge status` and `bridge check`. They are independent of the relay's queries.
 
 -- name: behind_id
 SELECT COUNT(*), MIN(time), MAX(time) FROM (
@@ -20,7 +20,7 @@ SELECT COUNT(*), MIN(time), MAX(time) FROM (
   LIMIT %(limit)s) AS waiting
 
 -- name: tag_lists
--- Some rows of the journal as they lie, for its history, and the newest ones.
+-- Samples arbitrary journal rows (for the backfill) and the newest rows.
 SELECT tags FROM (SELECT LEFT(CONVERT(tags USING binary), 65536) AS tags
                   FROM {journal} AS source LIMIT %(rows)s) AS oldest
 UNION

@@ -1,9 +1,9 @@
--- The rows from before the installation: those of the journal without a copy in the outbox. They are
--- sorted once per connection, keys only, into a temporary table.
+-- The backfill: journal rows from before the installation, which have no copy in the outbox. Their
+-- keys are sorted into a temporary table once per connection.
 
 -- name: is_history
--- The copy of a row that was inserted anew after a purge does not count: the relay leaves it out. And
--- purged events are among the history, for whoever begins anew wants those, too.
+-- Ignores the copy of a row that was reinserted after a purge, as the relay does. Purged events are
+-- part of the backfill, because a relay with a new cursor needs them too.
 NOT EXISTS (SELECT 1 FROM {read_table} AS copied
             WHERE copied.persistence_id = {exact_id}
               AND copied.sequence_nr = journal.sequence_nr
@@ -12,7 +12,7 @@ NOT EXISTS (SELECT 1 FROM {read_table} AS copied
                                 AND copied.sequence_nr BETWEEN noted.first_nr AND noted.last_nr))
 
 -- name: is_before
--- For whom the binary log is read from a place on: what was there when that was chosen.
+-- With ordering `binlog`, the backfill is the rows that existed at the start position.
 EXISTS (SELECT 1 FROM bridge_before AS earlier
         WHERE earlier.app = '{app}' AND earlier.journal = '{reader}'
           AND earlier.persistence_id = {stored_id}
@@ -27,14 +27,14 @@ EXISTS (SELECT 1 FROM bridge_purged AS noted
 DROP TEMPORARY TABLE IF EXISTS bridge_history
 
 -- name: sort
--- `found_by` keeps the type and collation of the journal's column, so that its index finds the row again.
+-- `found_by` keeps the type and collation of the journal's column, so that its index can be used.
 CREATE TEMPORARY TABLE bridge_history (number BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY)
 SELECT journal.moment AS time, {exact_id} AS exact_pid, journal.sequence_nr AS nr,
        journal.row_key AS found_by, journal.row_nr AS found_by_nr
 FROM {journal} AS journal WHERE {is_history} ORDER BY {order}
 
 -- name: behind
--- How many rows of the sorted history lie at or before a place.
+-- Counts the sorted backfill rows at or before a sort key.
 SELECT COALESCE(MAX(number), 0) FROM bridge_history WHERE {order} <= {place}
 
 -- name: rows
@@ -44,7 +44,7 @@ ON journal.row_key <=> history.found_by AND journal.row_nr <=> history.found_by_
    AND {exact_id} = history.exact_pid AND journal.sequence_nr = history.nr
 
 -- name: page
--- A row deleted meanwhile is gone; one that was inserted again is in the outbox.
+-- Skips rows that were deleted meanwhile. A reinserted row is read from the outbox instead.
 SELECT {history_columns}, NULL, history.number, history.time FROM {history_rows}
 WHERE history.number > %(after)s AND {is_history}
 ORDER BY history.number LIMIT %(limit)s

@@ -1,9 +1,8 @@
--- Statements that prepare a database and that clean it up again; `bridge.sql` has the tables,
--- `trigger.sql` the triggers.
+-- Statements that install and uninstall. `bridge.sql` has the tables, `trigger.sql` the triggers.
 
 -- name: lock
--- Nobody writes while triggers are replaced. Events without numbers that are in the journal have to be in
--- the outbox before any that the trigger copies.
+-- Blocks writers while the triggers are replaced. Existing events without sequence numbers must
+-- reach the outbox before any that the trigger copies.
 LOCK TABLES {journal_table} AS raw WRITE, bridge_outbox WRITE, bridge_state WRITE,
   bridge_purged READ{more}
 
@@ -14,11 +13,11 @@ UNLOCK TABLES
 REPLACE INTO bridge_state (app, journal, `key`, value) VALUES ('', {table}, {key}, {value})
 
 -- name: empty_table
--- Without the trigger no relay has read it: it is left from an installation that was broken off.
+-- Without the trigger, no relay has read the table: it is left from an interrupted installation.
 DELETE FROM {table}
 
 -- name: last_number
--- The notes of purged events are scanned only if the outbox is empty.
+-- Scans `bridge_purged` only if the outbox is empty.
 SET @bridge_last = GREATEST(0, {known}, COALESCE(
   (SELECT MAX(ordering) FROM bridge_outbox WHERE ordering > 0),
   (SELECT MAX(last_nr) FROM bridge_purged), 0))
@@ -50,7 +49,7 @@ SELECT @bridge_last + ROW_NUMBER() OVER in_order, @bridge_last + ROW_NUMBER() OV
 FROM {waiting} AS waiting WHERE {wanted} WINDOW in_order AS (ORDER BY moment, event_key)
 
 -- name: add_keys_of_waiting
--- Of two rows with one key, the second has no key here. Its number must not be handed out again.
+-- Of two rows with the same key, the second is stored without a key, so its number stays reserved.
 INSERT INTO bridge_keys (number, event_key)
 SELECT @bridge_last + ROW_NUMBER() OVER (ORDER BY moment, event_key),
        IF(ROW_NUMBER() OVER (PARTITION BY event_key ORDER BY moment) = 1, event_key, NULL)
@@ -60,7 +59,7 @@ FROM {waiting} AS waiting WHERE {wanted}
 SELECT COUNT(*) FROM (SELECT 1 FROM {waiting} AS waiting WHERE {wanted} LIMIT %(limit)s) AS found
 
 -- name: without_order
--- An entity with two events of which nothing tells the first.
+-- Finds an entity with two events whose order cannot be determined.
 SELECT persistence_id FROM {waiting} AS waiting WHERE {wanted}
 GROUP BY persistence_id, moment HAVING COUNT(*) > 1 LIMIT 1
 

@@ -1,4 +1,4 @@
--- Purging the outbox, and what its readers claim. {collation} compares byte by byte.
+-- Outbox purging and purge checkpoints. {collation} compares byte by byte.
 
 -- name: checkpoints
 SELECT value FROM bridge_state WHERE `key` = %(key)s
@@ -11,11 +11,11 @@ WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s AND value = %(
 SELECT EXISTS (SELECT 1 FROM bridge_purged)
 
 -- name: numbers
--- Ids handed out between the oldest row behind one and the newest row: about as many rows.
+-- Estimates the number of rows after an id from the range of their ids.
 SELECT COALESCE(MAX(ordering) - MIN(ordering), 0) FROM bridge_outbox WHERE ordering > %(after)s
 
 -- name: newest_to_go
--- The newest released row behind which there are as many as have to stay.
+-- The newest released row that is followed by at least as many rows as must be kept.
 SELECT ordering FROM bridge_outbox FORCE INDEX (PRIMARY)
 WHERE ordering <= %(highest)s ORDER BY ordering DESC LIMIT %(kept)s, 1
 
@@ -24,8 +24,8 @@ SELECT ordering, {read_id}, sequence_nr FROM bridge_outbox FORCE INDEX (PRIMARY)
 WHERE ordering > %(after)s AND ordering <= %(last)s ORDER BY ordering LIMIT %(limit)s
 
 -- name: note
--- Each run of numbers joins the one that ends before it. An event that was purged before, and inserted
--- anew since, is in one already.
+-- Merges each range with the range that ends just before it. An event that was purged and then
+-- reinserted is already in a range.
 INSERT INTO bridge_purged (persistence_id, first_nr, last_nr)
 SELECT runs.pid,
        COALESCE((SELECT MIN(earlier.first_nr) FROM bridge_purged AS earlier
@@ -42,7 +42,7 @@ WHERE NOT EXISTS (SELECT 1 FROM bridge_purged AS noted
 ON DUPLICATE KEY UPDATE last_nr = GREATEST(bridge_purged.last_nr, runs.last_nr)
 
 -- name: delete
--- Row by row by its id: a scan would lock the place where writers insert.
+-- Deletes by primary key: a range scan would lock the gap into which writers insert.
 DELETE copied
 FROM JSON_TABLE(%(ids)s, '$[*]' COLUMNS (id BIGINT PATH '$')) AS gone
 STRAIGHT_JOIN bridge_outbox AS copied FORCE INDEX (PRIMARY) ON copied.ordering = gone.id
@@ -59,12 +59,12 @@ FROM JSON_TABLE(%(ids)s, '$[*]' COLUMNS (id BIGINT PATH '$')) AS gone
 STRAIGHT_JOIN bridge_tags AS tagged FORCE INDEX (PRIMARY) ON tagged.id = gone.id
 
 -- name: purged_up_to
--- The highest number of each entity that is noted as purged, if any is.
+-- The highest purged sequence number of each entity that has one.
 SELECT persistence_id, MAX(last_nr) FROM bridge_purged
 WHERE persistence_id IN %(pids)s GROUP BY persistence_id
 
 -- name: purged_among
--- Those of the events that are noted as purged.
+-- Selects those of the given events that are recorded as purged.
 SELECT events.pid, events.nr
 FROM JSON_TABLE(%(events)s, '$[*]' COLUMNS (pid VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[0]',
                                             nr BIGINT PATH '$[1]')) AS events

@@ -1,5 +1,5 @@
--- Statements of the reading side. {columns} and {content} are the fragments below for the table that is
--- read by its ids, {history_columns} and {history_content} for the journal.
+-- The relay's queries. {columns} and {content} are the fragments below for the table that is read
+-- by id, {history_columns} and {history_content} for the journal.
 
 -- name: columns
 -- A payload of more than {inline} bytes is withheld, and a longer string is cut. A condition on the sum
@@ -29,7 +29,7 @@ IF(OCTET_LENGTH(metadata) <= %(text_limit)s,
 persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
 
 -- name: of_stand_in
--- No index has the stand-in for an id that is stored with invalid bytes.
+-- No index covers the stand-in for an id that is stored with invalid bytes.
 {read_id} = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
 
 -- name: rows_of_entity
@@ -39,7 +39,7 @@ raw_id = %(raw_id)s AND raw_nr BETWEEN %(first)s AND %(last)s AND persistence_id
 persistence_id = %(pid)s AND sequence_nr BETWEEN %(first)s AND %(last)s
 
 -- name: page
--- The index is named because statistics of a table that grows fast lie.
+-- Forces the index, because the statistics of a fast-growing table are out of date.
 SELECT {columns}, ordering FROM {read_table} FORCE INDEX (PRIMARY)
 WHERE {wanted} ORDER BY ordering LIMIT %(limit)s
 
@@ -70,8 +70,8 @@ SELECT {history_content} FROM {journal} AS journal WHERE {rows_of_entity} LIMIT 
 SELECT {columns}, ordering FROM {read_table} WHERE {of_entity} ORDER BY sequence_nr LIMIT %(limit)s
 
 -- name: entity_outbox
--- Rows from before the installation are in the journal only. Of a copy and its row, the copy counts:
--- an operator may have corrected it.
+-- Rows from before the installation exist only in the journal. Where a row has a copy, the copy
+-- wins: an operator may have corrected it.
 (SELECT {columns}, ordering FROM {read_table} WHERE {of_entity} ORDER BY sequence_nr LIMIT %(limit)s)
 UNION ALL
 (SELECT {history_columns}, NULL FROM {journal} AS journal

@@ -1,5 +1,5 @@
--- Columns of a journal under names of our own. These expressions run in the application's INSERT: none
--- may fail, and none may depend on a setting of the session.
+-- Maps a journal's columns to bridge's column names. These expressions run in the application's
+-- INSERT: none may fail, and none may depend on a session setting.
 
 -- name: text
 CONVERT({column} USING utf8mb4)
@@ -87,7 +87,7 @@ COALESCE(CONCAT('raw:', {text}), {text})
 IF(CHAR_LENGTH({text}) <= 300, {text}, SHA2({text}, 256))
 
 -- name: headers
--- Metadata that is no JSON parks the event, with this string in the reason.
+-- Metadata that is not JSON parks the event, with this string in the reason.
 COALESCE(CONVERT(JSON_OBJECT({headers}) USING utf8mb4), 'the headers are too large or invalid')
 
 -- name: headers_and_metadata

@@ -1,4 +1,4 @@
--- What is remembered in `bridge_state`. Rows about the database itself have an empty app.
+-- Reads and writes `bridge_state`. Rows about the database itself have an empty app.
 
 -- name: read
 SELECT `key`, value FROM bridge_state WHERE app = %(app)s AND journal = %(journal)s

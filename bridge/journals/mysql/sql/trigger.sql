@@ -6,8 +6,8 @@
 CREATE TRIGGER {trigger} AFTER INSERT ON {table} FOR EACH ROW {label}: {body}
 
 -- name: body
--- The handler runs after a column was renamed, dropped or given another kind of type. It keeps what it
--- can under a negative `ordering`, which no relay reads, and which `bridge init` looks for.
+-- The handler runs after a column was renamed, dropped or changed to an incompatible type. It saves
+-- what it can under a negative `ordering`, which relays skip and `bridge init` reports.
 BEGIN
   DECLARE EXIT HANDLER FOR {errors} BEGIN
     DECLARE EXIT HANDLER FOR {errors} BEGIN
@@ -66,8 +66,8 @@ IF {is_event} THEN
   END IF
 
 -- name: copy_tag
--- Tags are written after their event, in its transaction. They are only added to a table: to look for the
--- event's copy would lock where other transactions write theirs.
+-- Tags are written after their event, in the same transaction. The trigger only inserts: looking up
+-- the event's copy would lock the gap into which other transactions insert.
 IF {tag} IS NOT NULL THEN
     INSERT INTO bridge_tags (event, tag) VALUES ({event}, {tag});
   END IF

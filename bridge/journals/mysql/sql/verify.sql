@@ -1,9 +1,9 @@
--- Statements of `bridge verify`, which share nothing with those of the relay. Rows are read page by page,
--- each from its place on, so that several can be read side by side over one connection. {chosen} is a
--- condition on persistence_id, or TRUE; {chosen_rows} is the same for the journal.
+-- Queries of `bridge verify`, independent of the relay's. They use keyset pagination, so that
+-- several can be interleaved on one connection. {chosen} is a condition on persistence_id, or TRUE;
+-- {chosen_rows} is the same condition for the journal.
 
 -- name: text
--- As bytes, which no driver fails to decode, and one more than may be fetched.
+-- Returns bytes, which no driver fails to decode. One extra byte reveals a value over the limit.
 LEFT(CONVERT(CONVERT({value} USING utf8mb4) USING binary), {max_bytes} + 1)
 
 -- name: digest
@@ -51,7 +51,7 @@ LEFT JOIN {read_table} AS copied
 (SELECT CAST(NULL AS BINARY) AS event_key, 0 AS number)
 
 -- name: unnumbered_copies
--- Those without a row. DISTINCT makes the server scan the journal once, not once for each copy.
+-- Copies without a journal row. DISTINCT makes the server scan the journal once, not once per copy.
 SELECT {read_id}, sequence_nr, {copied_tag_bytes}, ordering, NULL, 1, 0, NULL, NULL, NULL
 FROM {read_table}
 LEFT JOIN (SELECT DISTINCT known.number FROM {waiting} AS source
@@ -60,8 +60,8 @@ LEFT JOIN (SELECT DISTINCT known.number FROM {waiting} AS source
 WHERE ordering > 0 AND kept.number IS NULL AND {chosen}
 
 -- name: copies
--- A copy without the journal's row was committed, too: its owner deleted it, perhaps before it was
--- relayed. {native_id} is compared as the journal does it, by its index.
+-- A copy without a journal row was committed too: the application deleted the row, perhaps before
+-- it was relayed. {native_id} is compared in the journal's collation, so that its index is used.
 SELECT copied.persistence_id, copied.sequence_nr,
        IF(journal.sequence_nr IS NULL, copied.copied_tags, {tag_bytes}), copied.ordering, NULL,
        journal.sequence_nr IS NULL, 0, {digest}, {type_bytes}, {time}
@@ -77,8 +77,8 @@ ORDER BY copied.ordering
 SELECT persistence_id, first_nr, last_nr FROM bridge_purged WHERE {chosen}
 
 -- name: purged_and_deleted
--- Purged events without a row: between two rows of their entity, behind its last one, or all of it.
--- What lies before its first row is told by `kept`.
+-- Purged events whose journal rows were deleted: between two rows of an entity, after its last row,
+-- or the whole entity. `kept` covers deletions before the first row.
 WITH noted AS (SELECT * FROM bridge_purged WHERE {chosen}),
      kept AS (SELECT {exact_id} AS pid, journal.sequence_nr AS nr FROM {journal} AS journal
               WHERE {chosen_rows}),
@@ -101,7 +101,7 @@ SELECT {exact_id}, MIN(journal.sequence_nr) FROM {journal} AS journal
 WHERE {chosen_rows} GROUP BY {exact_id}
 
 -- name: kept_with_marks
--- An entity of which only marks are left has lost everything up to the highest of them.
+-- If only deletion markers remain of an entity, everything up to the highest marker was deleted.
 SELECT {exact_id}, COALESCE(MIN(IF(journal.is_event, journal.sequence_nr, NULL)),
                             MAX(journal.sequence_nr) + 1)
 FROM {marked} AS journal WHERE {chosen_rows} GROUP BY {exact_id}
@@ -115,7 +115,7 @@ FROM (SELECT persistence_id, MIN(sequence_nr) AS first_nr FROM {journal} AS sour
 GROUP BY {exact_id}
 
 -- name: listed_events
--- When each row was committed, if that is behind the place in the binary log that was listed from.
+-- Adds each row's commit position, if it was committed after the start of the listed binary log.
 SELECT {exact_id}, journal.sequence_nr, journal.tags,
        CONCAT(listed.transactions, ' ', listed.number), journal.moment, 0, {is_history},
        journal.digest, journal.event_type, journal.time_ms

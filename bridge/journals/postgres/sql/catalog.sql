@@ -1,4 +1,4 @@
--- Questions to the catalog. Parameters are bound by the driver.
+-- Catalog queries. The driver binds the parameters.
 
 -- name: schema
 SELECT oid, pg_catalog.has_schema_privilege(oid, 'CREATE') AS may_create,
@@ -14,7 +14,7 @@ FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamesp
 WHERE n.nspname = %(schema)s AND c.relname = %(table)s
 
 -- name: columns
--- `type` is what the values are: the base type of a domain, and `enum` for all enums.
+-- `type` is the base type of a domain, and `enum` for all enums.
 SELECT a.attname AS name,
        (WITH RECURSIVE chain AS (
           SELECT oid, typname, typtype, typbasetype FROM pg_catalog.pg_type WHERE oid = a.atttypid
@@ -33,12 +33,12 @@ WHERE a.attrelid = %(oid)s AND a.attnum > 0 AND NOT a.attisdropped
 ORDER BY a.attnum
 
 -- name: merging_collation
--- The collation of the ids, if it takes different ones for equal.
+-- The collation of the id columns, if it treats different strings as equal.
 SELECT c.collname FROM pg_catalog.pg_attribute a
 JOIN pg_catalog.pg_collation c ON c.oid = a.attcollation
 WHERE a.attrelid = %(oid)s AND a.attname = ANY (%(ids)s) AND NOT c.collisdeterministic
 
--- The table itself, or the partitioned table with everything below it.
+-- The table itself, or the partitioned table with all its partitions.
 -- name: members
 WITH tree AS (
   SELECT relid, parentrelid, isleaf, level FROM pg_catalog.pg_partition_tree(%(oid)s)
@@ -120,7 +120,7 @@ WHERE l.locktype = 'relation' AND l.relation = ANY(%(oids)s)
   AND l.pid IS DISTINCT FROM pg_catalog.pg_backend_pid()
 ORDER BY age_s DESC NULLS LAST
 
--- An index is built concurrently only when each older transaction of this database has ended.
+-- CREATE INDEX CONCURRENTLY waits until every older transaction in this database has ended.
 -- name: snapshot_holders
 SELECT 'pid ' || a.pid AS who, a.usename AS role,
        nullif(a.application_name, '') AS application, a.state, true AS granted, 'snapshot' AS mode,

@@ -1,7 +1,7 @@
--- Statements of the `gaps` ordering beside its pages. {table}, {ordering} are quoted identifiers.
+-- Gap detection for ordering `gaps`. {table} and {ordering} are quoted identifiers.
 
 -- name: highest
--- Who may not read the sequence is told of visible rows only.
+-- A role that cannot read the sequence gets the highest visible id.
 SELECT greatest(
   (SELECT max({ordering}) FROM {table} AS source),
   CASE WHEN pg_catalog.has_sequence_privilege(%(sequence)s::oid, 'SELECT, USAGE')
@@ -9,7 +9,7 @@ SELECT greatest(
   0)
 
 -- name: newest_gaps
--- What is behind the last visible row, and between two rows each, from the end on.
+-- The ranges of missing ids after the last visible row and between rows, highest first.
 SELECT coalesce(max({ordering}), 0) + 1, %(up_to)s::bigint FROM {table} AS source
 WHERE {ordering} <= %(up_to)s HAVING coalesce(max({ordering}), 0) < %(up_to)s
 UNION ALL
@@ -31,13 +31,13 @@ SELECT {ordering}, persistence_id::text, sequence_nr FROM {table} AS source
 WHERE {ordering} = ANY (%(ids)s::bigint[])
 
 -- name: handed_out
--- The last value of the sequence; NULL for who may not read it.
+-- The last value of the sequence, or NULL if the role cannot read it.
 SELECT CASE WHEN pg_catalog.has_sequence_privilege(%(sequence)s::oid, 'SELECT, USAGE')
             THEN pg_catalog.pg_sequence_last_value(%(sequence)s::oid) END
 
 -- name: holders
--- Whoever takes a value of a sequence holds this lock on it until the end of the transaction, also
--- after a savepoint was rolled back; a prepared transaction has no process.
+-- A transaction that calls nextval holds this lock on the sequence until it ends, even after a
+-- rollback to a savepoint. A prepared transaction has no pid.
 SELECT virtualtransaction, pid IS NULL FROM pg_catalog.pg_locks
 WHERE locktype = 'relation' AND relation = %(sequence)s::oid AND mode = 'RowExclusiveLock'
   AND granted
@@ -45,7 +45,7 @@ WHERE locktype = 'relation' AND relation = %(sequence)s::oid AND mode = 'RowExcl
                   WHERE datname = pg_catalog.current_database())
 
 -- name: allocation
--- Ids above the sequence, or between its steps, were not taken from it by who used them.
+-- Ids above the sequence's last value, or between its steps, did not come from the sequence.
 SELECT seqcache AS cache, seqincrement AS increment,
        coalesce(
          (SELECT max({ordering}) FROM {table} AS source)

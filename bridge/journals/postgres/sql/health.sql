@@ -1,9 +1,9 @@
--- Statements of the view from outside the relay. {table} is what the relay reads, {journal} what
--- applications write to; {rows}, {is_history}, {history_keyset} and {published} are fragments.
+-- Queries of `bridge status` and `bridge check`. {table} is the table that the relay reads,
+-- {journal} the one that applications write to. {rows}, {is_history}, {history_keyset} and
+-- {published} are fragments.
 
 -- name: lag
--- {rows} is a query for the event times of committed rows; the statement's own visibility decides
--- what is committed.
+-- {rows} selects the event times of the rows that are committed in this statement's snapshot.
 SELECT count(*), min(time), max(time) FROM (SELECT time FROM ({rows}) AS behind LIMIT {limit}) AS c
 
 -- name: every_row
@@ -21,7 +21,7 @@ LATERAL (SELECT {time} AS time FROM {table} AS source
          WHERE {ordering} BETWEEN missing.first AND missing.last ORDER BY {ordering}) AS found
 
 -- name: not_published
--- The part of the window in progress that is out already.
+-- Excludes the already published part of the current window.
 AND NOT (pg_visible_in_snapshot({txid}, %(new)s::pg_snapshot)
          AND ({ordering}, persistence_id, sequence_nr) <= (%(after_0)s, %(after_1)s, %(after_2)s))
 
@@ -29,8 +29,8 @@ AND NOT (pg_visible_in_snapshot({txid}, %(new)s::pg_snapshot)
 SELECT {time} AS time FROM {journal} AS journal WHERE {is_history} {history_keyset}
 
 -- name: blockers
--- Who has written to the table holds RowExclusiveLock on it until the end, and a lock on the
--- number of his transaction; a prepared transaction has no process. A purge adds no rows.
+-- A writer holds RowExclusiveLock on the table, and a lock on its transaction id, until it ends. A
+-- prepared transaction has no pid. Purges are excluded, because they add no rows.
 WITH writers AS (
   SELECT DISTINCT virtualtransaction, pid FROM pg_locks
   WHERE locktype = 'relation' AND granted AND mode = 'RowExclusiveLock'
@@ -59,7 +59,7 @@ SELECT (SELECT count(*) FROM (SELECT FROM {table} AS source LIMIT %(limit)s) AS 
        ARRAY(SELECT app || '/' || journal FROM {state} WHERE key = %(key)s ORDER BY 1)
 
 -- name: tag_lists
--- Some rows of the journal as they lie, for its history, and the newest ones in reading order.
+-- Samples arbitrary journal rows (for the backfill) and the newest rows in reading order.
 SELECT DISTINCT tag_list FROM (
   (SELECT {tag_list} AS tag_list FROM {journal} AS source LIMIT %(rows)s)
   UNION ALL

@@ -1,5 +1,4 @@
--- Statements that prepare a database. Names in braces are filled in by psycopg.sql, quoted.
--- Every statement may run again on what it made before.
+-- Installation statements. psycopg.sql quotes the names in braces. Every statement is idempotent.
 
 -- name: begin
 BEGIN
@@ -7,25 +6,26 @@ BEGIN
 -- name: commit
 COMMIT
 
--- Waiting for a lock makes every later writer queue behind us: no longer than this.
+-- While the installer waits for a lock, later writers queue behind it. This bounds the wait.
 -- name: lock_timeout
 SET LOCAL lock_timeout = '100ms'
 
 -- name: search_path
 SET LOCAL search_path = pg_catalog, pg_temp
 
--- Two installations at a time would collide in the catalog.
+-- Concurrent installations would conflict in the catalog.
 -- name: one_installer
 SELECT pg_advisory_xact_lock(hashtextextended('bridge install', 0))
 
--- lock_timeout counts for each partition anew; this counts for the statement.
+-- lock_timeout applies to each partition separately; this limits the whole statement.
 -- name: wait_for_lock_briefly
 SET LOCAL statement_timeout = '100ms'
 
 -- name: wait_for_statement
 SET LOCAL statement_timeout = 0
 
--- The journal is locked now: give up at once rather than keep its writers waiting for anything else.
+-- The journal is locked now. Fail fast rather than block its writers while waiting for another
+-- lock.
 -- name: hold_lock_briefly
 SET LOCAL lock_timeout = '20ms'
 
@@ -67,7 +67,7 @@ CREATE TABLE IF NOT EXISTS {read_table} (
   PRIMARY KEY (persistence_id, sequence_nr)
 )
 
--- CREATE TABLE AS copies types and collations as they are found.
+-- CREATE TABLE AS copies the journal's types and collations.
 -- name: create_outbox
 CREATE TABLE IF NOT EXISTS {read_table} AS
 SELECT persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata,
@@ -75,7 +75,7 @@ SELECT persistence_id, sequence_nr, payload, tags, "timestamp", event_type, meta
 FROM {source} AS source
 WITH NO DATA
 
--- Brings a new outbox, or one of format 1, into shape. ALTER TABLE takes the strongest lock even if
+-- Completes a new outbox, or migrates one of format 1. ALTER TABLE takes ACCESS EXCLUSIVE even if
 -- it changes nothing, hence the conditions.
 -- name: prepare_outbox
 DO $bridge$
@@ -106,8 +106,8 @@ BEGIN
 END
 $bridge$
 
--- Ids that differ in case must stay apart. And a table without a replica identity refuses UPDATE and
--- DELETE under a publication FOR ALL TABLES.
+-- Ids that differ in case must stay distinct. Also, a table without a replica identity rejects
+-- UPDATE and DELETE under a publication FOR ALL TABLES.
 -- name: exact_identity
 DO $bridge$
 BEGIN
@@ -129,8 +129,8 @@ CREATE UNIQUE INDEX IF NOT EXISTS {index_name} ON {relation} ({column}) WHERE {c
 -- name: outbox_identity
 CREATE UNIQUE INDEX IF NOT EXISTS {index_name} ON {read_table} (persistence_id, sequence_nr)
 
--- Which events had a row in the outbox that is purged: runs of their numbers. Room is left in the
--- pages, so that a run can grow where it lies.
+-- Ranges of sequence numbers whose outbox rows were purged. The fill factor lets a range grow by a
+-- HOT update.
 -- name: create_purged
 CREATE TABLE IF NOT EXISTS {purged} WITH (fillfactor = 70) AS
 SELECT persistence_id, sequence_nr AS first_nr, sequence_nr AS last_nr
@@ -143,21 +143,21 @@ CREATE UNIQUE INDEX IF NOT EXISTS {index_name} ON {purged} (persistence_id, firs
 -- name: position_index
 CREATE INDEX IF NOT EXISTS {index_name} ON {read_table} (txid, ordering)
 
--- Of two rows with one id the second could be passed over.
+-- If two rows shared an id, the relay could skip the second.
 -- name: id_index
 CREATE UNIQUE INDEX IF NOT EXISTS bridge_events_ordering ON {read_table} (ordering)
 
--- Added bare: a volatile default would rewrite the table.
+-- Added without defaults: a volatile default would rewrite the table.
 -- name: add_columns
 ALTER TABLE {journal}
   ADD COLUMN IF NOT EXISTS bridge_txid xid8,
   ADD COLUMN IF NOT EXISTS bridge_ordering bigint
 
--- Only CREATE TRIGGER asks for EXECUTE; firing does not.
+-- Only CREATE TRIGGER needs EXECUTE; firing the trigger does not.
 -- name: revoke_execute
 REVOKE ALL ON FUNCTION {function}() FROM PUBLIC
 
--- CREATE OR REPLACE TRIGGER came with version 14, and DROP TRIGGER would need the strongest lock.
+-- CREATE OR REPLACE TRIGGER needs version 14, and DROP TRIGGER takes ACCESS EXCLUSIVE.
 -- name: create_trigger
 DO $bridge$
 BEGIN
@@ -176,7 +176,7 @@ BEGIN
 END
 $bridge$
 
--- Otherwise session_replication_role = replica and logical apply pass by.
+-- Otherwise session_replication_role = replica and logical replication bypass the trigger.
 -- name: enable_always
 ALTER TABLE {journal} ENABLE ALWAYS TRIGGER {trigger}
 
@@ -184,7 +184,7 @@ ALTER TABLE {journal} ENABLE ALWAYS TRIGGER {trigger}
 INSERT INTO {state} (app, journal, key, value) VALUES ('', {table_text}, 'install', {record})
 ON CONFLICT DO NOTHING
 
--- Under the lock of the journal: each transaction that wrote to it without the trigger has ended.
+-- Runs under the journal's lock, so every transaction that wrote without the trigger has ended.
 -- name: record_snapshot
 INSERT INTO {state} (app, journal, key, value)
 VALUES ('', {table_text}, 'installed_snapshot', pg_current_snapshot()::text)
@@ -220,10 +220,11 @@ GRANT SELECT, INSERT, UPDATE ON TABLE {state} TO {role}
 -- name: renumbering
 SET LOCAL bridge.renumbering = 'on'
 
--- Rows of a dump carry the transaction ids of the server that it was taken from. Those that this one
--- has not given out yet would become visible to the relay when it does: they get the id of now. What
--- cursors say of such a database means nothing, so their witnesses go, too.
--- Even an UPDATE of no row fails on a published table without a replica identity, hence the test.
+-- Restored rows carry transaction ids of the source server. Rows with ids that this server has not
+-- assigned yet would only become visible to the relay when it does, so they get the current id.
+-- Existing cursors are meaningless for such a database, so their witnesses are deleted. The EXISTS
+-- test is needed because even an UPDATE of no rows fails on a published table without a replica
+-- identity.
 -- name: renumber
 DO $bridge$
 BEGIN

@@ -1,29 +1,29 @@
--- Purging the outbox, and what its readers claim. {outbox}, {purged}, {state} are quoted names.
+-- Outbox purging and purge checkpoints. {outbox}, {purged} and {state} are quoted names.
 
 -- name: settings
--- A process that is frozen in the middle of a purge must not keep its lock.
+-- A process that freezes during a purge must not keep its lock.
 SELECT set_config('synchronous_commit', 'off', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)
 
 -- name: numbers
--- Numbers handed out between the oldest row behind a place and the newest one: about as many rows.
+-- Estimates the number of rows after a sort key from the range of their `ordering` values.
 SELECT coalesce((SELECT ordering FROM {outbox} ORDER BY txid DESC, ordering DESC LIMIT 1)
                 - (SELECT ordering FROM {outbox}
                    WHERE (txid, ordering) > (%(after_txid)s::xid8, %(after_ordering)s)
                    ORDER BY txid, ordering LIMIT 1), 0)
 
 -- name: newest_to_go
--- The newest released row behind which there are as many as have to stay. The order names the column
--- of the table, which has an index; plain `txid` would be the number that is selected.
+-- The newest released row that is followed by at least as many rows as must be kept. ORDER BY
+-- qualifies the indexed column, because a plain `txid` would mean the selected expression.
 SELECT txid::text::bigint, ordering FROM {outbox} AS copied
 WHERE txid < %(xmax)s::xid8 AND pg_visible_in_snapshot(txid, %(released)s::pg_snapshot)
 ORDER BY copied.txid DESC, ordering DESC OFFSET %(kept)s LIMIT 1
 
 -- name: purge
--- `page` walks along the index. An event whose transaction took its number late may lie behind a later
--- event of its entity. It has to go along with that one, or whoever begins anew would read the later one
--- first, as history. So where numbers are missing between what is purged and what is in the page, they
--- are looked for. OFFSET makes that a look into the index for each such entity.
+-- `page` follows the index. An event whose transaction got its id late may sort after a later event
+-- of its entity. Both must be purged together, or a relay with a new cursor would read the later
+-- one first, as backfill. So sequence numbers missing between the purged range and the page are
+-- looked up. OFFSET forces one index lookup per such entity.
 WITH page AS MATERIALIZED (
   SELECT ctid AS place, txid, ordering, persistence_id, sequence_nr FROM {outbox}
   WHERE (txid, ordering) > (%(after_txid)s::xid8, %(after_ordering)s)
@@ -59,7 +59,7 @@ SELECT txid::text::bigint, ordering, (SELECT count(*) FROM page)
 FROM page ORDER BY page.txid DESC, ordering DESC LIMIT 1
 
 -- name: runs
--- Runs of consecutive numbers among {events}. numeric: the difference may not fit a bigint.
+-- Ranges of consecutive sequence numbers in {events}. The difference may overflow a bigint.
 (SELECT persistence_id, min(sequence_nr) AS first_nr, max(sequence_nr) AS last_nr
  FROM (SELECT persistence_id, sequence_nr,
               sequence_nr::numeric
@@ -68,8 +68,8 @@ FROM page ORDER BY page.txid DESC, ordering DESC LIMIT 1
  GROUP BY persistence_id, run)
 
 -- name: note_runs
--- Each deleted event joins the run that ends before it; one that was purged before is in a run
--- already.
+-- Merges each deleted event into the range that ends just before it. An event that was purged
+-- earlier is already in a range.
 INSERT INTO {purged} AS noted_before (persistence_id, first_nr, last_nr)
 SELECT persistence_id,
        coalesce((SELECT min(earlier.first_nr) FROM {purged} AS earlier

@@ -1,5 +1,5 @@
--- Statements of the reading side. {table}, {outbox}, {txid}, {ordering} are quoted identifiers,
--- {columns} and {keyset} further fragments of this file's statements.
+-- The relay's queries. {table}, {outbox}, {txid} and {ordering} are quoted identifiers; {columns}
+-- and {keyset} are other fragments of this file.
 
 -- name: content
 -- Joined to a source. With OFFSET 0 as {once}, each value is converted once, however often a statement
@@ -40,11 +40,11 @@ FROM {table} AS source, {content}
 WHERE {found}
 
 -- name: at_location
--- Needs no index, and tells two rows with one key apart.
+-- Needs no index, and distinguishes two rows with the same key.
 location = %(location)s::tid AND persistence_id COLLATE "C" = %(pid)s AND sequence_nr = %(first)s
 
 -- name: of_entity
--- The column's own collation finds the index, "C" leaves out ids that differ in case.
+-- The column's own collation lets the index be used; "C" excludes ids that differ in case.
 stored_id = %(pid)s AND persistence_id COLLATE "C" = %(pid)s
 AND stored_nr BETWEEN %(first)s AND %(last)s
 
@@ -57,7 +57,7 @@ WHERE {entity}
 ORDER BY stored_nr
 
 -- name: entity_outbox
--- Rows from before the installation are in the journal only.
+-- Rows from before the installation exist only in the journal.
 SELECT {columns}, sequence_nr FROM {table} AS copied, {content}
 WHERE {entity} {once}
 UNION ALL
@@ -66,13 +66,13 @@ WHERE {entity} AND {is_history}
 ORDER BY 2
 
 -- name: now
--- The insert position is read after the snapshot was taken: all that the snapshot sees lies below.
+-- The insert LSN is read after the snapshot is taken, so it covers every commit the snapshot sees.
 SELECT pg_current_snapshot()::text,
        pg_current_wal_insert_lsn()::text,
        pg_current_wal_flush_lsn()::text
 
 -- name: window
--- What the new snapshot sees and the old one did not.
+-- Rows that are visible in the new snapshot but not in the old one.
 SELECT {columns}, {ordering}, persistence_id::text, sequence_nr
 FROM {table} AS source, {content}
 WHERE ({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))
@@ -85,7 +85,7 @@ ORDER BY {ordering}, persistence_id, sequence_nr
 AND ({ordering}, persistence_id, sequence_nr) > (%(after_0)s, %(after_1)s, %(after_2)s)
 
 -- name: window_behind
--- Events of the window in progress that are published already, newest first.
+-- Already published events of the current window, newest first.
 SELECT persistence_id::text, sequence_nr FROM {table} AS source
 WHERE ({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))
   AND {txid} < %(new_xmax)s::xid8
@@ -99,7 +99,7 @@ SELECT * FROM (
   WHERE {ordering} > %(above)s ORDER BY {ordering} LIMIT {limit}) AS above
 
 -- name: among_ids
--- One look into the index for each range: as a plain join the table might be scanned.
+-- One index lookup per range. A plain join might scan the table.
 SELECT found.* FROM unnest(%(firsts)s::bigint[], %(lasts)s::bigint[]) AS missing(first, last),
 LATERAL (
   SELECT {columns}, {ordering} AS id FROM {table} AS source, {content}
@@ -113,7 +113,7 @@ WHERE {txid} < %(old_xmax)s::xid8 AND pg_visible_in_snapshot({txid}, %(old)s::pg
 ORDER BY {txid} DESC, {ordering} DESC LIMIT %(limit)s
 
 -- name: history_by_time
--- The last sort key separates ids that their collation takes for equal.
+-- The last sort key separates ids that their collation treats as equal.
 SELECT {columns}, moment, persistence_id::text, sequence_nr
 FROM {table} AS journal, {content}
 WHERE {is_history} {keyset}
@@ -134,19 +134,19 @@ AND (persistence_id, sequence_nr, persistence_id COLLATE "C")
     > (%(after_0)s, %(after_1)s, %(after_0)s)
 
 -- name: once_outbox
--- An event that had a copy before, which was purged, is no new one: its row was moved or inserted
--- anew. Who sees such a copy sees the note of its purge, too: the insert had to wait for its commit.
+-- An event whose earlier copy was purged is not new: its row was moved or reinserted. A snapshot
+-- that sees the second copy also sees the purge record, because the insert waited for that commit.
 AND NOT EXISTS (SELECT FROM {purged} AS noted
                 WHERE noted.persistence_id = copied.persistence_id
                   AND copied.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
 
 -- name: purged_up_to
--- The highest number of each entity that is noted as purged, if any is.
+-- The highest purged sequence number of each entity that has one.
 SELECT persistence_id::text, max(last_nr) FROM {purged}
 WHERE persistence_id = ANY (%(pids)s::text[]) GROUP BY persistence_id
 
 -- name: purged_before
--- Those of the events that are noted as purged.
+-- Selects those of the given events that are recorded as purged.
 SELECT asked.persistence_id, asked.sequence_nr
 FROM unnest(%(pids)s::text[], %(numbers)s::bigint[]) AS asked (persistence_id, sequence_nr)
 WHERE EXISTS (SELECT FROM {purged} AS noted
@@ -154,7 +154,7 @@ WHERE EXISTS (SELECT FROM {purged} AS noted
                 AND asked.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
 
 -- name: is_history_outbox
--- Purged events are among them: whoever begins anew wants those, too.
+-- Includes purged events, because a relay with a new cursor needs them too.
 NOT EXISTS (SELECT FROM {outbox} AS copied
             WHERE copied.persistence_id = journal.persistence_id
               AND copied.persistence_id = journal.persistence_id COLLATE "C"
@@ -170,7 +170,7 @@ EXISTS (SELECT FROM {before} AS noted
           AND journal.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
 
 -- name: times_go_back
--- A row without a moment would have no sort key.
+-- A row whose `moment` is NULL would have no sort key.
 SELECT EXISTS (
   SELECT FROM (
     SELECT moment IS NULL

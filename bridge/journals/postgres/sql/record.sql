@@ -1,4 +1,4 @@
--- What `bridge init` records of an installation, and how changes to it are detected.
+-- The installation record that `bridge init` writes, and the queries that detect later changes.
 
 -- name: objects
 -- The xmin of a catalog row changes with each change of the object, also one that was undone. A
@@ -41,8 +41,9 @@ SELECT prosrc FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid
 WHERE nspname = {schema_text} AND proname = ANY ({function_names}::name[])
 
 -- name: version
--- Runs after each page: only lookups by oid in the catalog, and no lock on the journal. {oids} are the
--- journal and its partitions. The first column changes with everything that an inspection looks at.
+-- Runs after each page, so it only looks up catalog rows by oid and takes no lock on the journal.
+-- {oids} are the journal and its partitions. The first column changes whenever anything that an
+-- inspection checks has changed.
 SELECT ARRAY(
   SELECT concat_ws(':', oid, xmin, row_security_active(oid)) FROM pg_catalog.pg_class
   WHERE oid = ANY ((SELECT ARRAY[{relations}]::oid[] || {oids}::oid[])::oid[])

@@ -1,4 +1,4 @@
--- The rows of a relay in `bridge_state`. {state} and {purged} are quoted names.
+-- A relay's rows in `bridge_state`. {state} and {purged} are quoted names.
 
 -- name: identity
 SELECT (SELECT system_identifier FROM pg_control_system())::text,

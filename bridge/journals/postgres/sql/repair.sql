@@ -1,4 +1,4 @@
--- What `bridge init` does about rows that were written while the installation was not in order.
+-- How `bridge init` repairs rows that were written while the installation was broken.
 
 -- name: begin_repair
 -- Relays refuse to run while this row exists.
@@ -32,8 +32,8 @@ AND NOT EXISTS (SELECT FROM {read_table} AS copied WHERE copied.event_key = j.ev
 AND NOT EXISTS (SELECT FROM {purged} WHERE purged_key = j.event_key)
 
 -- name: copy_again
--- Replaces what the trigger's exception handler kept by proper copies, in the same order. What the
--- table no longer holds at that location stays, and is parked.
+-- Replaces the rows that the trigger's exception handler saved with proper copies, in the same
+-- order. A saved row whose original is no longer at that ctid stays, and is parked.
 WITH kept AS MATERIALIZED (
   SELECT ctid AS kept_at, ordering AS place, string_to_array(persistence_id, ' ') AS parts
   FROM {read_table} WHERE starts_with(persistence_id, {uncopied})
@@ -52,14 +52,14 @@ WITH kept AS MATERIALIZED (
           WHERE tableoid = relation AND location = row_at OFFSET 0) AS source)
 
 -- name: add_binary_payloads
--- To copies that were made before the trigger knew the column.
+-- Adds the binary payload to copies that were made before the trigger copied that column.
 UPDATE {read_table} AS copied SET binary_payload = source.binary_payload FROM {source} AS source
 WHERE copied.binary_payload IS NULL AND source.binary_payload IS NOT NULL
   AND copied.persistence_id = source.persistence_id COLLATE "C"
   AND copied.sequence_nr = source.sequence_nr
 
 -- name: add_event_keys
--- To copies of format 1, which have the event's id among their headers.
+-- Adds the event key to copies of format 1, which have the event's id among their headers.
 UPDATE {read_table} AS copied SET event_key = keyed.event_key
 FROM (SELECT DISTINCT ON (1) {event_key} AS event_key, ctid AS copy_at
       FROM {read_table},
@@ -69,8 +69,8 @@ WHERE copied.ctid = keyed.copy_at AND keyed.event_key IS NOT NULL
   AND NOT EXISTS (SELECT FROM {read_table} AS other WHERE other.event_key = keyed.event_key)
 
 -- name: require_reanchor
--- Without their witnesses, cursors are refused until `bridge cursors reanchor` has published what
--- the topics lack. That reads the rows without a copy as a backfill, so they are bypassed no longer.
+-- Without their witnesses, cursors are refused until `bridge cursors reanchor` has published the
+-- missing events. It reads rows without a copy as a backfill, so they no longer count as bypassed.
 WITH missed AS MATERIALIZED (SELECT WHERE {missed}),
 forgotten AS (
   DELETE FROM {state} WHERE EXISTS (SELECT FROM missed)
@@ -82,8 +82,9 @@ FROM missed, unnest(ARRAY['reanchor', 'installed_snapshot']) AS key
 ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
 -- name: note_backfill
--- Rows from before the installation count as purged, so that one which is moved between partitions
--- or updated is neither a new event nor a bypassed row. Done once, because it reads the journal.
+-- Records rows from before the installation as purged, so that one which is updated or moved
+-- between partitions counts neither as new nor as bypassed. Runs once, because it scans the
+-- journal.
 WITH first_time AS (
   INSERT INTO {state} (app, journal, key, value) VALUES ('', {table_text}, 'backfill_noted', '')
   ON CONFLICT DO NOTHING RETURNING 1

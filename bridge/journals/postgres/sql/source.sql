@@ -1,5 +1,5 @@
--- A journal's columns under names of our own. The server inlines these expressions into the
--- statement around them. None of them can fail, whatever value a column holds.
+-- Maps a journal's columns to bridge's column names. The planner inlines these expressions into the
+-- enclosing statement. None can fail, whatever value a column holds.
 
 -- name: source
 (SELECT {columns} FROM {raw} AS raw WHERE {wanted})
@@ -21,8 +21,8 @@
  FROM {outbox} AS raw WHERE {wanted})
 
 -- name: first_copy
--- A second copy of an event gets a second number. It becomes visible after the note that the first
--- was purged, because its insert waited for that commit. OFFSET keeps this an index lookup.
+-- A second copy of an event gets a second number. It becomes visible only after the first copy's
+-- purge record, because its insert waited for that commit. OFFSET keeps this an index lookup.
 NOT EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
 
 -- name: purged_keys
@@ -64,8 +64,8 @@ CASE WHEN {event_id} IS NOT NULL THEN substring({digest} FOR 16) END
 {column}::text
 
 -- name: id_part
--- Escaped as in a JSON pointer, so that no two ids become one. A nondeterministic collation would
--- refuse the search.
+-- Escaped as in a JSON pointer, so that distinct ids stay distinct. replace() rejects
+-- nondeterministic collations.
 replace(replace({column}::text COLLATE "default", '~', '~0'), '/', '~1')
 
 -- name: join

@@ -1,5 +1,5 @@
--- Reading what an installation has left behind. Names in braces are filled in, quoted; parameters
--- are bound by the driver.
+-- Queries that inspect an installation. psycopg.sql quotes the names in braces; the driver binds
+-- the parameters.
 
 -- name: installs
 SELECT journal, value FROM {state} WHERE app = '' AND key = 'install'
@@ -10,7 +10,7 @@ SELECT EXISTS (SELECT FROM {relation})
 -- name: has_more_rows
 SELECT EXISTS (SELECT FROM {relation} OFFSET {limit})
 
--- An entity whose first events are gone, among some. One look into the primary key for each.
+-- Samples entities for one whose first events were deleted. One index lookup per entity.
 -- name: cut_entity
 WITH RECURSIVE heads AS (
   (SELECT {pid} AS id, {number} AS number FROM {journal} ORDER BY {pid}, {number} LIMIT 1)
@@ -66,14 +66,14 @@ SELECT CASE WHEN EXISTS (SELECT FROM {purged})
 -- name: missing_in_columns
 j.bridge_txid IS NULL
 
--- A row that this very statement sees has an id that its snapshot sees, if this server has given it.
+-- A visible row's txid is visible in this statement's snapshot, unless another server assigned it.
 -- name: foreign_id
 ({txid} >= pg_snapshot_xmax(pg_current_snapshot())
  OR {txid} = ANY (ARRAY(SELECT pg_snapshot_xip(pg_current_snapshot()))))
 
 -- name: has_foreign_ids
--- The same by looks into the index, which end there whatever the planner believes of the table.
--- PostgreSQL has max(xid8) only from version 15.
+-- The same test by index lookups, whatever the planner's statistics say. max(xid8) needs PostgreSQL
+-- 15.
 SELECT coalesce((SELECT {txid} FROM {read_table} WHERE {txid} IS NOT NULL
                  ORDER BY {txid} DESC LIMIT 1) >= pg_snapshot_xmax(pg_current_snapshot()), false)
   OR EXISTS (SELECT FROM pg_snapshot_xip(pg_current_snapshot()) AS unended (id),

@@ -75,9 +75,9 @@ IF current_setting('transaction_isolation') = 'read committed' THEN
   END; END IF;
 
 -- name: columns_insert
--- What the writer sent is overridden, unless the row is only being moved between partitions: then
--- the update trigger has run just before, for this very row, and the row keeps its place (also the
--- empty place of a row from before the install).
+-- Overrides the values that the writer sent, unless the row is being moved between partitions. In
+-- that case the update trigger has just run for this row, which keeps its sort key (NULL for a row
+-- from before the installation).
 DECLARE
   moving text := current_setting('bridge.moving', true);
 BEGIN

@@ -1,4 +1,4 @@
--- Statements that take everything away again. Each accepts that its object is gone already.
+-- Uninstall statements. Each one tolerates that its object is already gone.
 
 -- name: lock_for_removal
 DO $bridge$
@@ -27,7 +27,7 @@ DROP TRIGGER IF EXISTS {trigger} ON {journal}
 -- name: drop_function
 DROP FUNCTION IF EXISTS {function}() CASCADE
 
--- Takes the index along.
+-- Also drops the index.
 -- name: drop_columns
 ALTER TABLE IF EXISTS {journal}
   DROP COLUMN IF EXISTS bridge_txid,
@@ -57,7 +57,7 @@ BEGIN
 END
 $bridge$
 
--- Only on the journal itself: rights on what was dropped went with it.
+-- Only the journal needs this: privileges on dropped objects are dropped with them.
 -- name: revoke_read
 REVOKE SELECT ON TABLE {relation} FROM {role}
 

@@ -1,7 +1,6 @@
--- The journal's side of `bridge verify`. Nothing here is shared with the reading side, so that a
--- fault there cannot hide itself. States: 0 expected, 1 pending, 2 before the start, 3 purged,
--- 4 not copied, 5 unidentified.
--- {entities}, {stored} and {since} narrow the rows down, or are `true`.
+-- Queries of `bridge verify`. They are independent of the relay's, so that a bug there cannot hide
+-- itself. States: 0 expected, 1 pending, 2 before the start, 3 purged, 4 not copied, 5
+-- unidentified. {entities}, {stored} and {since} filter the rows, or are `true`.
 
 -- name: compared
 -- Tags, whether they were fetched, the payload's digest, type and time. {digest} is NULL unless the
@@ -29,7 +28,8 @@ FROM {journal} AS placed
 WHERE {stored} AND {since}
 
 -- name: rows_outbox
--- A copy without its row was committed, too: its owner deleted it, perhaps before it was relayed.
+-- A copy without a journal row was committed too: the application deleted the row, perhaps before
+-- it was relayed.
 SELECT coalesce(journal.persistence_id, placed.persistence_id)::text,
        coalesce(journal.sequence_nr, placed.sequence_nr, 0),
        coalesce(journal.unnumbered, {state}), journal.persistence_id IS NULL,
@@ -69,7 +69,7 @@ stored_id IN (SELECT stored_id FROM {outbox} AS copied
               WHERE txid >= pg_snapshot_xmin({old}::pg_snapshot))
 
 -- name: state
--- Behind the place in a window in progress, or in no snapshot of the cursor: pending.
+-- A row is pending if it follows the cursor in the current window, or no cursor snapshot sees it.
 CASE WHEN placed.{txid} IS NULL THEN {history}
      WHEN pg_visible_in_snapshot(placed.{txid}, {origin}::pg_snapshot) THEN 2
      WHEN pg_visible_in_snapshot(placed.{txid}, {old}::pg_snapshot) THEN 0
@@ -91,7 +91,7 @@ CASE WHEN ({row}.persistence_id, {row}.sequence_nr) <= ({pid}::text, {seq}::bigi
      ELSE 1 END
 
 -- name: since
--- The first condition says nothing that the second one does not; it lets an index be used.
+-- The first condition is implied by the second. It lets an index be used.
 placed.{txid} >= pg_snapshot_xmin({old}::pg_snapshot) AND {state} = 1
 
 -- name: not_taken
@@ -116,7 +116,7 @@ stored_id = ANY ({entities}::text[]) AND persistence_id = ANY ({entities}::text[
 SELECT DISTINCT persistence_id::text FROM {table} AS source
 
 -- name: history_done
--- The copy of a published event may be purged; what never had one is history, or got past us.
+-- A row without a copy was purged (3), or it belongs to the backfill or bypassed the trigger (0).
 CASE WHEN EXISTS (SELECT FROM {purged} AS noted
                   WHERE noted.persistence_id = journal.persistence_id
                     AND journal.sequence_nr BETWEEN noted.first_nr AND noted.last_nr) THEN 3
@@ -126,8 +126,8 @@ CASE WHEN EXISTS (SELECT FROM {purged} AS noted
 SELECT persistence_id::text, first_nr, last_nr FROM {purged} WHERE {entities}
 
 -- name: purged_and_deleted
--- Purged events without a row: between two rows of their entity, behind its last one, or all of it.
--- What lies before its first row is told by `kept`.
+-- Purged events whose journal rows were deleted: between two rows of an entity, after its last row,
+-- or the whole entity. `kept` covers deletions before the first row.
 WITH noted AS (SELECT * FROM {purged} WHERE {entities}),
      rows AS (SELECT persistence_id, sequence_nr FROM {journal} AS source WHERE {stored}),
      gaps AS (
@@ -150,7 +150,7 @@ SELECT persistence_id::text, min(sequence_nr) FROM {journal} AS source WHERE {st
 GROUP BY persistence_id
 
 -- name: kept_with_marks
--- An entity of which only marks are left has lost everything up to the highest of them.
+-- If only deletion markers remain of an entity, everything up to the highest marker was deleted.
 SELECT persistence_id::text,
        coalesce(min(sequence_nr) FILTER (WHERE mark IS DISTINCT FROM {value}), max(sequence_nr) + 1)
 FROM {marked} AS source WHERE {stored} GROUP BY persistence_id
@@ -174,7 +174,7 @@ CREATE TEMPORARY TABLE bridge_listed (
 ON COMMIT DROP
 
 -- name: list
--- Events that the log has behind a place, where they were committed and their numbers there.
+-- Events in the WAL after a position, with their commit LSN and their index in the transaction.
 INSERT INTO pg_temp.bridge_listed
 SELECT * FROM unnest(%s::text[], %s::bigint[], %s::bigint[], %s::bigint[])
 ON CONFLICT DO NOTHING

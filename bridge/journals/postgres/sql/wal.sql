@@ -1,13 +1,13 @@
--- Statements of the ordering `wal`. {table}, {before} and {state} are quoted identifiers,
--- {app}, {journal}, {slot} and {snapshot} quoted texts.
+-- Statements of ordering `wal`. {table}, {before} and {state} are quoted identifiers; {app},
+-- {journal}, {slot} and {snapshot} are quoted strings.
 
 -- name: names
--- Slots belong to the whole server, so the database is a part of their names.
+-- Slot names are server-wide, so they include the database's oid.
 SELECT oid::text FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()
 
 -- name: look
--- Places in the log as numbers of bytes. What identifies the publication changes with each change of
--- it, even one that was taken back.
+-- LSNs are returned as byte offsets. `publication` changes with every change to the publication,
+-- even one that was undone.
 SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
        slot.wal_status AS kept,
        (slot.confirmed_flush_lsn - '0/0')::bigint AS confirmed,
@@ -57,8 +57,8 @@ SELECT count(*) > 0,
 FROM tree, LATERAL (SELECT * FROM pg_catalog.pg_class WHERE oid = tree.oid OFFSET 0) AS c
 
 -- name: partitions
--- Partitions that hold rows. An entry names every attachment on the way to one. None is new to an
--- installation that has not noted any yet.
+-- Lists the leaf partitions. An entry identifies every ATTACH on the path to one. No partition
+-- counts as new before the installation has recorded its first list.
 WITH RECURSIVE tree (oid, entry, attached, command) AS (
   SELECT to_regclass({table_text})::oid, '', NULL::xid, NULL::cid
   UNION ALL
@@ -81,7 +81,7 @@ WHERE c.relispartition AND c.relkind = 'r' AND attached IS NOT NULL
 ORDER BY 1
 
 -- name: attached_with_rows
--- Through the journal, on which the role has its privilege; the bounds prune other partitions.
+-- Reads through the parent table, on which the role has SELECT; the bounds prune other partitions.
 -- A transaction with an older id cannot have written to a table before that was created.
 SELECT FROM {table}
 WHERE {bounds} AND tableoid = {oid}::oid
@@ -122,11 +122,11 @@ ORDER BY number
 (convert_from({value}, getdatabaseencoding()) COLLATE "default")::{type} AS {column}
 
 -- name: logged_rows
--- No table has a column of its own named ctid. OFFSET converts each value once.
+-- No table has a user column named ctid. OFFSET converts each value once.
 (SELECT {casts}, ctid FROM unnest({arrays}) WITH ORDINALITY AS logged ({values}, ctid) OFFSET 0)
 
 -- name: streamed
--- Rows as the log has them, read by the same expressions as those of the table.
+-- Rows from the WAL, read with the same expressions as rows of the table.
 SELECT {columns}, location
 FROM {logged} AS journal WHERE NOT {is_history} ORDER BY location
 
@@ -168,8 +168,8 @@ BEGIN ISOLATION LEVEL REPEATABLE READ
 SET TRANSACTION SNAPSHOT {snapshot}
 
 -- name: committing
--- Transactions that the snapshot takes for ended and that still hold their own lock. Locks name
--- them by 32 bits: it is the id that lies nearest to the snapshot.
+-- Transactions that the snapshot treats as ended but that still hold their own lock. pg_locks has
+-- 32-bit ids, which are widened to the 64-bit id nearest to the snapshot.
 SELECT l.transactionid::text
 FROM pg_catalog.pg_locks AS l,
      pg_catalog.pg_current_snapshot() AS seen,
@@ -186,7 +186,7 @@ SET LOCAL row_security = off
 DELETE FROM {before} WHERE app = {app} AND journal = {journal}
 
 -- name: note_before
--- Runs of numbers: one for each entity, if none is left out.
+-- Ranges of sequence numbers: one per entity, unless it has gaps.
 INSERT INTO {before}
 SELECT {app}, {journal}, persistence_id, min(sequence_nr), max(sequence_nr)
 FROM (SELECT persistence_id, sequence_nr,
@@ -196,7 +196,7 @@ FROM (SELECT persistence_id, sequence_nr,
      ) AS numbered
 GROUP BY persistence_id, run
 
--- An entity whose first events were gone by then, among some.
+-- Samples entities for one whose first events were deleted before the start position.
 -- name: cut_before
 SELECT persistence_id, min(first_nr)
 FROM (SELECT persistence_id, first_nr FROM {before} WHERE app = {app} AND journal = {journal}
@@ -215,7 +215,7 @@ WHERE noted.value <> excluded.value
 DELETE FROM {state} WHERE app = {app} AND journal = {journal} AND key = 'lost'
 
 -- name: forget_witnesses
--- Cursors from before know nothing of what was written between two slots.
+-- Older cursors would miss the rows that were written between the two slots.
 DELETE FROM {state} WHERE app = {app} AND journal = {journal} AND starts_with(key, 'witness')
 
 -- name: drop_before

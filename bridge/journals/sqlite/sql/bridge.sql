@@ -17,7 +17,7 @@ CREATE TABLE IF NOT EXISTS bridge_events (
 );
 
 -- name: create_state
--- What the relay remembers in the journal's own database, so that a restored copy can be told.
+-- Relay state kept in the journal's own database, so that a restored copy can be detected.
 CREATE TABLE IF NOT EXISTS bridge_state (
   app     TEXT NOT NULL,
   journal TEXT NOT NULL,

@@ -1,4 +1,4 @@
--- Statements of the view from outside the relay; `read.sql` has the fragments.
+-- Queries of `bridge status` and `bridge check`. `read.sql` has the fragments.
 
 -- name: lag
 SELECT count(*), min(time), max(time) FROM (
@@ -25,7 +25,7 @@ SELECT count(*) FROM (SELECT 1 FROM {read_table} LIMIT :limit)
 SELECT app || '/' || journal FROM bridge_state WHERE key = :key ORDER BY 1
 
 -- name: tag_lists
--- Some rows of the journal as they lie, for its history, and the newest ones.
+-- Samples arbitrary journal rows (for the backfill) and the newest rows.
 SELECT * FROM (SELECT substr(CAST(tags AS TEXT), 1, 65536) FROM {journal} AS source LIMIT :rows)
 UNION
 SELECT * FROM (SELECT substr(CAST(tags AS TEXT), 1, 65536) FROM {read_table}

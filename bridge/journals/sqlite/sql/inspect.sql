@@ -1,7 +1,7 @@
--- Questions about how the owner of a journal treats its entities.
+-- Queries that inspect the application's table.
 
 -- name: cut_entity
--- An entity whose first events are gone, among some. One look into the index for each.
+-- Samples entities for one whose first events were deleted. One index lookup per entity.
 WITH RECURSIVE heads (pid) AS (
   SELECT min(persistence_id) FROM {journal}
   UNION ALL

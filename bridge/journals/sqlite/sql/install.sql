@@ -1,4 +1,4 @@
--- Statements that prepare a file and that clean it up again; `bridge.sql` has the tables of our own.
+-- Statements that install and uninstall. `bridge.sql` has the tables of layout `bridge`.
 
 -- name: create_outbox
 CREATE TABLE IF NOT EXISTS bridge_outbox (
@@ -15,7 +15,7 @@ CREATE TABLE IF NOT EXISTS bridge_outbox (
 )
 
 -- name: create_purged
--- Which events had a row in the outbox that is purged: runs of their numbers.
+-- Ranges of sequence numbers whose outbox rows were purged.
 CREATE TABLE IF NOT EXISTS bridge_purged (
   persistence_id TEXT    NOT NULL,
   first_nr       INTEGER NOT NULL,
@@ -24,9 +24,9 @@ CREATE TABLE IF NOT EXISTS bridge_purged (
 ) WITHOUT ROWID
 
 -- name: create_trigger
--- A row deleted and inserted again stays one event, also for a writer that says OR REPLACE, and
--- after its copy was purged. A row without a usable key, or with the key of another event, gets a
--- stand-in id. It is a blob, so that relays of format 1 stop at it.
+-- A row that is deleted and reinserted stays one event, also with OR REPLACE and after its copy was
+-- purged. A row without a usable key, or with another event's key, gets a stand-in id. That id is a
+-- blob, so that relays of format 1 stop at it.
 CREATE TRIGGER bridge_outbox_copy AFTER INSERT ON {journal_table}
 WHEN {is_event} AND NOT EXISTS (
   SELECT 1 FROM bridge_purged AS noted

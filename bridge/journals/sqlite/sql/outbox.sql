@@ -1,4 +1,4 @@
--- Purging the outbox. The rows to go are collected in temporary tables: nothing leaves the database.
+-- Outbox purging. Rows to delete are collected in temporary tables, so none is sent to Python.
 
 -- name: checkpoints
 SELECT value FROM bridge_state WHERE key = :key
@@ -11,7 +11,7 @@ WHERE app = :app AND journal = :journal AND key = :key AND value = :before
 SELECT EXISTS (SELECT 1 FROM bridge_purged)
 
 -- name: numbers
--- Each by itself: asked for both at once, SQLite reads the whole table.
+-- Separate subqueries: with min() and max() in one query, SQLite scans the whole table.
 SELECT coalesce((SELECT min(ordering) FROM bridge_outbox), 0),
        coalesce((SELECT max(ordering) FROM bridge_outbox), 0)
 
@@ -49,7 +49,7 @@ WHERE EXISTS (SELECT 1 FROM temp.bridge_waiting AS waiting
                 AND page.published_nr BETWEEN waiting.first_nr AND waiting.last_nr)
 
 -- name: note
--- Each event joins the run of numbers that ends before it.
+-- Merges each event into the range that ends just before it.
 INSERT INTO bridge_purged (persistence_id, first_nr, last_nr)
 SELECT persistence_id,
        coalesce((SELECT min(earlier.first_nr) FROM bridge_purged AS earlier

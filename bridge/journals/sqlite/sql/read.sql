@@ -1,5 +1,5 @@
--- Statements of the reading side. {journal} and {read_table} are tables; the other names in braces
--- are the fragments below. A length in bytes needs the cast: on text, length() counts characters.
+-- The relay's queries. {journal} and {read_table} are tables; the other names in braces are the
+-- fragments below. A length in bytes needs the cast: on text, length() counts characters.
 
 -- name: utf8
 -- The condition is constant: it is true unless the file is in UTF-16.
@@ -43,7 +43,7 @@ SELECT {selected}, ordering FROM {read_table}
 WHERE {of_entity} ORDER BY sequence_nr LIMIT :limit
 
 -- name: entity_outbox
--- Rows from before the installation are in the journal only.
+-- Rows from before the installation exist only in the journal.
 SELECT {selected}, ordering FROM {read_table} WHERE {of_entity}
 UNION ALL
 SELECT {selected}, NULL FROM {journal} AS journal WHERE {rows_of_entity} AND {has_no_copy}
@@ -82,12 +82,12 @@ SELECT {key}, {number} FROM {read_table}
 WHERE ordering <= :after ORDER BY ordering DESC LIMIT :limit
 
 -- name: highest
--- The number that the next row will exceed; 0 in a journal that never had one.
+-- The highest id assigned so far, or 0 if the journal never had a row.
 SELECT max(coalesce((SELECT seq FROM sqlite_sequence WHERE name = :read_table), 0),
            coalesce((SELECT max(ordering) FROM {read_table}), 0))
 
 -- name: newest
--- Stored notes have the sequence number as a string.
+-- Stored witnesses have the sequence number as a string.
 SELECT ordering, {key}, CAST({number} AS TEXT) FROM {read_table} ORDER BY ordering DESC LIMIT :limit
 
 -- name: with_ids
@@ -95,7 +95,7 @@ SELECT ordering, {key}, CAST({number} AS TEXT) FROM {read_table}
 WHERE ordering IN (SELECT value FROM json_each(:ids))
 
 -- name: history_table
--- The history is sorted once per attachment, keys only, into a temporary file.
+-- The backfill's keys are sorted into a temporary table once per attachment.
 CREATE TEMP TABLE bridge_history (number INTEGER PRIMARY KEY, time, id_bytes, nr, pid, {raw_key})
 
 -- name: history_table_drop
@@ -107,11 +107,11 @@ SELECT moment AS time, {key_bytes} AS id_bytes, sequence_nr AS nr, persistence_i
 FROM {journal} AS journal WHERE {has_no_copy} ORDER BY {order}
 
 -- name: history_behind
--- How many rows of the sorted history lie at or before a place.
+-- Counts the sorted backfill rows at or before a sort key.
 SELECT coalesce(max(number), 0) FROM temp.bridge_history WHERE ({order}) <= ({place})
 
 -- name: history_page
--- A row deleted meanwhile is gone; one that was inserted again is in the outbox.
+-- Skips rows that were deleted meanwhile. A reinserted row is read from the outbox instead.
 SELECT {selected}, NULL, history.number, history.time
 FROM temp.bridge_history AS history
 CROSS JOIN {journal} AS journal ON {same_raw_key} AND journal.persistence_id = history.pid

@@ -1,12 +1,12 @@
--- Columns of a journal that somebody else writes, under names of our own. A column can hold a value
--- of any type, and none of these expressions may fail: they run in the application's INSERT.
+-- Maps the application's columns to bridge's column names. A column can hold a value of any type,
+-- and none of these expressions may fail: they run in the application's INSERT.
 
 -- name: id
 CASE typeof({column}) WHEN 'blob' THEN CASE length({column}) WHEN 16 THEN {uuid} END
      ELSE CAST({column} AS TEXT) END
 
 -- name: id_part
--- Escaped as in a JSON pointer, so that no two ids become one.
+-- Escaped as in a JSON pointer, so that distinct ids stay distinct.
 replace(replace({id}, '~', '~0'), '/', '~1')
 
 -- name: uuid
@@ -50,7 +50,7 @@ CASE WHEN CAST({column} AS INTEGER) = {column} THEN CAST({column} AS INTEGER)
      THEN CAST({column} AS INTEGER) - (CAST({column} AS REAL) < 0) END
 
 -- name: time_s
--- Multiplying by 1000 is not exact: round, and go back if that was upwards.
+-- Multiplying by 1000 is not exact, so round, and subtract 1 if that rounded up.
 CASE WHEN {column} IS NULL THEN 0
      WHEN CAST({column} AS REAL) = {column} AND abs(CAST({column} AS REAL)) < 9e15
      THEN CASE WHEN CAST({column} AS INTEGER) = {column} THEN CAST({column} AS INTEGER) * 1000

@@ -1,4 +1,4 @@
--- What is remembered in `bridge_state`. The row of the database's own id has an empty app.
+-- Reads and writes `bridge_state`. The row with the database's own id has an empty app.
 
 -- name: read
 SELECT key, value FROM bridge_state WHERE app = :app AND journal = :journal
