@@ -19,8 +19,8 @@ from bridge.config.topics import TopicRouting
 from bridge.config.values import (
     Durability,
     Identifier,
+    IntervalMs,
     LogBytes,
-    LookMs,
     PartitionSize,
     Percent,
     RetentionMs,
@@ -73,12 +73,12 @@ class Watermark(Section):
         partition_size: on Cassandra, the number of events per partition in a third-party layout.
     """
 
-    eventual_consistency_delay_ms: LookMs = 1_000
-    index_period_ms: LookMs | None = None
-    backtrack_window_ms: LookMs = 60_000
-    backtrack_period_ms: LookMs = 5_000
-    reconcile_period_ms: LookMs = 60_000
-    hole_timeout_ms: LookMs = 60_000
+    eventual_consistency_delay_ms: IntervalMs = 1_000
+    index_period_ms: IntervalMs | None = None
+    backtrack_window_ms: IntervalMs = 60_000
+    backtrack_period_ms: IntervalMs = 5_000
+    reconcile_period_ms: IntervalMs = 60_000
+    hole_timeout_ms: IntervalMs = 60_000
     sweep_percent: Percent = 20
     partition_size: PartitionSize = 500_000
 

@@ -26,7 +26,7 @@ from bridge.config.values import (
     CheckIntervalMs,
     EventBytes,
     HoldRetryMs,
-    LookMs,
+    IntervalMs,
     Name,
     PollIntervalMs,
     Port,
@@ -157,7 +157,7 @@ class Service(Section):
     port: Port | None = None
     host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
     check_interval_ms: CheckIntervalMs = 5_000
-    bypassed_interval_ms: LookMs = 3_600_000
+    bypassed_interval_ms: IntervalMs = 3_600_000
 
 
 class Config(Section):

@@ -21,9 +21,9 @@ __all__ = [
     "BATCH_BYTES_MIN",
     "BATCH_RECORDS_MAX",
     "IDENTIFIER_BYTES_MAX",
+    "INTERVAL_MS_MAX",
     "LOG_BYTES_MAX",
     "LOG_BYTES_MIN",
-    "LOOK_MS_MAX",
     "NAME_LENGTH_MAX",
     "NAME_PATTERN",
     "PARTITIONS_MAX",
@@ -48,9 +48,9 @@ __all__ = [
     "EventBytes",
     "HoldRetryMs",
     "Identifier",
+    "IntervalMs",
     "JsonPath",
     "LogBytes",
-    "LookMs",
     "Name",
     "OneOrMany",
     "PartitionSize",
@@ -104,7 +104,7 @@ LOG_BYTES_MIN: Final = 67_108_864
 LOG_BYTES_MAX: Final = 1_125_899_906_842_624
 STANDBYS_MAX: Final = 100
 # A week, after which rows of the time index expire.
-LOOK_MS_MAX: Final = 604_800_000
+INTERVAL_MS_MAX: Final = 604_800_000
 PARTITION_SIZE_MAX: Final = 2_147_483_647
 
 NAME_PATTERN: Final = "[a-z0-9]+(-[a-z0-9]+)*"
@@ -233,7 +233,7 @@ PollIntervalMs = Annotated[int, _Whole, Field(ge=1, le=POLL_INTERVAL_MS_MAX)]
 HoldRetryMs = Annotated[int, _Whole, Field(ge=100, le=3_600_000)]
 CheckIntervalMs = Annotated[int, _Whole, Field(ge=100, le=600_000)]
 Port = Annotated[int, _Whole, Field(ge=1, le=65_535)]
-LookMs = Annotated[int, _Whole, Field(ge=0, le=LOOK_MS_MAX)]
+IntervalMs = Annotated[int, _Whole, Field(ge=0, le=INTERVAL_MS_MAX)]
 PartitionSize = Annotated[int, _Whole, Field(ge=1, le=PARTITION_SIZE_MAX)]
 Percent = Annotated[int, _Whole, Field(ge=1, le=100)]
 LogBytes = Annotated[int, _Whole, Field(ge=LOG_BYTES_MIN, le=LOG_BYTES_MAX)]

@@ -109,7 +109,7 @@ class CassandraEventReader:
         """Detect an event in an unexpected partition, which would look like an unwritten one."""
         there = {row.sequence_nr for row in rows}
         missing = next(number for number in count(wanted.first) if number not in there)
-        if missing > wanted.last or not (part := self._table.elsewhere(wanted[0], missing)):
+        if missing > wanted.last or not (part := self._table.neighbour_slice(wanted[0], missing)):
             return
         for row in self._of_slice(part, self._query(part)):
             problem = self._table.misplaced(row.sequence_nr, part.partition_nr)

@@ -104,7 +104,7 @@ class TagIndex(TimeIndex):
         self._tags: set[str] = set()
         self._sample_at_s = float("-inf")
 
-    def learn(self, tags: Iterable[str]) -> None:
+    def add_tags(self, tags: Iterable[str]) -> None:
         """Add tags to scan."""
         for tag in tags:
             if len(self._tags) < _MAX_TAGS:
@@ -122,7 +122,7 @@ class TagIndex(TimeIndex):
     def _sample(self) -> None:
         """Sample partitions for their tags, and infer the bucket size from their start times."""
         found = self._session.execute(bound(self._session, self._table.statement("tags"))).all()
-        self.learn(tag for tag, *_ in found)
+        self.add_tags(tag for tag, *_ in found)
         starts_ms = {start_ms for _, *bucket in found for start_ms in bucket}
         self._bucket_ms = next(
             size for size in _BUCKET_SIZES_MS if not any(start % size for start in starts_ms)

@@ -7,7 +7,7 @@ from cassandra.cluster import Session
 from bridge.errors import shortened
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
-from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
+from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
 from bridge.writer.cassandra_driver import bound
 
 __all__ = ["has_table", "inspect", "wrong_columns"]
@@ -66,7 +66,7 @@ def _third_party_risks(session: Session, table: CassandraTable) -> Iterator[Find
 def _compaction(session: Session, table: CassandraTable) -> Iterator[Finding]:
     firsts = (
         f"SELECT persistence_id, partition_nr, sequence_nr FROM {table.full_name} "
-        f"PER PARTITION LIMIT 1 LIMIT {LOOKED_AT}"
+        f"PER PARTITION LIMIT 1 LIMIT {SAMPLED_ENTITIES}"
     )
     for persistence_id, partition, number in session.execute(firsts):
         # Akka may put the last events of one partition at the start of the next.

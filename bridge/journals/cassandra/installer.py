@@ -23,19 +23,16 @@ class CassandraInstaller:
         self._table = table
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         _refuse_role(relay_role)
         with self._session() as session:
             self._precheck(session)
         return self._statements()
 
     def install(self, relay_role: str | None) -> None:
-        """See the port."""
         for statement in self.plan(relay_role):
             self._change(statement)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port."""
         _refuse_role(relay_role)
         app, journal = (part.replace("'", "''") for part in self._relay)
         state = f"{self._table.keyspace}.bridge_state"
@@ -44,7 +41,6 @@ class CassandraInstaller:
         return [*self._drops(drop_events=drop_events), forget, drop]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port."""
         _refuse_role(relay_role)
         with self._session() as session:
             own = self._table.layout == "bridge" and has_table(
@@ -67,7 +63,6 @@ class CassandraInstaller:
             self._change(self._table.state("drop"))
 
     def inspect(self) -> Inspection:
-        """See the port."""
         with self._session() as session:
             return inspect(session, self._table)
 

@@ -41,7 +41,6 @@ class CassandraStore:
         self._session: Session | None = None
 
     def connect(self) -> None:
-        """See the protocol."""
         session = self._cluster.connect()
         self._ordinary = CassandraEventReader(session, self._table)
         self._thorough = CassandraEventReader(session, self._table, self._cluster.serial)
@@ -52,11 +51,9 @@ class CassandraStore:
         self._session = session
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
-        """See the protocol."""
         return self._witness.establish(self._connected(), named)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         return self._witness.renew(self._connected(), committed)
 
     def now_ms(self) -> int:
@@ -67,7 +64,6 @@ class CassandraStore:
             return found
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See the protocol."""
         self._connected()
         return self._index.read(after, until_ms, limit)
 
@@ -78,14 +74,13 @@ class CassandraStore:
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
-        """See the protocol."""
         self._connected()
         responses = (self._thorough if thorough else self._ordinary).read(ranges, limits)
         if self.indexed and isinstance(self._index, TagIndex):
-            self._index.learn({tag for one in responses for row in one.rows for tag in row.tags})
+            self._index.add_tags({tag for one in responses for row in one.rows for tag in row.tags})
         return responses
 
-    def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
+    def sample_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
         with cassandra_errors("looking for tags"):
             sample = f"SELECT tags FROM {self._table.full_name} LIMIT {int(row_limit)}"
             for (tags,) in self._connected().execute(sample):
@@ -95,7 +90,6 @@ class CassandraStore:
         """Do nothing: every request has a short time-out."""
 
     def close(self) -> None:
-        """See the protocol."""
         self._session = None
         self._cluster.close()
 

@@ -162,7 +162,7 @@ class CassandraTable:
             f"{self.partition_size} events into one"
         )
 
-    def elsewhere(self, persistence_id: str, missing: int) -> Slice | None:
+    def neighbour_slice(self, persistence_id: str, missing: int) -> Slice | None:
         """Return where a missing event is if the application uses another partition size.
 
         Partitions are consecutive, so it is in the one next to the partition that was read. Returns

@@ -37,11 +37,9 @@ class CassandraSource(UnorderedSource):
         self._cluster = CassandraSession(url)
 
     def all_events(self) -> Iterator[StoredEvent]:
-        """See the base."""
         return self._query("", ())
 
     def events_of(self, persistence_id: str) -> Iterator[StoredEvent]:
-        """See the base."""
         if self._table.layout == "bridge":
             yield from self._query("WHERE persistence_id = %s", (persistence_id,))
             return
@@ -57,7 +55,6 @@ class CassandraSource(UnorderedSource):
                 return
 
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
         for pid, *_ in self._stream(
             f"SELECT DISTINCT {self._key} FROM {self._table.full_name}", ()
         ):
@@ -70,7 +67,6 @@ class CassandraSource(UnorderedSource):
         return self._metadata_number(persistence_id)
 
     def close(self) -> None:
-        """See the port."""
         super().close()
         self._cluster.close()
 

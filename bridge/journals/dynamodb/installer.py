@@ -10,8 +10,8 @@ from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.journals.dynamodb.table_changes import (
     STREAM_TAG,
     Change,
+    create,
     drop,
-    make,
     stream_off,
     stream_on,
 )
@@ -34,24 +34,20 @@ class DynamodbInstaller:
         self._table = table
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         with self._client(relay_role) as client:
             return [str(change) for change in self._additions(client)]
 
     def install(self, relay_role: str | None) -> None:
-        """See the port."""
         with self._client(relay_role) as client:
             self._send(client, self._additions(client))
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port."""
         kept = self._table.layout == "bridge" and not drop_events
         with self._client(relay_role) as client:
             changes = self._removals(client)
         return [f"{change}{' # only if it is empty' if kept else ''}" for change in changes]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port."""
         with self._client(relay_role) as client:
             changes = self._removals(client)
             own = changes and self._table.layout == "bridge"
@@ -64,7 +60,6 @@ class DynamodbInstaller:
             self._send(client, changes)
 
     def inspect(self) -> Inspection:
-        """See the port."""
         with self._client(None) as client:
             found = find(client, self._table)
             inspection = Inspection(tuple(self._findings(found)))
@@ -78,7 +73,7 @@ class DynamodbInstaller:
 
     def _additions(self, client: Any) -> list[Change]:
         if self._table.layout == "bridge" and find(client, self._table) is None:
-            return [make(self._table)]
+            return [create(self._table)]
         found = describe(client, self._table)
         return [] if found.stream else stream_on(self._table, found)
 

@@ -56,7 +56,6 @@ class DynamodbStore:
         self._found = found
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
-        """See the protocol."""
         found = JournalIdentity(self._connected().identity, 0, None)
         if named is not None and named != found:
             raise mismatch(self._relay, f"table {self._table.name} was recreated or restored")
@@ -67,30 +66,26 @@ class DynamodbStore:
         return committed
 
     def now_ms(self) -> int:
-        """See the protocol."""
         self._connected()
         return self._clients.clock.now_ms()
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See the protocol."""
         self._connected()
         return (
             IndexRead((), None) if self._feed is None else self._feed.read(after, until_ms, limit)
         )
 
     def entities(self, after: str) -> EntitiesListed:
-        """See the protocol."""
         self._connected()
         return self._lister.list(after)
 
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
-        """See the protocol."""
         self._connected()
         return self._events.read(ranges, limits, thorough=thorough)
 
-    def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
+    def sample_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
         self._connected()
         with dynamodb_errors("looking for tags"):
             found = self._clients.tables.scan(TableName=self._table.name, Limit=row_limit)
@@ -102,7 +97,6 @@ class DynamodbStore:
         """Do nothing: every request has a short time-out."""
 
     def close(self) -> None:
-        """See the protocol."""
         if self._found is not None:
             self._found = None
             self._threads.shutdown()

@@ -10,7 +10,7 @@ from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.journals.dynamodb.table_description import TableDescription
 from bridge.writer.dynamodb_items import HEADS_INDEX
 
-__all__ = ["STREAM_TAG", "Change", "drop", "make", "stream_off", "stream_on"]
+__all__ = ["STREAM_TAG", "Change", "create", "drop", "stream_off", "stream_on"]
 
 STREAM_TAG = "bridge-stream"
 """Marks tables whose stream `bridge init` enabled; `uninstall` leaves other streams on."""
@@ -37,7 +37,7 @@ class Change:
         return json.dumps(self.request)
 
 
-def make(table: DynamodbTable) -> Change:
+def create(table: DynamodbTable) -> Change:
     """Create a table of layout `bridge`, with a stream and on-demand billing."""
     keys = [(table.entity, "HASH"), (table.number, "RANGE")]
     types = {table.entity: "S", table.number: "N", "head_of": "S"}

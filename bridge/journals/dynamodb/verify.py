@@ -26,11 +26,9 @@ class DynamodbSource(UnorderedSource):
         self._clients = Clients(url)
 
     def all_events(self) -> Iterator[StoredEvent]:
-        """See the base."""
         return self._events("scan")
 
     def events_of(self, persistence_id: str) -> Iterator[StoredEvent]:
-        """See the base."""
         return self._events(
             "query",
             KeyConditionExpression="#entity = :entity",
@@ -39,7 +37,6 @@ class DynamodbSource(UnorderedSource):
         )
 
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
         before = None
         names = {"#entity": self._table.entity}
         for item in self._items(
@@ -61,7 +58,6 @@ class DynamodbSource(UnorderedSource):
         return max((int(Decimal(i.get("deletedTo", {}).get("N", 0))) for i in items), default=0)
 
     def close(self) -> None:
-        """See the port."""
         super().close()
         self._clients.close()
 

@@ -63,7 +63,6 @@ class GapsJournal:
         self._id_reuse: IdReuseDetector | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See the protocol."""
         self.close()
         self._database.connect()
         identity = self._database.establish(cursor)
@@ -96,21 +95,17 @@ class GapsJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         self._require_attached()
         return self._database.read_entity(persistence_id, first, last, self._limits)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         self._require_attached().renew()
         return self._database.renew_witness(committed)
 
     def interrupt(self) -> None:
-        """See the protocol."""
         self._database.interrupt()
 
     def close(self) -> None:
-        """See the protocol."""
         self._id_reuse = None
         self._database.close()
 

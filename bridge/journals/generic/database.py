@@ -35,7 +35,6 @@ class EmptyHorizon:
     """The `TransactionHorizon` of the `counter` ordering, which has always passed."""
 
     def has_passed(self) -> bool:
-        """See the protocol."""
         return True
 
 
@@ -65,7 +64,6 @@ class GenericDatabase:
         self.shown = self._tables.events.fullname
 
     def connect(self) -> None:
-        """See the protocol."""
         self.close()
         self._session = session = GenericSession(self._url, f"journal {self.shown}")
         errors = inspect_journal(session, self._tables).errors
@@ -76,23 +74,18 @@ class GenericDatabase:
             )
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
-        """See the protocol."""
         return self._witness.establish(self._live(), cursor.identity if cursor else None)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         return self._witness.renew(self._live(), committed)
 
     def note(self) -> str | None:
-        """See the protocol."""
         return self._state.read(self._live()).get(SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
-        """See the protocol."""
         self._state.write(self._live(), SENTINEL_KEY, note)
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         return self._newest_keys(true(), limit)
 
     def handed_out(self) -> int | None:
@@ -103,22 +96,18 @@ class GenericDatabase:
             return connection.execute(select(self._tables.counter.c.last)).scalar()
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         return self._newest_keys(self._tables.events.c.ordering.in_(ids), len(ids))
 
     def highest(self) -> int | None:
-        """See the protocol."""
         if self._tables.counter is not None:
             return self.handed_out()
         with self._live().transaction() as connection:
             return connection.execute(select(func.max(self._tables.events.c.ordering))).scalar()
 
     def increment(self) -> int:
-        """See the protocol."""
         return 1
 
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
-        """See the protocol."""
         id_ = self._tables.events.c.ordering
         end: ColumnElement[int] = literal_column(str(up_to + 1))
         ids = union_all(select(id_.label("id")).where(id_ < end), select(end)).subquery()
@@ -138,11 +127,9 @@ class GenericDatabase:
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         return self._pages().entity(persistence_id, first, last, limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
-        """See the protocol."""
         rows = self._newest_keys(self._tables.events.c.ordering <= up_to, limit)
         return [RowKey(pid, nr) for id_, pid, nr in reversed(rows) if id_ not in left_out]
 
@@ -151,16 +138,13 @@ class GenericDatabase:
         self._state.write(self._live(), _FLUSHED, self._token())
 
     def take_fence(self) -> TransactionHorizon | None:
-        """See the protocol."""
         return None if self._tables.counter is None else EmptyHorizon()
 
     def interrupt(self) -> None:
-        """See the protocol."""
         if self._session is not None:
             self._session.interrupt()
 
     def close(self) -> None:
-        """See the protocol."""
         if self._session is not None:
             self._session.close()
             self._session = self._reader = None

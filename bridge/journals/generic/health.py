@@ -38,7 +38,6 @@ class GenericHealth:
             connection.execute(select(1))
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        """See the port."""
         try:
             self._witness.establish(self._connected(), named)
         except OperatorError as e:
@@ -49,7 +48,6 @@ class GenericHealth:
         return None
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        """See the port."""
         if position is None:
             position = GapsPosition(0)
         if not isinstance(position, GapsPosition):
@@ -68,15 +66,12 @@ class GenericHealth:
         return
 
     def outbox(self, limit: int) -> None:  # noqa: ARG002
-        """See the port."""
         return
 
     def kept_log(self) -> None:
-        """See the port."""
         return
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
-        """See the port."""
         events = self._tables.events.c
         dialect = self._connected().dialect
         newest = select(unparsed(events.tags, dialect)).order_by(events.ordering.desc())
@@ -87,7 +82,6 @@ class GenericHealth:
         return sorted(islice(dict.fromkeys(found), tag_limit))
 
     def close(self) -> None:
-        """See the port."""
         if self._session is not None:
             self._session.close()
             self._session = None

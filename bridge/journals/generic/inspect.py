@@ -12,7 +12,7 @@ from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_text, unparsed
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
-from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
+from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
 
 __all__ = ["inspect_journal"]
 
@@ -44,13 +44,13 @@ def _check_tables(inspector: Inspector, tables: BridgeTables) -> Iterator[Findin
         if not inspector.has_table(table.name, schema=table.schema):
             yield error(f"table {table.fullname} does not exist", "run `bridge init`")
             continue
-        there: dict[str, Any] = {
+        existing_ids: dict[str, Any] = {
             column["name"]: column for column in inspector.get_columns(table.name, table.schema)
         }
         for column in table.columns:
-            if column.name not in there:
+            if column.name not in existing_ids:
                 yield error(f"{table.fullname}: column {column.name}: no such column", "add it")
-        if table is tables.events and (id_ := there.get("ordering")):
+        if table is tables.events and (id_ := existing_ids.get("ordering")):
             yield from _check_id(inspector, table, id_, counted=tables.counter is not None)
 
 
@@ -87,7 +87,7 @@ def _check_entities(connection: Connection, tables: BridgeTables) -> Iterator[Fi
     events, state = tables.events.c, tables.state.c
     first = func.min(events.sequence_nr).label("first_nr")
     heads = select(events.persistence_id, first).group_by(events.persistence_id)
-    some = heads.order_by(events.persistence_id).limit(LOOKED_AT).subquery().c
+    some = heads.order_by(events.persistence_id).limit(SAMPLED_ENTITIES).subquery().c
     pid = unparsed(some.persistence_id, connection.dialect.name)
     cut = select(pid, some.first_nr).where(some.first_nr > 1).limit(1)
     if row := connection.execute(cut).first():

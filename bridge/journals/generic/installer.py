@@ -23,14 +23,12 @@ class GenericInstaller:
         self._tables = tables
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         _refuse_role(relay_role)
         with self._session() as session, session.transaction() as connection:
             tables = self._tables.metadata.sorted_tables
             return [str(CreateTable(one).compile(connection)).strip() for one in tables]
 
     def install(self, relay_role: str | None) -> None:
-        """See the port."""
         _refuse_role(relay_role)
         with self._session() as session:
             with session.transaction() as connection:
@@ -39,7 +37,6 @@ class GenericInstaller:
             GenericState(self._tables, self._relay).system(session)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port."""
         _refuse_role(relay_role)
         kept = "" if drop_events else " -- only if it is empty"
         with self._session() as session, session.transaction() as connection:
@@ -51,12 +48,11 @@ class GenericInstaller:
             return [events + kept, *others, f"{state} -- only if nothing else is in it"]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port."""
         _refuse_role(relay_role)
         events, state = self._tables.events, self._tables.state
         with self._session() as session, session.transaction() as connection:
-            there = connection.dialect.has_table
-            if there(connection, events.name, schema=events.schema):
+            existing_ids = connection.dialect.has_table
+            if existing_ids(connection, events.name, schema=events.schema):
                 if (
                     not drop_events
                     and connection.execute(select(events.c.ordering).limit(1)).first()
@@ -69,7 +65,7 @@ class GenericInstaller:
                 events.drop(connection)
             if self._tables.counter is not None:
                 self._tables.counter.drop(connection, checkfirst=True)
-            if there(connection, state.name, schema=state.schema):
+            if existing_ids(connection, state.name, schema=state.schema):
                 for app, journal in (self._relay, ("", events.name)):
                     mine = (state.c.app == app) & (state.c.journal == journal)
                     connection.execute(delete(state).where(mine))
@@ -77,7 +73,6 @@ class GenericInstaller:
                     state.drop(connection)
 
     def inspect(self) -> Inspection:
-        """See the port."""
         with self._session() as session:
             return inspect_journal(session, self._tables)
 

@@ -55,7 +55,7 @@ class PageQueries(Protocol):
     def among(self, ids: IdRanges, limits: PageLimits) -> IdPage:
         """Select the rows with one of these ids, which are one of `portions`."""
 
-    def there(self, ids: IdRanges, limit: int) -> list[int]:
+    def existing_ids(self, ids: IdRanges, limit: int) -> list[int]:
         """Select the lowest of these ids that have a row, in ascending order."""
 
 
@@ -68,10 +68,10 @@ def page_by_id(
 ) -> IdPage:
     """Return a page of the rows with an id greater than `above` or in `missing`."""
     found = statements.above(above, limits)
-    there: list[int] = []
+    existing_ids: list[int] = []
     for ids in portions(missing, at_once):  # usually none exists, and ids are cheaper than rows
-        there = statements.there(ids, limits.max_rows + 1) + there
-    for ids in portions(IdRanges.of(there[: limits.max_rows + 1]), at_once):
+        existing_ids = statements.existing_ids(ids, limits.max_rows + 1) + existing_ids
+    for ids in portions(IdRanges.of(existing_ids[: limits.max_rows + 1]), at_once):
         found = found.after(statements.among(ids, limits), limits)
     return found
 

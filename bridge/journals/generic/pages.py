@@ -55,12 +55,10 @@ class GenericPageReader:
         return self._read(self._events.ordering > id_, self._events.ordering, limits)
 
     def among(self, ids: IdRanges, limits: PageLimits) -> IdPage:
-        """See the protocol."""
         id_ = self._events.ordering
         return self._read(_is_one_of(id_, ids), id_, limits)
 
-    def there(self, ids: IdRanges, limit: int) -> list[int]:
-        """See the protocol."""
+    def existing_ids(self, ids: IdRanges, limit: int) -> list[int]:
         id_ = self._events.ordering
         found = select(id_).where(_is_one_of(id_, ids)).order_by(id_).limit(limit)
         with self._session.transaction() as connection:

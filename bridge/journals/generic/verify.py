@@ -56,11 +56,9 @@ class GenericSource:
         self._read_tags = tag_reader(None)
 
     def rows(self) -> Iterator[SourceEvent]:
-        """See the port."""
         return self._rows(true())
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
-        """See the port."""
         position, origin = (earlier.position, earlier.origin) if earlier else (None, None)
         after = 0
         if isinstance(position, GapsPosition):
@@ -70,16 +68,13 @@ class GenericSource:
                 yield row
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
-        """See the port."""
         wanted = set(entities)
         return (row for row in self._rows(self._among(entities)) if row.persistence_id in wanted)
 
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
         return (row.persistence_id for _, row in self._read(true(), 0, contents=False))
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
-        """See the port."""
         pid, wanted = self._events.c.persistence_id, set(entities)
         first = select(pid, func.min(self._events.c.sequence_nr)).where(self._among(entities))
         with self._session.transaction() as connection:
@@ -90,7 +85,6 @@ class GenericSource:
         return iter(())
 
     def close(self) -> None:
-        """See the port."""
         self._session.close()
 
     def _among(self, entities: Sequence[bytes]) -> ColumnElement[bool]:

@@ -25,7 +25,6 @@ class MemoryFence:
         self._open = database.open_transactions()
 
     def has_passed(self) -> bool:
-        """See the protocol."""
         return not self._open & self._database.open_transactions()
 
 
@@ -47,55 +46,43 @@ class MemoryGaps:
         self._life: int | None = None
 
     def connect(self) -> None:
-        """See the protocol."""
         self._life = self._database.lives
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
-        """See the protocol."""
         return self._identity.establish(cursor.identity if cursor else None)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         self._require_connected()
         return self._identity.renew(committed)
 
     def note(self) -> str | None:
-        """See the protocol."""
         return self._database.state().get((*self._relay, SENTINEL_KEY))
 
     def write_note(self, note: str) -> None:
-        """See the protocol."""
         self._database.write_state({(*self._relay, SENTINEL_KEY): note})
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         return [(id_, *row[:2]) for id_, row in self._by_id()[-limit:]]
 
     def handed_out(self) -> int | None:
-        """See the protocol."""
         return self._database.highest_ordering
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         return [(id_, *row[:2]) for id_, row in self._by_id() if id_ in ids]
 
     def highest(self) -> int | None:
-        """See the protocol."""
         return self._database.highest_ordering
 
     def increment(self) -> int:
-        """See the protocol."""
         return 1
 
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
-        """See the protocol."""
         there = IdRanges.of([id_ for id_, _ in self._by_id() if id_ <= up_to])
         return (IdRanges.between(1, up_to) - there).ranges[-limit:]
 
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """See the protocol."""
         self._require_connected()
         rows = [row for id_, row in self._by_id() if id_ > above or id_ in missing]
         return cut_page(rows, limits)
@@ -103,23 +90,19 @@ class MemoryGaps:
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         self._require_connected()
         found = [row for _, row in self._by_id() if row.persistence_id == persistence_id]
         wanted = [row for row in found if first <= row.sequence_nr <= last]
         return cut_page(sorted(wanted, key=lambda row: row.sequence_nr), limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
-        """See the protocol."""
         rows = [row for id_, row in self._by_id() if id_ <= up_to and id_ not in left_out]
         return [RowKey(*row[:2]) for row in rows[-limit:]]
 
     def make_durable(self) -> None:
-        """See the protocol."""
         self._database.flush()
 
     def take_fence(self) -> TransactionHorizon | None:
-        """See the protocol."""
         self._require_connected()
         return MemoryFence(self._database)
 
@@ -127,7 +110,6 @@ class MemoryGaps:
         """Do nothing: no call blocks."""
 
     def close(self) -> None:
-        """See the protocol."""
         self._life = None
 
     def _by_id(self) -> list[tuple[int, JournalRow]]:

@@ -32,11 +32,9 @@ class MemoryFeed:
         self._database = database
 
     def end(self) -> str:
-        """See the protocol."""
         return f"{len(self._events()):012}"
 
     def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
-        """See the protocol."""
         rows, more = cut_page(self._events()[int(after) :], limits)
         return FeedRead(rows, f"{int(after) + len(rows):012}", drained=not more)
 
@@ -80,26 +78,21 @@ class MemoryUnorderedStore:
         self._life: int | None = None
 
     def connect(self) -> None:
-        """See the protocol."""
         self._life = self._database.lives
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
-        """See the protocol."""
         return self._identity.establish(named)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         return self._identity.renew(committed)
 
     def change_feed(self) -> MemoryFeed | None:
         return self._feed
 
     def now_ms(self) -> int:
-        """See the protocol."""
         return self._now_ms()
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See the protocol."""
         keys = sorted(
             (row.timestamp_ms, row.persistence_id, row.sequence_nr)
             for row in self._rows()
@@ -109,7 +102,6 @@ class MemoryUnorderedStore:
         return IndexRead(found[:limit], found[limit - 1] if len(found) > limit else None)
 
     def entities(self, after: str) -> EntitiesListed:
-        """See the protocol."""
         last = dict(self._claimed)
         for row in self._rows():
             last[row.persistence_id] = max(last.get(row.persistence_id, 0), row.sequence_nr)
@@ -126,7 +118,6 @@ class MemoryUnorderedStore:
         *,
         thorough: bool,  # noqa: ARG002 - there are no replicas
     ) -> Sequence[EventsRead]:
-        """See the protocol."""
         rows = self._rows()
         self._database.flush()
         responses, count = [], 0
@@ -142,7 +133,6 @@ class MemoryUnorderedStore:
         """Do nothing: no call blocks."""
 
     def close(self) -> None:
-        """See the protocol."""
         self._life = None
 
     def _rows(self) -> list[JournalRow]:

@@ -45,7 +45,6 @@ class MemoryWalJournal:
         self._life: int | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See the protocol."""
         self._life = self._database.lives
         identity = self._identity.establish(cursor.identity if cursor else None)
         with self._database.lock:
@@ -70,7 +69,6 @@ class MemoryWalJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
-        """See the protocol."""
         with self._database.lock:
             self._require_attached()
             rows = [s.row for s in self._database.rows() if s.row.persistence_id == persistence_id]
@@ -78,7 +76,6 @@ class MemoryWalJournal:
             return cut_page(sorted(found, key=lambda row: row.sequence_nr), self._limits)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         self._require_attached()
         return self._identity.renew(committed)
 
@@ -86,7 +83,6 @@ class MemoryWalJournal:
         """Do nothing: no call blocks."""
 
     def close(self) -> None:
-        """See the protocol."""
         self._life = None
 
     def _rows(self) -> Iterator[JournalRow]:

@@ -10,16 +10,14 @@ from bridge.journals.mongodb.indexes import is_indexed
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.shared.deletion_warnings import compacted
 
-__all__ = ["foreign_problem", "inspect"]
+__all__ = ["inspect", "layout_problem"]
 
 
 def inspect(database: Database[dict[str, Any]], collection: MongodbCollection) -> Inspection:
     return Inspection(tuple(_findings(database, collection)))
 
 
-def foreign_problem(
-    database: Database[dict[str, Any]], collection: MongodbCollection
-) -> str | None:
+def layout_problem(database: Database[dict[str, Any]], collection: MongodbCollection) -> str | None:
     """Return why a collection does not fit the layout; one that `init` creates may be absent."""
     event = database[collection.name].find_one()
     if event is None:
@@ -36,7 +34,7 @@ def foreign_problem(
 def _findings(
     database: Database[dict[str, Any]], collection: MongodbCollection
 ) -> Iterator[Finding]:
-    problem = foreign_problem(database, collection)
+    problem = layout_problem(database, collection)
     if problem is not None:
         yield error(problem, "correct database, layout and table in the configuration")
         return

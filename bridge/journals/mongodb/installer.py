@@ -11,7 +11,7 @@ from bridge.errors import SetupError
 from bridge.journals.mongodb.client import MongodbClient, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.indexes import is_indexed
-from bridge.journals.mongodb.inspect import foreign_problem, inspect
+from bridge.journals.mongodb.inspect import inspect, layout_problem
 from bridge.journals.mongodb.state import STATE
 from bridge.journals.ports.findings import Inspection
 
@@ -29,7 +29,6 @@ class MongodbInstaller:
         self._collection = collection
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         _refuse_role(relay_role)
         with self._database() as database:
             missing = self._missing(database)
@@ -40,14 +39,12 @@ class MongodbInstaller:
         ]
 
     def install(self, relay_role: str | None) -> None:
-        """See the port."""
         _refuse_role(relay_role)
         with self._database() as database:
             for name, keys in self._missing(database).items():
                 database[self._collection.name].create_index(keys, name=name)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port."""
         _refuse_role(relay_role)
         events = f"db.{self._collection.name}"
         if self._collection.layout == "bridge":
@@ -62,7 +59,6 @@ class MongodbInstaller:
         ]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port."""
         _refuse_role(relay_role)
         with self._database() as database:
             events = database[self._collection.name]
@@ -82,7 +78,6 @@ class MongodbInstaller:
                 database[STATE].drop()
 
     def inspect(self) -> Inspection:
-        """See the port."""
         with self._database() as database:
             return inspect(database, self._collection)
 
@@ -92,7 +87,7 @@ class MongodbInstaller:
 
     def _missing(self, database: Database[dict[str, Any]]) -> dict[str, list[tuple[str, int]]]:
         """Return the keys of the indexes to create, by name."""
-        problem = foreign_problem(database, self._collection)
+        problem = layout_problem(database, self._collection)
         if problem is not None:
             raise SetupError(
                 problem,

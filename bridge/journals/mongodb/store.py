@@ -70,7 +70,6 @@ class MongodbStore:
         )
 
     def connect(self) -> None:
-        """See the protocol."""
         database = self._client.database()
         replicated = "setName" in self._client.hello()
         documents = database[self._collection.name]
@@ -79,11 +78,9 @@ class MongodbStore:
         self._database = database
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
-        """See the protocol."""
         return self._witness.establish(self._connected(), named)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         return self._witness.renew(self._connected(), committed)
 
     def change_feed(self) -> ChangeStream | None:
@@ -105,7 +102,6 @@ class MongodbStore:
         return int((time.replace(tzinfo=UTC) - _EPOCH).total_seconds() * 1_000)
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See the protocol."""
         time, pid, last = (key for key, _ in self._collection.time_index)
         wanted: dict[str, Any] = {time: {"$gte": _EARLIEST_MS, "$lte": until_ms}}
         if after is not None:
@@ -139,7 +135,6 @@ class MongodbStore:
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
-        """See the protocol."""
         self._connected()
         # first, so that a missing event is known as deleted
         deleted = self._deleted(ranges) if thorough else {}
@@ -149,7 +144,7 @@ class MongodbStore:
             for wanted, response in zip(ranges, responses, strict=False)
         ]
 
-    def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
+    def sample_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
         newest = [(key, -1) for key, _ in self._collection.time_index]
         with mongodb_errors("looking for tags"):
             found = self._documents().find({}, {"tags": 1, "events.tags": 1})
@@ -170,7 +165,6 @@ class MongodbStore:
         """Do nothing: every request has a time-out."""
 
     def close(self) -> None:
-        """See the protocol."""
         self._database = None
         self._stream.close()
         self._client.close()

@@ -25,15 +25,12 @@ class MongodbSource(UnorderedSource):
         self._client = MongodbClient(url)
 
     def all_events(self) -> Iterator[StoredEvent]:
-        """See the base."""
         return self._query({})
 
     def events_of(self, persistence_id: str) -> Iterator[StoredEvent]:
-        """See the base."""
         return self._query({self._pid: persistence_id})
 
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
         for event in self._documents({self._pid: {"$type": "string"}}, {self._pid: 1}):
             if isinstance(pid := event[self._pid], str):  # the filter also finds arrays
                 yield pid.encode()
@@ -48,7 +45,6 @@ class MongodbSource(UnorderedSource):
         return int(found["deletedTo"]) if found else 0
 
     def close(self) -> None:
-        """See the port."""
         super().close()
         self._client.close()
 

@@ -56,7 +56,7 @@ class PurgeCheckpoint:
         """The stored form; equal checkpoints have equal strings."""
         return json.dumps(asdict(self))
 
-    def moved(
+    def advanced(
         self, position: str, parked: Iterable[ParkedEntity], now_ms: int, retention_ms: int
     ) -> "PurgeCheckpoint":
         """Return the checkpoint after all rows before `position` were published or parked.

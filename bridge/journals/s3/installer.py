@@ -31,7 +31,6 @@ class S3Installer:
         self._url = url
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         with self._objects(relay_role) as objects:
             make = f"echo '{_manifest()}' | aws s3 cp - {objects.url(MANIFEST)}"
             rules = Lifecycle(objects)
@@ -50,7 +49,6 @@ class S3Installer:
                 _log.warning("index_expiry_not_set", index=objects.url(INDEX), why=rules.refusal)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port."""
         with self._objects(relay_role) as objects:
             if not _is_journal(objects):
                 return []
@@ -82,7 +80,6 @@ class S3Installer:
             _delete(objects, [MANIFEST])
 
     def inspect(self) -> Inspection:
-        """See the port."""
         try:
             with self._objects(None) as objects:
                 objects.journal_id()

@@ -38,7 +38,6 @@ class S3Store:
         self._session: S3Session | None = None
 
     def connect(self) -> None:
-        """See the protocol."""
         self.close()
         self._session = S3Session(self._url)
         self._discovery = S3Discovery(self._session)
@@ -46,27 +45,22 @@ class S3Store:
             session.objects.journal_id()
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
-        """See the protocol."""
         with self._request("reading the witness") as session:
             return self._witness.establish(session.objects, named)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         with self._request("writing a witness") as session:
             return self._witness.renew(session.objects, committed)
 
     def now_ms(self) -> int:
-        """See the protocol."""
         with self._request("reading the clock") as session:
             return session.clock.now_ms()
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """See the protocol."""
         with self._request("reading the index by time"):
             return self._discovery.index(after, until_ms, limit)
 
     def entities(self, after: str) -> EntitiesListed:
-        """See the protocol."""
         with self._request("listing entities"):
             return self._discovery.entities(after)
 
@@ -77,11 +71,10 @@ class S3Store:
         *,
         thorough: bool,  # noqa: ARG002 - every read is consistent
     ) -> Sequence[EventsRead]:
-        """See the protocol."""
         with self._request("reading events") as session:
             return S3EventReader(session).read(ranges, limits)
 
-    def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
+    def sample_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
         """Sample the entities of one listing."""
         ranges = [EventRange(pid, 1, last) for pid, last in self.entities("").entities]
         limits = PageLimits(min(row_limit, LISTED_MAX), _SAMPLE_BYTES)
@@ -91,7 +84,6 @@ class S3Store:
         """Do nothing: every request has a short time-out."""
 
     def close(self) -> None:
-        """See the protocol."""
         session, self._session = self._session, None
         if session is not None:
             session.close()

@@ -46,15 +46,12 @@ class S3Source(UnorderedSource):
         super().__init__(self._objects.url(), heads, max_payload_bytes)
 
     def all_events(self) -> Iterator[StoredEvent]:
-        """See the base."""
         return self._events(EVENTS)
 
     def events_of(self, persistence_id: str) -> Iterator[StoredEvent]:
-        """See the base."""
         return self._events(entity_folder(entity_name(persistence_id)))
 
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
         with s3_errors(self._doing):
             for name, appends in groupby(self._appends(EVENTS), lambda one: one.name):
                 if (persistence_id := persistence_id_of(name)) is not None:
@@ -67,7 +64,6 @@ class S3Source(UnorderedSource):
         return 0
 
     def close(self) -> None:
-        """See the port."""
         super().close()
         self._session.close()
 

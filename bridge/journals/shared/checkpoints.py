@@ -137,9 +137,9 @@ class SqlOutbox(ABC, Generic[Conn]):
         with self._session() as conn:
             self._system = self._witness.establish(conn, cursor.identity).system
             now_ms = time.time_ns() // 1_000_000
-            moved = checkpoint.moved(released, parked, now_ms, self._policy.retention_ms)
-            if moved != checkpoint:
-                self._state.replace_checkpoint(conn, checkpoint.text, moved.text)
+            advanced = checkpoint.advanced(released, parked, now_ms, self._policy.retention_ms)
+            if advanced != checkpoint:
+                self._state.replace_checkpoint(conn, checkpoint.text, advanced.text)
 
     def _released(self, conn: Conn) -> tuple[list[str], frozenset[ParkedRange]]:
         """Return each reader's released position, and the parked events that must stay.

@@ -2,9 +2,9 @@
 
 from bridge.journals.ports.findings import Finding, warning
 
-__all__ = ["LOOKED_AT", "compacted"]
+__all__ = ["SAMPLED_ENTITIES", "compacted"]
 
-LOOKED_AT = 100
+SAMPLED_ENTITIES = 100
 """Entities that are sampled for a missing first event."""
 
 

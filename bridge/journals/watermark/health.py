@@ -24,7 +24,7 @@ _PAGE = PageLimits(1_000, 8_388_608)
 class SampledStore(UnorderedStore, Protocol):
     """A store whose tags can be sampled."""
 
-    def some_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
+    def sample_tags(self, row_limit: int) -> Iterator[Sequence[str]]:
         """Yield the tags of at most `row_limit` events."""
 
 
@@ -41,7 +41,6 @@ class UnorderedHealth:
         self._connect().read([EventRange("bridge-ping", 1, 1)], _PAGE, thorough=False)
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        """See the port."""
         try:
             self._connect().establish(named)
         except OperatorError as e:
@@ -72,12 +71,10 @@ class UnorderedHealth:
         return None
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
-        """See the port."""
-        found = chain.from_iterable(self._connect().some_tags(row_limit))
+        found = chain.from_iterable(self._connect().sample_tags(row_limit))
         return sorted(islice(dict.fromkeys(found), tag_limit))
 
     def close(self) -> None:
-        """See the port."""
         self._heads.close()
         self._store.close()
         self._connected = False

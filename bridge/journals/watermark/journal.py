@@ -99,23 +99,19 @@ class WatermarkJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         self._require_attached()
         wanted = [EventRange(persistence_id, first, last)]
         found = self._store.read(wanted, self._limits, thorough=False)[0]
         return found.rows, found.more
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         self._require_attached()
         return self._store.renew_witness(committed)
 
     def interrupt(self) -> None:
-        """See the protocol."""
         self._store.interrupt()
 
     def close(self) -> None:
-        """See the protocol."""
         self._heads.close()
         self._disconnect()
 

@@ -73,7 +73,6 @@ class UnorderedSource(ABC):
         return row.persistence_id, row.sequence_nr, valid_tags(row.tags), content
 
     def rows(self) -> Iterator[SourceEvent]:
-        """See the port."""
         return self._with_states(self.all_events())
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:  # noqa: ARG002
@@ -84,12 +83,10 @@ class UnorderedSource(ABC):
         )
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
-        """See the port."""
         for pid in filter(None, map(text_of, entities)):
             yield from self._with_states(self.events_of(pid))
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
-        """See the port."""
         for pid in filter(None, map(text_of, entities)):
             first = min((number for _, number, _, _ in self.events_of(pid)), default=None)
             deleted_to = self.deleted_to(pid, has_events=first is not None)
@@ -100,7 +97,6 @@ class UnorderedSource(ABC):
         return iter(())
 
     def close(self) -> None:
-        """See the port."""
         if self._heads is not None:
             self._heads.close()
 

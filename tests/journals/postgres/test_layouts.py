@@ -14,7 +14,7 @@ from bridge.journals.ports.verify import RowState
 from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.polling.health import PostgresHealth
 from bridge.journals.postgres.polling.verify import PostgresSource
-from bridge.journals.postgres.setup import plan as install
+from bridge.journals.postgres.setup import install
 from bridge.journals.postgres.wal.verify import PostgresWalSource
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.journals.dumps import schema_dump

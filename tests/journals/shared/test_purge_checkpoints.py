@@ -16,18 +16,20 @@ def test_a_claim_is_read_as_it_was_written() -> None:
 
 def test_without_retention_it_moves_at_once_and_names_what_waits() -> None:
     parked = [ParkedEntity("b", ((2, 2), (5, 9)), 2, "large", 0)]
-    assert PurgeCheckpoint("life", "here").moved("3", parked, 0, 0) == PurgeCheckpoint(
+    assert PurgeCheckpoint("life", "here").advanced("3", parked, 0, 0) == PurgeCheckpoint(
         "life", "here", "3", (("b", 2, 9),)
     )
 
 
 def test_with_retention_a_place_is_released_when_its_time_has_come() -> None:
-    claim = PurgeCheckpoint("life", "here").moved("1", (), 0, HOUR_MS)
+    claim = PurgeCheckpoint("life", "here").advanced("1", (), 0, HOUR_MS)
     assert claim == PurgeCheckpoint("life", "here", None, (), "1", 0)
-    assert claim.moved("2", (), HOUR_MS - 1, HOUR_MS) is claim
-    claim = claim.moved("3", (), HOUR_MS, HOUR_MS)
+    assert claim.advanced("2", (), HOUR_MS - 1, HOUR_MS) is claim
+    claim = claim.advanced("3", (), HOUR_MS, HOUR_MS)
     assert claim == PurgeCheckpoint("life", "here", "1", (), "3", HOUR_MS)
-    assert claim.moved("4", (), 0, HOUR_MS).later_at_ms == 0, "a clock set back keeps nothing back"
+    assert claim.advanced("4", (), 0, HOUR_MS).later_at_ms == 0, (
+        "a clock set back keeps nothing back"
+    )
 
 
 @pytest.mark.parametrize(

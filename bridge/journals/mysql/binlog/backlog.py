@@ -11,12 +11,12 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
 
-__all__ = ["rows_behind"]
+__all__ = ["pending_rows"]
 
 _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
 
 
-def rows_behind(
+def pending_rows(
     session: MysqlSession, url: str, table: MysqlTable, position: BinlogPosition, until: GtidState
 ) -> Iterator[JournalRow]:
     """Yield the rows of all transactions after `position`, up to the GTID set `until`.

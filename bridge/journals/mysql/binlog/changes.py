@@ -9,14 +9,22 @@ from bridge.core.model.gtids import Gtid, SourceGtid
 from bridge.errors import BridgeError
 from bridge.journals.mysql.binlog.rows import BinlogRow, RowDecoder, UnreadableError
 from bridge.journals.mysql.binlog.statements import (
-    changes_unseen,
+    rollback_target,
     savepoint,
-    undoes_to,
+    unlogged_change,
     writes,
 )
 from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent
 
-__all__ = ["Begins", "Ends", "Entry", "Inserts", "Interpreter", "Saves", "Undoes"]
+__all__ = [
+    "BeginEntry",
+    "EndEntry",
+    "Entry",
+    "InsertEntry",
+    "Interpreter",
+    "RollbackEntry",
+    "SavepointEntry",
+]
 
 _STANDALONE = 1
 _IGNORABLE = 0x80
@@ -34,27 +42,27 @@ _HARMLESS = frozenset(
 _QUERY_HEADER = struct.Struct("<8xB2xH")
 
 
-class Begins(NamedTuple):
+class BeginEntry(NamedTuple):
     gtid: Gtid | SourceGtid
 
 
-class Inserts(NamedTuple):
+class InsertEntry(NamedTuple):
     rows: list[BinlogRow]
 
 
-class Saves(NamedTuple):
+class SavepointEntry(NamedTuple):
     name: str
 
 
-class Undoes(NamedTuple):
+class RollbackEntry(NamedTuple):
     name: str
 
 
-class Ends(NamedTuple):
+class EndEntry(NamedTuple):
     committed: bool
 
 
-Entry = Begins | Inserts | Saves | Undoes | Ends
+Entry = BeginEntry | InsertEntry | SavepointEntry | RollbackEntry | EndEntry
 
 
 class Interpreter:
@@ -90,7 +98,7 @@ class Interpreter:
             committed = kind == _XID or event.body.read(1) != b"\0"  # in one phase
             if self._inserted and not committed:
                 raise self._unreadable("they were inserted by a prepared transaction (XA)")
-            return Ends(committed)
+            return EndEntry(committed)
         if kind == _TABLE_MAP:
             self._map(event)
         elif kind == _ROTATE:  # a server that was restarted gives tables other ids
@@ -107,27 +115,27 @@ class Interpreter:
         else:
             self._descriptions.pop(table_id, None)
 
-    def _inserts(self, event: BinlogEvent) -> Inserts | None:
+    def _inserts(self, event: BinlogEvent) -> InsertEntry | None:
         description = self._descriptions.get(event.body.read(6))
         if description is None:
             return None
         self._inserted = True
-        return Inserts(self._decoder.rows(event, description))
+        return InsertEntry(self._decoder.rows(event, description))
 
-    def _begins(self, event: BinlogEvent) -> Begins:
+    def _begins(self, event: BinlogEvent) -> BeginEntry:
         self._inserted = False
         if event.kind == _MARIADB_GTID:
             number, domain, flags = struct.unpack("<QIB", event.body.read(13))
             self._standalone = bool(flags & _STANDALONE)
-            return Begins(Gtid.parse(f"{domain}-{event.server_id}-{number}"))
+            return BeginEntry(Gtid.parse(f"{domain}-{event.server_id}-{number}"))
         self._standalone = True  # on MySQL, a following BEGIN resets this
         source, number = struct.unpack("<x16sQ", event.body.read(25))
-        return Begins(SourceGtid(str(uuid.UUID(bytes=source)), number))
+        return BeginEntry(SourceGtid(str(uuid.UUID(bytes=source)), number))
 
     def _statement(self, text: str, schema: str) -> Entry | None:
         if text == "BEGIN" or text.startswith("XA START"):
             self._standalone = False
-        if why := changes_unseen(text, schema, self._table):
+        if why := unlogged_change(text, schema, self._table):
             raise UnreadableError(
                 f"journal {self._shown} {why}",
                 "check that `table` names the journal, run `bridge init`, then `bridge cursors "
@@ -135,11 +143,11 @@ class Interpreter:
                 code="log-unreadable",
             )
         if self._standalone or text in {"COMMIT", "ROLLBACK"}:
-            return Ends(committed=text != "ROLLBACK")
+            return EndEntry(committed=text != "ROLLBACK")
         if name := savepoint(text):
-            return Saves(name)
-        if name := undoes_to(text):
-            return Undoes(name)
+            return SavepointEntry(name)
+        if name := rollback_target(text):
+            return RollbackEntry(name)
         if writes(text, schema, self._table[0]):
             raise self._as_text(text.split(maxsplit=1)[0])
         return None

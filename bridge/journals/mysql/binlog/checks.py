@@ -12,7 +12,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.findings import Finding, error
 
-__all__ = ["check_log", "log_rights"]
+__all__ = ["check_log", "log_privileges"]
 
 _NEEDED = {
     "log_bin": ("ON", "there is no binary log"),
@@ -40,7 +40,7 @@ _GLOBAL = " ON *.* "
 _ALL_PRIVILEGES = "ALL PRIVILEGES"
 
 
-def log_rights(session: MysqlSession) -> tuple[str, str]:
+def log_privileges(session: MysqlSession) -> tuple[str, str]:
     """Return the global privileges that a binlog reader needs, by this server's names."""
     return "REPLICATION SLAVE", "BINLOG MONITOR" if session.is_mariadb else "REPLICATION CLIENT"
 
@@ -56,7 +56,9 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
         return
     grants = " ".join(text for (text,) in session.rows(load("binlog", "rights")) if _GLOBAL in text)
     lacking = [
-        name for name in log_rights(session) if name not in grants and _ALL_PRIVILEGES not in grants
+        name
+        for name in log_privileges(session)
+        if name not in grants and _ALL_PRIVILEGES not in grants
     ]
     if lacking:
         yield error(

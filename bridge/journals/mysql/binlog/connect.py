@@ -4,7 +4,7 @@ from functools import partial
 
 from bridge.core.model.gtids import GtidState
 from bridge.errors import SetupError
-from bridge.journals.mysql.binlog.gtid_range import end_behind
+from bridge.journals.mysql.binlog.gtid_range import end_after
 from bridge.journals.mysql.binlog.reader import LogReader
 from bridge.journals.mysql.binlog.rows import RowDecoder
 from bridge.journals.mysql.binlog.stream import BinlogStream
@@ -34,4 +34,4 @@ def open_log(session: MysqlSession, url: str, table: MysqlTable, limits: PageLim
         return BinlogStream(url, (database, name), state, decoder, is_mariadb=is_mariadb)
 
     transactions = Transactions(open_stream, table.row_maker, limits)
-    return LogReader(transactions, limits, partial(end_behind, session, table.table))
+    return LogReader(transactions, limits, partial(end_after, session, table.table))

@@ -11,7 +11,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.shared.witness import REANCHOR
 from bridge.retry import attempts
 
-__all__ = ["GoneError", "end_at_snapshot", "end_behind", "end_now", "log_status"]
+__all__ = ["GoneError", "end_after", "end_at_snapshot", "end_now", "log_status"]
 
 COMMIT_LIMIT_S = 60.0
 """How long to wait for commits in progress; they may be waiting for a replica."""
@@ -46,7 +46,7 @@ def end_now(session: MysqlSession) -> GtidState:
     return _extent(session)[0]
 
 
-def end_behind(session: MysqlSession, shown: str, taken: GtidState) -> GtidState:
+def end_after(session: MysqlSession, shown: str, taken: GtidState) -> GtidState:
     """Do as `end_now`, and check that the log continues exactly after the GTIDs in `taken`.
 
     MySQL itself would serve a reader that has another server's transactions which it lacks, and

@@ -7,11 +7,11 @@ from itertools import islice
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
 from bridge.errors import OperatorError
-from bridge.journals.mysql.binlog.backlog import rows_behind
+from bridge.journals.mysql.binlog.backlog import pending_rows
 from bridge.journals.mysql.binlog.connect import open_log
 from bridge.journals.mysql.binlog.gtid_range import end_now
 from bridge.journals.mysql.binlog.reset_detector import require_same_log
-from bridge.journals.mysql.binlog.start import began_at
+from bridge.journals.mysql.binlog.start import start_position
 from bridge.journals.mysql.polling.health import MysqlHealth
 from bridge.journals.ports.health import Lag
 from bridge.journals.ports.journal import PageLimits
@@ -27,7 +27,6 @@ class BinlogHealth(MysqlHealth):
     """A `JournalHealth` that measures lag by reading the binary log."""
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        """See the port."""
         try:
             require_same_log(self._connected(), self._relay, self._table.table)
         except OperatorError as e:
@@ -48,7 +47,6 @@ class BinlogHealth(MysqlHealth):
         return None
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        """See the port."""
         waiting = (
             Lag(0, False, None, None)
             if isinstance(position, BinlogPosition)
@@ -64,7 +62,7 @@ class BinlogHealth(MysqlHealth):
         session, start = self._connected(), self._binlog_position(position)
         if start is not None:
             until = end_now(session)
-            for row in rows_behind(session, self._url, self._table, start, until):
+            for row in pending_rows(session, self._url, self._table, start, until):
                 yield row.timestamp_ms
 
     def _binlog_position(self, position: Position | None) -> BinlogPosition | None:
@@ -73,7 +71,7 @@ class BinlogHealth(MysqlHealth):
             case BinlogPosition():
                 return position
             case None | BackfillPosition():
-                began = began_at(self._connected(), self._relay)
+                began = start_position(self._connected(), self._relay)
                 return None if began is None else BinlogPosition(began)
             case _:
                 raise wrong_ordering(self._table.table, position)

@@ -18,14 +18,14 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.binlog.checks import check_log
 from bridge.journals.mysql.binlog.connect import open_log
-from bridge.journals.mysql.binlog.gtid_range import end_behind
+from bridge.journals.mysql.binlog.gtid_range import end_after
 from bridge.journals.mysql.binlog.reader import LogReader
 from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
 from bridge.journals.mysql.binlog.rows import UnreadableError
 from bridge.journals.mysql.binlog.start import (
-    began_at,
-    give_up_beginning,
-    require_same_beginning,
+    discard_start,
+    require_same_start,
+    start_position,
 )
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
@@ -52,7 +52,7 @@ class _Open:
     session: MysqlSession
     sql: MysqlStatements
     rows: RowFetcher
-    history: MysqlBackfill
+    backfill: MysqlBackfill
     log: LogReader
     began: GtidState
 
@@ -94,7 +94,6 @@ class BinlogJournal:
         self._next_check_s = 0.0
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See the protocol."""
         self.close()
         session = connect(self._url, f"journal {self._table.table}")
         try:
@@ -117,13 +116,13 @@ class BinlogJournal:
         live = self._live()
         match position:
             case BackfillPosition():
-                return self._read_history(live, position)
+                return self._read_backfill(live, position)
             case BinlogPosition():
-                until = end_behind(live.session, self._table.table, position.taken)
+                until = end_after(live.session, self._table.table, position.taken)
                 try:
                     page = live.log.read(position, until)
                 except UnreadableError as e:
-                    give_up_beginning(live.session, self._reader, e.what)
+                    discard_start(live.session, self._reader, e.what)
                     raise
                 self._watch_settings(live.session)
                 return Page(page.rows, position, page.end, drained=page.reached)
@@ -133,13 +132,11 @@ class BinlogJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         live = self._live()
         query = live.sql.for_entity("entity_journal", persistence_id, first, last)
         return live.rows.page(*query, self._limits)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         session = self._live().session
         require_same_log(session, self._reader, self._table.table)
         end = end_of_log(session)
@@ -149,7 +146,6 @@ class BinlogJournal:
         return identity
 
     def interrupt(self) -> None:
-        """See the protocol."""
         live = self._open
         if live is not None:
             with suppress(BridgeError):
@@ -158,14 +154,13 @@ class BinlogJournal:
                 live.log.interrupt()
 
     def close(self) -> None:
-        """See the protocol."""
         if self._open is not None:
             self._open.log.close()
             self._open.session.close()
             self._open = None
 
     def _prepare(self, session: MysqlSession) -> _Open:
-        began = began_at(session, self._reader)
+        began = start_position(session, self._reader)
         if began is None:
             raise SetupError(
                 f"journal {self._table.table}: it has no start position in the binary log",
@@ -180,14 +175,14 @@ class BinlogJournal:
     def _first_position(self, live: _Open) -> Position:
         if self._start == "now":
             return BinlogPosition(live.began)  # the same for every shard, whenever it starts
-        return live.history.beginning()
+        return live.backfill.beginning()
 
     def _begin(self, live: _Open, position: Position) -> Sequence[RowKey]:
         """Check that everything after the position can still be read."""
         if isinstance(position, BinlogPosition):
             return live.log.begin(position, live.began)
         if isinstance(position, BackfillPosition) and self._claims:
-            require_same_beginning(live.session, self._reader, self._shard, position, live.began)
+            require_same_start(live.session, self._reader, self._shard, position, live.began)
             live.log.check(BinlogPosition(live.began))
             live.log.close()  # the server would drop a reader that idles during the backfill
         return ()
@@ -199,8 +194,8 @@ class BinlogJournal:
                 raise SetupError(fault.what, fault.hint, code="journal-unfit")
             self._next_check_s = time.monotonic() + CHECK_PERIOD_S
 
-    def _read_history(self, live: _Open, position: BackfillPosition) -> Page:
-        rows, more = live.history.read(position, self._limits)
+    def _read_backfill(self, live: _Open, position: BackfillPosition) -> Page:
+        rows, more = live.backfill.read(position, self._limits)
         if rows:
             make_durable(live.session, self._reader)
         end: Position = position.behind(rows[-1].place) if more else BinlogPosition(live.began)

@@ -11,7 +11,7 @@ from itertools import islice
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.mysql.binlog.backlog import rows_behind
+from bridge.journals.mysql.binlog.backlog import pending_rows
 from bridge.journals.mysql.binlog.connect import open_log
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now
 from bridge.journals.mysql.binlog.reset_detector import NOTED_EVENT, require_same_log
@@ -24,11 +24,11 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.witness import REANCHOR
 
 __all__ = [
-    "began_at",
+    "discard_start",
     "forget",
-    "give_up_beginning",
-    "renew_beginning",
-    "require_same_beginning",
+    "renew_start",
+    "require_same_start",
+    "start_position",
 ]
 
 BLOCK_ROWS = 10_000
@@ -40,23 +40,21 @@ _ABANDONED = "binlog_given_up"
 _ANY = PageLimits(max_rows=1_000, max_bytes=1_048_576)
 
 
-def began_at(session: MysqlSession, reader: tuple[str, str]) -> GtidState | None:
+def start_position(session: MysqlSession, reader: tuple[str, str]) -> GtidState | None:
     """Return the start position's GTID set; None if there is none yet."""
     found = read_state(session, *reader).get(_BEGAN)
     return None if found is None else GtidState.parse(found)
 
 
-def give_up_beginning(session: MysqlSession, reader: tuple[str, str], why: str) -> None:
+def discard_start(session: MysqlSession, reader: tuple[str, str], why: str) -> None:
     """Make the next `bridge init` set a new start, because this one leads to unreadable events."""
     write_state(session, reader, {_ABANDONED: why})
 
 
-def renew_beginning(
-    session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
-) -> None:
+def renew_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements) -> None:
     """Set the start to now, unless everything after an earlier start can still be read."""
     reader = table.reader or ("", "")
-    began = began_at(session, reader)
+    began = start_position(session, reader)
     abandoned = _ABANDONED in read_state(session, *reader)
     was_reset = _was_reset(session, reader, table.table)
     if was_reset:  # old cursors must not look valid once this log has grown
@@ -95,7 +93,7 @@ def _set_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlSta
         began = end_at_snapshot(snapshot)
         _require_none_prepared(session)
         if not session.is_mariadb:  # the snapshot lies somewhere between the two states
-            between = rows_behind(session, url, table, BinlogPosition(seen), began)
+            between = pending_rows(session, url, table, BinlogPosition(seen), began)
             keys = ((stored_id(row.persistence_id), row.sequence_nr) for row in between)
             while block := list(islice(keys, BLOCK_ROWS)):
                 _add_keys(session, reader, block)
@@ -103,7 +101,7 @@ def _set_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlSta
     write_state(session, reader, {_BEGAN: str(began)})
 
 
-def require_same_beginning(
+def require_same_start(
     session: MysqlSession,
     reader: tuple[str, str],
     shard: int,
@@ -137,7 +135,7 @@ def forget(session: MysqlSession, reader: tuple[str, str]) -> None:
 
 def _require_none_prepared(session: MysqlSession) -> None:
     """Refuse prepared transactions: their rows are logged before the position of their commit."""
-    prepared = session.rows(load("fence", "prepared"))
+    prepared = session.rows(load("open_transactions", "prepared"))
     if prepared:
         raise SetupError(
             f"MySQL: {len(prepared)} transactions are prepared (XA), and would be lost",

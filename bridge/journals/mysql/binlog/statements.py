@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-__all__ = ["changes_unseen", "savepoint", "undoes_to", "writes"]
+__all__ = ["rollback_target", "savepoint", "unlogged_change", "writes"]
 
 _BLANK = r"(?:\s|\(|/\*.*?\*/|--[^\n]*\n|#[^\n]*\n)*"
 _FLAGS = re.IGNORECASE | re.DOTALL
@@ -56,13 +56,13 @@ def savepoint(statement: str) -> str | None:
     return found[1] if found else None
 
 
-def undoes_to(statement: str) -> str | None:
+def rollback_target(statement: str) -> str | None:
     """Return the name of the savepoint that a statement rolls back to, if it does."""
     found = _UNDOES.match(statement)
     return found[1] if found else None
 
 
-def changes_unseen(statement: str, schema: str, table: tuple[str, str]) -> str | None:
+def unlogged_change(statement: str, schema: str, table: tuple[str, str]) -> str | None:
     """Return why a table's rows are not all in the log from here on; None if they are.
 
     The new tables of pt-online-schema-change and gh-ost hold copies only, so they may replace it.

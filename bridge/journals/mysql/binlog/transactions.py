@@ -14,7 +14,13 @@ from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import BinlogPosition, SortKey
 from bridge.core.model.rows import JournalRow
-from bridge.journals.mysql.binlog.changes import Begins, Ends, Inserts, Saves, Undoes
+from bridge.journals.mysql.binlog.changes import (
+    BeginEntry,
+    EndEntry,
+    InsertEntry,
+    RollbackEntry,
+    SavepointEntry,
+)
 from bridge.journals.mysql.binlog.rows import BinlogRow
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.shared.page_builder import take_page
@@ -111,7 +117,7 @@ class Transactions:
         begun, self._next = self._next, None
         while begun is None:
             entry = stream.next()
-            begun = entry.gtid if isinstance(entry, Begins) else None
+            begun = entry.gtid if isinstance(entry, BeginEntry) else None
         return begun
 
     def _outcome(self, stream: BinlogStream) -> _Outcome:
@@ -119,22 +125,22 @@ class Transactions:
         savepoints: dict[str, int] = {}
         while True:
             match stream.next():
-                case Inserts(rows):
+                case InsertEntry(rows):
                     outcome.inserts += 1
                     size += sum(row.raw[_SIZE] + _ROW_OVERHEAD for row in rows)
                     if size > self._limits.max_bytes:
                         outcome.held = None
                     elif outcome.held is not None:
                         outcome.held.append(rows)
-                case Saves(name):
+                case SavepointEntry(name):
                     savepoints[name.lower()] = outcome.inserts
-                case Undoes(name):
+                case RollbackEntry(name):
                     first = savepoints.get(name.lower(), 0)
                     outcome.undone |= IdRanges.between(first, outcome.inserts - 1)
-                case Ends(committed):
+                case EndEntry(committed):
                     outcome.committed = committed
                     return outcome
-                case Begins(gtid):  # the server crashed before the end was logged
+                case BeginEntry(gtid):  # the server crashed before the end was logged
                     self._next = gtid
                     return outcome
 
@@ -158,6 +164,6 @@ class Transactions:
 
 def _inserts(stream: BinlogStream) -> Iterator[list[BinlogRow]]:
     """Yield the row events of a transaction that is known to have an end."""
-    while not isinstance(entry := stream.next(), Ends):
-        if isinstance(entry, Inserts):
+    while not isinstance(entry := stream.next(), EndEntry):
+        if isinstance(entry, InsertEntry):
             yield entry.rows

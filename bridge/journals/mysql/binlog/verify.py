@@ -13,13 +13,13 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, progress_key
 from bridge.errors import OperatorError
-from bridge.journals.mysql.binlog.backlog import rows_behind
+from bridge.journals.mysql.binlog.backlog import pending_rows
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot
-from bridge.journals.mysql.binlog.start import began_at
+from bridge.journals.mysql.binlog.start import start_position
 from bridge.journals.mysql.db.column_sql import stored_id
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource, state_in_history
+from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource, state_in_backfill
 from bridge.journals.ports.verify import RowState, SourceEvent
 
 __all__ = ["BinlogSource"]
@@ -69,7 +69,7 @@ class BinlogSource(MysqlSource):
         before = self._listed_from
         if before is not None and progress_key(place) >= progress_key(before):
             return
-        rows = rows_behind(self._session, self._url, self._table, place, self._until)
+        rows = pending_rows(self._session, self._url, self._table, place, self._until)
         while block := list(islice(rows, BLOCK_ROWS)):
             keys = [
                 (stored_id(row[0]), row[1], GtidState.parse(str(row.place[0])).size, row.place[1])
@@ -82,7 +82,7 @@ class BinlogSource(MysqlSource):
         position = cursor.position if cursor else None
         if isinstance(position, BinlogPosition):
             return position
-        began = began_at(self._session, self._table.reader or ("", ""))
+        began = start_position(self._session, self._table.reader or ("", ""))
         return BinlogPosition(began or self._until)
 
     def _raw(self, entities: Sequence[str] | None = None, **parts: str) -> Iterator[_Raw]:
@@ -90,14 +90,14 @@ class BinlogSource(MysqlSource):
             yield from self._by_key("listed_events", entities, **parts)
 
     def _state(self, cursor: Cursor | None, row: _Raw) -> int:
-        pid, seq, _, place, time, _, is_history = row[:7]
+        pid, seq, _, place, time, _, is_backfill = row[:7]
         position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
-        if is_history:
+        if is_backfill:
             if isinstance(origin, BinlogPosition):
                 return RowState.BEFORE_START
             if isinstance(position, BinlogPosition):
                 return RowState.EXPECTED
-            return state_in_history(position, (pid, seq), time)
+            return state_in_backfill(position, (pid, seq), time)
         if not isinstance(position, BinlogPosition):
             return RowState.PENDING
         pending = place is not None and (1, *map(int, place.split())) > progress_key(position)

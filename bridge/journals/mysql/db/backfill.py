@@ -29,14 +29,14 @@ class MysqlBackfill:
 
     def beginning(self) -> BackfillPosition:
         """Return the first position: by time, unless times decrease within an entity."""
-        by_entity = bool(self._session.value(self._statements.get("history", "times_go_back")))
+        by_entity = bool(self._session.value(self._statements.get("backfill", "times_go_back")))
         return BackfillPosition(by_entity)
 
     def read(self, position: BackfillPosition, limits: PageLimits) -> tuple[list[JournalRow], bool]:
         """Return a page of the rows after `position`, and whether more follow."""
         if self._at != position:
             self._sort(position)
-        statement = self._statements.get("history", "page")
+        statement = self._statements.get("backfill", "page")
         number = self._number
 
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
@@ -52,15 +52,15 @@ class MysqlBackfill:
 
     def _sort(self, position: BackfillPosition) -> None:
         order = _ORDERS[position.by_entity]
-        self._session.rows(self._statements.get("history", "drop"))
+        self._session.rows(self._statements.get("backfill", "drop"))
         # Under REPEATABLE READ, the copied rows would be locked.
         self._session.rows("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
-        self._session.rows(self._statements.get("history", "sort", order=order))
+        self._session.rows(self._statements.get("backfill", "sort", order=order))
         self._at, self._number = position, 0
         if position.after is not None:
             place = _KEYSETS[position.by_entity]
             count_before = self._statements.get(
-                "history", "behind", order=f"({order})", place=f"({place})"
+                "backfill", "behind", order=f"({order})", place=f"({place})"
             )
             params = {f"after_{i}": part for i, part in enumerate(position.after)}
             self._number = int(self._session.value(count_before, params))

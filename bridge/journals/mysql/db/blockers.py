@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from bridge.journals.mysql.db.open_transactions import may_look
+from bridge.journals.mysql.db.open_transactions import can_list_transactions
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.ports.health import Blocker
@@ -15,10 +15,12 @@ def blockers(session: MysqlSession) -> Sequence[Blocker] | None:
 
     The server does not show which tables they have written to.
     """
-    if not may_look(session):
+    if not can_list_transactions(session):
         return None
     found = session.rows(load("catalog", "blockers"))
-    prepared = ", ".join(_shown(row[3]) for row in session.rows(load("fence", "prepared")))
+    prepared = ", ".join(
+        _shown(row[3]) for row in session.rows(load("open_transactions", "prepared"))
+    )
     return [
         Blocker(
             transaction=int(transaction),

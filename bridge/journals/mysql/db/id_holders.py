@@ -62,7 +62,6 @@ class MysqlHorizon:
         self._prepared: frozenset[object] | None = None
 
     def has_passed(self) -> bool:
-        """See the protocol."""
         return self._statements_ended() and self._transactions_ended() and self._prepared_ended()
 
     def _statements_ended(self) -> bool:
@@ -85,14 +84,14 @@ class MysqlHorizon:
 
     def _prepared_ended(self) -> bool:
         if self._prepared is None or self._prepared:
-            listed = frozenset(self._session.rows(load("fence", "prepared")))
+            listed = frozenset(self._session.rows(load("open_transactions", "prepared")))
             self._prepared = _remaining(self._prepared, listed)
         return not self._prepared
 
 
 def replication_runs(session: MysqlSession) -> bool:
     """Return whether the server runs replication threads, as far as the user can see."""
-    listed = session.rows(load("fence", "statements"))
+    listed = session.rows(load("open_transactions", "statements"))
     return any(row[1] == _REPLICATION and row[4] != "Daemon" for row in listed)
 
 
@@ -100,7 +99,7 @@ def _running(session: MysqlSession) -> Mapping[int, _Statement]:
     """Return the statements that may allocate ids, by session."""
     return {
         row[0]: _Statement(None if row[4] == _BUSY else row[7] or "", int(row[5] or 0))
-        for row in session.rows(load("fence", "statements"))
+        for row in session.rows(load("open_transactions", "statements"))
         if row[4] not in _NO_STATEMENT and row[0] != session.id and not _READS.match(row[7] or "")
     }
 

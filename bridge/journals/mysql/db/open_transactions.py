@@ -17,7 +17,7 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.shared.witness import new_token
 
-__all__ = ["TransactionList", "may_look"]
+__all__ = ["TransactionList", "can_list_transactions"]
 
 _log = structlog.get_logger("bridge.journals")
 
@@ -71,19 +71,19 @@ class TransactionList:
 
     def _query(self) -> frozenset[int] | None:
         with self._session.transaction():
-            self._session.rows(load("fence", "join_in"))
-            statement = load("fence", "transactions").format(token=new_token())
+            self._session.rows(load("open_transactions", "join_in"))
+            statement = load("open_transactions", "transactions").format(token=new_token())
             listed = self._session.rows(statement)
         if len(listed) > _COMPLETE_UP_TO or not any(own for _, _, own in listed):
             return None
         return frozenset(int(transaction) for transaction, changed, _ in listed if changed)
 
 
-def may_look(session: MysqlSession) -> bool:
+def can_list_transactions(session: MysqlSession) -> bool:
     """Return whether the user has the privileges that a transaction horizon needs."""
     try:
         session.rows("SELECT 1 FROM information_schema.innodb_trx LIMIT 1")
-        session.rows(load("fence", "prepared"))
+        session.rows(load("open_transactions", "prepared"))
     except SetupError:
         return False
     return True

@@ -35,7 +35,7 @@ def decoded(data: bytes | None) -> str | None:
 
 
 class RowFetcher:
-    """Executes statements that select `{columns}` or `{history_columns}`, and builds pages.
+    """Executes statements that select `{columns}` or `{backfill_columns}`, and builds pages.
 
     The sort key starts with the row's `ordering`. For a row of the application's table that is
     NULL, and a second column may give the row's index in the sorted backfill.
@@ -101,7 +101,7 @@ class RowFetcher:
         if ordering is not None:
             statement, params = self._sql.get("read", "content_by_id"), {"id": ordering}
         elif number:
-            statement, params = self._sql.get("history", "content"), {"number": number[0]}
+            statement, params = self._sql.get("backfill", "content"), {"number": number[0]}
         else:
             statement, params = self._sql.for_entity("content_by_key", raw[0], raw[1], raw[1])
         params |= {"payload_limit": limits.payload_bytes, "text_limit": limits.metadata_bytes}

@@ -89,12 +89,12 @@ class MysqlStatements:
         of_row = {"id": exact, "tags": "tags"}
         self._values |= {
             "columns": self.get("read", "columns", **of_copy),
-            "history_columns": self.get("read", "columns", **of_row),
+            "backfill_columns": self.get("read", "columns", **of_row),
             "content": self.get("read", "content", **of_copy),
-            "history_content": self.get("read", "content", **of_row),
-            "is_history": self.get("history", "is_before" if table.reader else "is_history"),
-            "was_purged": self.get("history", "was_purged"),
-            "history_rows": self.get("history", "rows"),
+            "backfill_content": self.get("read", "content", **of_row),
+            "is_backfill": self.get("backfill", "is_before" if table.reader else "is_backfill"),
+            "was_purged": self.get("backfill", "was_purged"),
+            "backfill_rows": self.get("backfill", "rows"),
         }
 
     def get(self, file: str, name: str, **values: str) -> str:

@@ -15,7 +15,7 @@ from bridge.errors import BridgeError
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
 from bridge.journals.mysql.db.id_holders import MysqlHorizon
-from bridge.journals.mysql.db.open_transactions import TransactionList, may_look
+from bridge.journals.mysql.db.open_transactions import TransactionList, can_list_transactions
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState, read_state, write_state
@@ -46,7 +46,7 @@ class _Open:
     session: MysqlSession
     sql: MysqlStatements
     rows: RowFetcher
-    history: MysqlBackfill
+    backfill: MysqlBackfill
     transactions: TransactionList | None
     watch: OutboxWatch | None
 
@@ -85,7 +85,6 @@ class MysqlDatabase:
         self._last_row: SentinelEvent | None = None
 
     def connect(self) -> None:
-        """See the protocol."""
         session = connect(self._url, f"journal {self.shown}")
         try:
             self._open = self._prepare(session)
@@ -100,25 +99,24 @@ class MysqlDatabase:
         sql = reading_statements(session, self._table, self._limits)
         rows = RowFetcher(session, self._table.row_maker, sql)
         self._last_row = None
-        transactions = TransactionList(session) if may_look(session) else None
+        transactions = TransactionList(session) if can_list_transactions(session) else None
         return _Open(session, sql, rows, MysqlBackfill(session, sql, rows), transactions, watch)
 
-    def history_beginning(self) -> BackfillPosition:
+    def backfill_beginning(self) -> BackfillPosition:
         """Return the first position of the backfill."""
         live = self._live()
         warn_of_lost_rows(live.session, self._table)
-        return live.history.beginning()
+        return live.backfill.beginning()
 
-    def read_history(
+    def read_backfill(
         self, position: BackfillPosition, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
         """Return a page of the backfill, and whether more follows."""
-        page = self._live().history.read(position, limits)
+        page = self._live().backfill.read(position, limits)
         self._watch(has_rows=True)
         return page
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
-        """See the protocol."""
         live = self._live()
         identity = self._witness.establish(live.session, cursor.identity if cursor else None)
         self._system = identity.system
@@ -127,21 +125,17 @@ class MysqlDatabase:
         return identity
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         identity = self._witness.renew(self._live().session, committed)
         self.make_durable()
         return identity
 
     def note(self) -> str | None:
-        """See the protocol."""
         return read_state(self._live().session, *self._relay).get(SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
-        """See the protocol."""
         write_state(self._live().session, self._relay, {SENTINEL_KEY: note})
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         live = self._live()
         return live.session.rows(live.sql.get("read", "newest"), {"limit": limit})
 
@@ -150,12 +144,10 @@ class MysqlDatabase:
         return None
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         live = self._live()
         return live.session.rows(live.sql.get("read", "with_ids"), {"ids": json.dumps(ids)})
 
     def highest(self) -> int:
-        """See the protocol."""
         live = self._live()
         definition = live.session.rows(live.sql.get("read", "definition"))[0][1]
         found = _NEXT_ID.search(definition)
@@ -163,11 +155,9 @@ class MysqlDatabase:
         return max(handed_out, int(live.session.value(live.sql.get("read", "highest_row"))))
 
     def increment(self) -> int:
-        """See the protocol."""
         return int(self._live().session.value("SELECT @@GLOBAL.auto_increment_increment"))
 
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
-        """See the protocol."""
         live = self._live()
         params = {"up_to": up_to, "limit": limit}
         found = live.session.rows(live.sql.get("read", "newest_gaps"), params)
@@ -176,7 +166,6 @@ class MysqlDatabase:
     def read(
         self, above: int, missing: IdRanges, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """See the protocol."""
         live = self._live()
         params: dict[str, object] = {}
         if len(missing.ranges) > MAX_INLINE_GAPS:
@@ -195,7 +184,6 @@ class MysqlDatabase:
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         live = self._live()
         name = "entity" if self._table.install is None else "entity_outbox"
         if self._table.is_unnumbered:  # its table need not have an index on the id
@@ -204,7 +192,6 @@ class MysqlDatabase:
         return live.rows.page(*live.sql.for_entity(name, persistence_id, first, last), limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
-        """See the protocol."""
         live = self._live()
         params = {"up_to": up_to, "limit": limit}
         found = live.session.rows(live.sql.get("read", "recent"), params)
@@ -212,7 +199,6 @@ class MysqlDatabase:
         return [RowKey(pid, nr) for id_, pid, nr in reversed(found) if id_ not in left_out]
 
     def make_durable(self) -> None:
-        """See the protocol."""
         make_durable(self._live().session, self._relay)
 
     def duplicate_filter(self) -> DuplicateFilter:
@@ -221,19 +207,16 @@ class MysqlDatabase:
         return DuplicateFilter(MysqlPurgedEvents(live.session, live.sql))
 
     def take_fence(self) -> MysqlHorizon | None:
-        """See the protocol."""
         live = self._live()
         return MysqlHorizon(live.session, live.transactions) if live.transactions else None
 
     def interrupt(self) -> None:
-        """See the protocol."""
         live = self._open
         if live is not None:
             with suppress(BridgeError):
                 live.session.interrupt()
 
     def close(self) -> None:
-        """See the protocol."""
         if self._open is not None:
             self._open.session.close()
             self._open = None

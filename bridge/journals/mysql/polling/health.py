@@ -45,7 +45,6 @@ class MysqlHealth:
         self._connected().value("SELECT 1")
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        """See the port."""
         try:
             self._witness.establish(self._connected(), named)
         except OperatorError as e:
@@ -53,13 +52,11 @@ class MysqlHealth:
         return None
 
     def purge_problem(self, position: Position) -> str | None:
-        """See the port."""
         if self._table.install is None:
             return None
         return self._checkpoints.problem(self._connected(), position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        """See the port."""
         session = self._connected()
         statement, params = self._rows_after(reading_statements(session, self._table), position)
         rows, oldest_ms, newest_ms = session.rows(statement, {**params, "limit": limit})[0]
@@ -80,11 +77,9 @@ class MysqlHealth:
         return OutboxSize(rows, rows >= limit, None, tuple(name for (name,) in readers))
 
     def kept_log(self) -> RetainedLog | None:
-        """See the port."""
         return None
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
-        """See the port."""
         session = self._connected()
         has_ids = self._table.is_own or self._table.reader is None
         name = "tag_lists" if has_ids else "some_tag_lists"
@@ -96,7 +91,6 @@ class MysqlHealth:
         return sorted(islice(dict.fromkeys(found), tag_limit))
 
     def close(self) -> None:
-        """See the port."""
         if self._session is not None:
             self._session.close()
             self._session = None
@@ -118,7 +112,7 @@ class MysqlHealth:
                 behind = "TRUE" if after is None else _AFTER_ENTITY if by_entity else _AFTER_TIME
                 params = {f"after_{i}": part for i, part in enumerate(after or ())}
                 file = "health" if self._table.reader is None else "binlog"
-                return sql.get(file, "behind_history", behind=sql.fill(behind)), params
+                return sql.get(file, "behind_backfill", behind=sql.fill(behind)), params
             case GapsPosition(highest, missing):
                 params = {"above": highest, "missing": json.dumps(missing.ranges)}
                 return sql.get("health", "behind_id"), params

@@ -44,20 +44,18 @@ class _OutboxJournal:
         self._duplicates: DuplicateFilter | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See the protocol."""
         attached = self._journal.attach(cursor)
         self._duplicates = self._database.duplicate_filter()
         if cursor is None and self._from_beginning:
-            return replace(attached, position=self._database.history_beginning())
+            return replace(attached, position=self._database.backfill_beginning())
         return attached
 
     def read(self, position: Position, *, settle: bool) -> Page:
-        """See the protocol."""
         if not isinstance(position, BackfillPosition):
             page = self._journal.read(position, settle=settle)
             rows = self._duplicates.without(page.rows) if self._duplicates else page.rows
             return replace(page, rows=rows)
-        rows, more = self._database.read_history(position, self._limits)
+        rows, more = self._database.read_backfill(position, self._limits)
         if rows:
             self._database.make_durable()
         end: Position = position.behind(rows[-1].place) if more else GapsPosition(0)
@@ -66,17 +64,13 @@ class _OutboxJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
-        """See the protocol."""
         return self._journal.read_entity(persistence_id, first, last)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         return self._journal.renew_witness(committed)
 
     def interrupt(self) -> None:
-        """See the protocol."""
         self._journal.interrupt()
 
     def close(self) -> None:
-        """See the protocol."""
         self._journal.close()

@@ -77,7 +77,6 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
         yield self._connected()[0]
 
     def purge(self) -> bool:
-        """See the port."""
         session, sql = self._connected()
         session.rows(f"SET SESSION wait_timeout = {_FROZEN_S}")
         more = self._purge_page(session, sql)
@@ -108,7 +107,6 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
         session.rows(sql.get("outbox", "delete"), ids)
 
     def close(self) -> None:
-        """See the port."""
         if self._open is not None:
             self._open[0].close()
             self._open = None

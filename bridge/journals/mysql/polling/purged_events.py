@@ -18,11 +18,9 @@ class MysqlPurgedEvents:
         self._among = statements.get("outbox", "purged_among")
 
     def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
-        """See the port."""
         found = self._session.rows(self._up_to, {"pids": list(persistence_ids)})
         return {pid: int(last) for pid, last in found}
 
     def among(self, events: Collection[tuple[str, int]]) -> Collection[tuple[str, int]]:
-        """See the port."""
         found = self._session.rows(self._among, {"events": json.dumps(list(events))})
         return [(pid, int(nr)) for pid, nr in found]

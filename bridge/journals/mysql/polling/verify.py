@@ -27,7 +27,7 @@ from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
 from bridge.journals.shared.verify_tags import tag_reader
 from bridge.journals.shared.wrong_ordering import wrong_ordering
 
-__all__ = ["BLOCK_ROWS", "MysqlSource", "state_in_history"]
+__all__ = ["BLOCK_ROWS", "MysqlSource", "state_in_backfill"]
 
 BLOCK_ROWS = 2_000
 """Rows fetched at a time."""
@@ -81,11 +81,9 @@ class MysqlSource:
         self._session.rows("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
 
     def rows(self) -> Iterator[SourceEvent]:
-        """See the port."""
         return self._read(self._raw())
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
-        """See the port."""
         position = earlier.position if earlier else None
         if isinstance(position, GapsPosition) and not self._table.is_unnumbered:
             left_out = position.left_out(position.highest + 1)
@@ -95,20 +93,17 @@ class MysqlSource:
         return self._read(row for row in raw if self._state(earlier, row) == RowState.PENDING)
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
-        """See the port."""
         wanted = set(entities)
         found = self._read(self._raw(_texts(entities)))
         return (row for row in found if row.persistence_id in wanted)
 
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
         return (
             pid.encode()
             for pid, _ in groupby(self._raw(digest="NULL"), key=lambda row: str(row[0]))
         )
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
-        """See the port."""
         texts, wanted = _texts(entities), set(entities)
         if not texts:
             return
@@ -122,7 +117,6 @@ class MysqlSource:
                 yield pid.encode(), int(first)
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
-        """See the port."""
         texts, wanted = _texts(entities), set(entities)
         if self._table.install is None or not texts:
             return
@@ -133,7 +127,6 @@ class MysqlSource:
                 yield pid.encode(), int(first), int(last)
 
     def close(self) -> None:
-        """See the port."""
         self._session.close()
 
     def _fragments(self, max_payload_bytes: int | None) -> dict[str, str]:
@@ -269,10 +262,10 @@ def _state_by_id(cursor: Cursor | None, row: _Raw) -> int:
         if skipped:
             return RowState.BEFORE_START
         return RowState.PURGED if purged else RowState.EXPECTED
-    return state_in_history(position, (pid, seq), time)
+    return state_in_backfill(position, (pid, seq), time)
 
 
-def state_in_history(position: Position | None, key: tuple[str, int], time: int) -> int:
+def state_in_backfill(position: Position | None, key: tuple[str, int], time: int) -> int:
     """Return the state of a backfill row, at a position that has not finished the backfill."""
     if not isinstance(position, BackfillPosition) or position.after is None:
         return RowState.PENDING

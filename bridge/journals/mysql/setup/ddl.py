@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from bridge.journals.mysql.binlog.checks import log_rights
+from bridge.journals.mysql.binlog.checks import log_privileges
 from bridge.journals.mysql.db.catalog import columns
 from bridge.journals.mysql.db.column_sql import literal
 from bridge.journals.mysql.db.server import exact_collation
@@ -51,7 +51,7 @@ class Ddl:
     def __init__(self, session: MysqlSession, table: MysqlTable) -> None:
         self._table = table
         self._polling_privileges = "PROCESS" if session.is_mariadb else "PROCESS, XA_RECOVER_ADMIN"
-        self._binlog_privileges = ", ".join(log_rights(session))
+        self._binlog_privileges = ", ".join(log_privileges(session))
         found = columns(session, table.table)
         self.statements = MysqlStatements(table, exact_collation(session), columns=found)
 
@@ -97,7 +97,7 @@ class Ddl:
         """Return the statement that drops `bridge_state`, for when it is empty."""
         return MysqlStep(load("install", "drop_state"))
 
-    def forgetting(self, relay: tuple[str, str]) -> list[MysqlStep]:
+    def delete_relay_state(self, relay: tuple[str, str]) -> list[MysqlStep]:
         """Return the statements that delete a journal's state rows and its outbox's checkpoints."""
         steps = [
             MysqlStep(
@@ -109,7 +109,7 @@ class Ddl:
             steps.append(MysqlStep(f"DELETE FROM {STATE_TABLE} WHERE `key` = '{CHECKPOINT_KEY}'"))
         return steps
 
-    def forgetting_history(self) -> list[str]:
+    def drop_backfill_list(self) -> list[str]:
         """Return the statements that delete a binlog reader's backfill keys, for display."""
         app, journal = self._table.reader or ("", "")
         return [

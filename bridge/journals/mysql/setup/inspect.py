@@ -7,7 +7,7 @@ from bridge.journals.mysql.binlog.checks import check_log
 from bridge.journals.mysql.db.catalog import MysqlColumn, columns, engine_of
 from bridge.journals.mysql.db.durability import log_positions
 from bridge.journals.mysql.db.id_holders import replication_runs
-from bridge.journals.mysql.db.open_transactions import may_look
+from bridge.journals.mysql.db.open_transactions import can_list_transactions
 from bridge.journals.mysql.db.required_columns import (
     has_unique_key,
     lossy_columns,
@@ -29,7 +29,7 @@ from bridge.journals.mysql.db.table import (
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import check_keys
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
-from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
+from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
 
 __all__ = ["inspect", "require_fit"]
 
@@ -78,7 +78,7 @@ def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
 
 def _check_process_privilege(session: MysqlSession) -> Iterator[Finding]:
     yield from _check_not_replica(session)
-    if not may_look(session):
+    if not can_list_transactions(session):
         yield warning(
             "the relay's user may not see other sessions' transactions: ids of events that were "
             "rolled back are polled for indefinitely, until there are too many of them",
@@ -120,7 +120,7 @@ def _check_table(
 
 def _check_compaction(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
     statement = load("catalog", "cut_entity").format(journal=quoted(table.table))
-    found = session.rows(statement, {"limit": LOOKED_AT})
+    found = session.rows(statement, {"limit": SAMPLED_ENTITIES})
     if found:
         entity = shortened(repr(found[0][0]))
         yield compacted(table.table, f"entity {entity} starts with event {found[0][1]}")

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 from bridge.errors import SetupError
 from bridge.journals.mysql.binlog.checks import check_log
-from bridge.journals.mysql.binlog.start import forget, renew_beginning
+from bridge.journals.mysql.binlog.start import forget, renew_start
 from bridge.journals.mysql.db.catalog import columns, engine_of
 from bridge.journals.mysql.db.required_columns import has_unique_key, wrong_columns
 from bridge.journals.mysql.db.session import MysqlSession, connect
@@ -42,7 +42,6 @@ class MysqlInstaller:
         self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         with self._connection() as (session, ddl):
             self._precheck(session, ddl)
             change = TriggerChange(session, self._table, ddl)
@@ -51,7 +50,6 @@ class MysqlInstaller:
             return [step.shown for step in steps]
 
     def install(self, relay_role: str | None) -> None:
-        """See the port."""
         with self._connection() as (session, ddl):
             self._precheck(session, ddl)
             change = TriggerChange(session, self._table, ddl)
@@ -64,7 +62,7 @@ class MysqlInstaller:
             self._execute(session, [*steps, *ddl.grants(relay_role)])
             self._record(session, ddl)
             if self._table.reader is not None:
-                renew_beginning(session, self._url, self._table, ddl.statements)
+                renew_start(session, self._url, self._table, ddl.statements)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         """`bridge_state` is dropped only if it is empty afterwards."""
@@ -72,13 +70,14 @@ class MysqlInstaller:
             kept = "" if drop_events or not self._table.is_own else " -- only if it is empty"
             before = [step.shown for step in ddl.revocation(relay_role)]
             tables = [step.shown for step in ddl.removal()]
-            after = [step.shown for step in (*ddl.forgetting(self._relay), ddl.drop_state())]
+            after = [
+                step.shown for step in (*ddl.delete_relay_state(self._relay), ddl.drop_state())
+            ]
             if self._table.reader is not None:
-                before += ddl.forgetting_history()
+                before += ddl.drop_backfill_list()
             return [*before, *tables[:-1], *(text + kept for text in tables[-1:]), *after]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port."""
         with self._connection() as (session, ddl):
             require_own_triggers(Triggers(session, self._table), self._table)
             if not drop_events:
@@ -90,12 +89,11 @@ class MysqlInstaller:
                 forget(session, self._relay)
                 if session.value(load("binlog", "before_is_empty")):
                     session.rows(load("binlog", "drop_before"))
-            self._execute(session, ddl.forgetting(self._relay))
+            self._execute(session, ddl.delete_relay_state(self._relay))
             if session.value(load("state", "is_empty")):
                 self._execute(session, [ddl.drop_state()])
 
     def inspect(self) -> Inspection:
-        """See the port."""
         with self._connection() as (session, _):
             return inspect(session, self._table)
 

@@ -11,10 +11,10 @@ SELECT COUNT(*), MIN(time), MAX(time) FROM (
    ON ordering BETWEEN missing.first_id AND missing.last_id LIMIT %(limit)s)
   LIMIT %(limit)s) AS waiting
 
--- name: behind_history
+-- name: behind_backfill
 SELECT COUNT(*), MIN(time), MAX(time) FROM (
   (SELECT journal.{time} AS time FROM {journal} AS journal
-   WHERE {is_history} AND {behind} LIMIT %(limit)s)
+   WHERE {is_backfill} AND {behind} LIMIT %(limit)s)
   UNION ALL
   (SELECT `timestamp` FROM {read_table} WHERE ordering > 0 LIMIT %(limit)s)
   LIMIT %(limit)s) AS waiting

@@ -1,5 +1,5 @@
 -- The relay's queries. {columns} and {content} are the fragments below for the table that is read
--- by id, {history_columns} and {history_content} for the journal.
+-- by id, {backfill_columns} and {backfill_content} for the journal.
 
 -- name: columns
 -- A payload of more than {inline} bytes is withheld, and a longer string is cut. A condition on the sum
@@ -64,7 +64,7 @@ ORDER BY found.id
 SELECT {content} FROM {read_table} WHERE ordering = %(id)s
 
 -- name: content_by_key
-SELECT {history_content} FROM {journal} AS journal WHERE {rows_of_entity} LIMIT 1
+SELECT {backfill_content} FROM {journal} AS journal WHERE {rows_of_entity} LIMIT 1
 
 -- name: entity
 SELECT {columns}, ordering FROM {read_table} WHERE {of_entity} ORDER BY sequence_nr LIMIT %(limit)s
@@ -74,7 +74,7 @@ SELECT {columns}, ordering FROM {read_table} WHERE {of_entity} ORDER BY sequence
 -- wins: an operator may have corrected it.
 (SELECT {columns}, ordering FROM {read_table} WHERE {of_entity} ORDER BY sequence_nr LIMIT %(limit)s)
 UNION ALL
-(SELECT {history_columns}, NULL FROM {journal} AS journal
+(SELECT {backfill_columns}, NULL FROM {journal} AS journal
  WHERE {rows_of_entity}
    AND NOT EXISTS (SELECT 1 FROM {read_table} AS copied
                    WHERE copied.persistence_id = %(pid)s AND copied.sequence_nr = journal.sequence_nr)
@@ -82,7 +82,7 @@ UNION ALL
 ORDER BY 2 LIMIT %(limit)s
 
 -- name: entity_journal
-SELECT {history_columns}, NULL FROM {journal} AS journal WHERE {rows_of_entity}
+SELECT {backfill_columns}, NULL FROM {journal} AS journal WHERE {rows_of_entity}
 ORDER BY raw_nr LIMIT %(limit)s
 
 -- name: entity_was_purged

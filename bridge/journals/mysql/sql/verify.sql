@@ -117,7 +117,7 @@ GROUP BY {exact_id}
 -- name: listed_events
 -- Adds each row's commit position, if it was committed after the start of the listed binary log.
 SELECT {exact_id}, journal.sequence_nr, journal.tags,
-       CONCAT(listed.transactions, ' ', listed.number), journal.moment, 0, {is_history},
+       CONCAT(listed.transactions, ' ', listed.number), journal.moment, 0, {is_backfill},
        journal.digest, journal.event_type, journal.time_ms
 FROM {page} AS journal
 LEFT JOIN bridge_listed AS listed

@@ -47,7 +47,7 @@ class DurabilityBarrier:
         if not self._standbys:
             self._durable = max(self._durable, position)
 
-    def pass_(self, conn: Connection[TupleRow], position: int) -> None:
+    def wait_for(self, conn: Connection[TupleRow], position: int) -> None:
         """Wait until all WAL up to `position` is durable."""
         if position <= self._durable:
             return
@@ -56,7 +56,7 @@ class DurabilityBarrier:
             self._await_standbys(conn, position)
         self._durable = position
 
-    def pass_now(self, conn: Connection[TupleRow]) -> None:
+    def wait_for_current(self, conn: Connection[TupleRow]) -> None:
         """Wait until all WAL written so far is durable."""
         row = conn.execute(load("read")["now"]).fetchone()
         if row is None:
@@ -65,7 +65,7 @@ class DurabilityBarrier:
             )
         _, inserted, flushed = row
         self.note_flushed(lsn(flushed))
-        self.pass_(conn, lsn(inserted))
+        self.wait_for(conn, lsn(inserted))
 
     def _flush(self, conn: Connection[TupleRow], position: int) -> None:
         deadline = time.monotonic() + FORCE_FLUSH_AFTER_S

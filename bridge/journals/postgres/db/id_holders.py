@@ -38,7 +38,7 @@ class Allocation:
     below_one: bool
 
     @property
-    def by_who_uses_them(self) -> bool:
+    def by_inserting_transaction(self) -> bool:
         """Whether the inserting transaction allocates each id; only then do locks show holders."""
         return self.cache == 1 and not self.elsewhere
 

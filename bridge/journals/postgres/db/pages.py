@@ -18,7 +18,7 @@ from bridge.journals.postgres.db.read_queries import Query, ReadQueries
 from bridge.journals.postgres.db.row_fetcher import fetch_all, take_rows
 from bridge.journals.shared.row_mapper import RawRow
 
-__all__ = ["PostgresPageReader", "read_history"]
+__all__ = ["PostgresPageReader", "read_backfill"]
 
 CURSOR_LIFE_S = 20.0
 """How long one catch-up transaction may stay open."""
@@ -119,7 +119,7 @@ class PostgresPageReader:
             self._catch_up.execute("COMMIT")
 
 
-def read_history(
+def read_backfill(
     conn: Connection[TupleRow],
     pages: PostgresPageReader,
     barrier: DurabilityBarrier,
@@ -129,6 +129,6 @@ def read_history(
     """Return a page of the backfill; `then` is the position after its last page."""
     rows, last = pages.read(position)
     if rows:
-        barrier.pass_now(conn)
+        barrier.wait_for_current(conn)
     end: Position = then if last is None else position.behind(last)
     return Page(rows, position, end, drained=False)

@@ -22,7 +22,7 @@ from bridge.journals.postgres.db.table_expressions import (
 )
 from bridge.journals.shared.row_mapper import RawRow, row_maker
 
-__all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "history_condition"]
+__all__ = ["INFINITE_BYTES", "Query", "ReadQueries", "backfill_condition"]
 
 _FILE = "read"
 INFINITE_BYTES = 2**31 - 1
@@ -43,7 +43,7 @@ class ReadQueries:
     Args:
         limits: rows of several times their share of a page are withheld from it and fetched one by
             one, so that a page of unexpectedly large events cannot exhaust memory.
-        all_is_history: treat every row as part of the backfill, whatever is installed.
+        all_is_backfill: treat every row as part of the backfill, whatever is installed.
         codec: see `client_codec`.
 
     Attributes:
@@ -56,12 +56,12 @@ class ReadQueries:
         table: JournalTable,
         limits: PageLimits,
         *,
-        all_is_history: bool = False,
+        all_is_backfill: bool = False,
         codec: str | None = None,
     ) -> None:
         self._table = table
         self._limits = limits
-        self._all_is_history = all_is_history
+        self._all_is_backfill = all_is_backfill
         self._codec = codec
         fitting = max(1024, 4 * limits.max_bytes // limits.max_rows)
         self.inline_bytes = min(fitting, limits.event.payload_bytes, limits.event.metadata_bytes)
@@ -84,11 +84,11 @@ class ReadQueries:
         codec = client_codec(conn)
         if codec == self._codec:
             return self
-        history = self._all_is_history
-        return ReadQueries(self._table, self._limits, all_is_history=history, codec=codec)
+        backfill = self._all_is_backfill
+        return ReadQueries(self._table, self._limits, all_is_backfill=backfill, codec=codec)
 
     @property
-    def has_history(self) -> bool:
+    def has_backfill(self) -> bool:
         """Whether the journal can have rows from before the installation."""
         return self._table.install is not None or self._table.reader is not None
 
@@ -98,9 +98,9 @@ class ReadQueries:
         return self._content.raw_row_without_join
 
     @property
-    def is_history(self) -> sql.Composable:
+    def is_backfill(self) -> sql.Composable:
         """The condition that the row aliased `journal` belongs to the backfill."""
-        return sql.SQL("true") if self._all_is_history else history_condition(self._table)
+        return sql.SQL("true") if self._all_is_backfill else backfill_condition(self._table)
 
     def page(self, position: WindowPosition | BackfillPosition) -> Query:
         """Select the remaining rows of the position's window or backfill."""
@@ -109,11 +109,11 @@ class ReadQueries:
         order = "by_entity" if position.by_entity else "by_time"
         text = compose(
             _FILE,
-            f"history_{order}",
+            f"backfill_{order}",
             **self._selected,
             table=self._journal,
-            is_history=self.is_history,
-            keyset=self._keyset(f"history_{order}_keyset", position.after),
+            is_backfill=self.is_backfill,
+            keyset=self._keyset(f"backfill_{order}_keyset", position.after),
         )
         return Query(text, {**self._inline, **_sort_key(position.after)})
 
@@ -125,7 +125,7 @@ class ReadQueries:
             return Query(compose(_FILE, "entity", **names), params)
         names |= {
             "journal": self._journal,
-            "is_history": self.is_history,
+            "is_backfill": self.is_backfill,
             "once": _once(self._table),
         }
         return Query(compose(_FILE, "entity_outbox", **names), params)
@@ -165,7 +165,7 @@ class ReadQueries:
             _FILE,
             "times_go_back",
             table=self._journal,
-            is_history=self.is_history,
+            is_backfill=self.is_backfill,
         )
         return Query(text, {})
 
@@ -196,16 +196,16 @@ class ReadQueries:
         return sql.SQL(load(_FILE)[name]).format(ordering=self._names["ordering"])
 
 
-def history_condition(table: JournalTable) -> sql.Composable:
+def backfill_condition(table: JournalTable) -> sql.Composable:
     """Return the condition that the row aliased `journal` is from before the installation."""
     if table.reader is not None:
         app, journal = table.reader
-        return sql.SQL(load(_FILE)["is_history_wal"]).format(
+        return sql.SQL(load(_FILE)["is_backfill_wal"]).format(
             before=parameter_safe(table.schema, BEFORE_TABLE),
             app=sql.Literal(app),
             journal=sql.Literal(journal),
         )
-    return sql.SQL(load(_FILE)[f"is_history_{table.install}"]).format(
+    return sql.SQL(load(_FILE)[f"is_backfill_{table.install}"]).format(
         outbox=parameter_safe(table.schema, table.read_table),
         txid=sql.Identifier(table.txid_column),
         once=_once(table),

@@ -64,7 +64,6 @@ class PostgresGaps:
         self._full_page = 0
 
     def connect(self) -> None:
-        """See the protocol."""
         self._conn = conn = connect(self._url, self._label)
         self._queries = self._queries.on(conn)
         self._barrier.reset()
@@ -74,50 +73,41 @@ class PostgresGaps:
             self._sequence = sequence.oid if sequence else 0
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
-        """See the protocol."""
         with database_errors(f"opening journal {self.shown}"):
             return self._witness.establish(self._live(), cursor.identity if cursor else None)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         with database_errors("writing the witness"):
             return self._witness.renew(self._live(), committed)
 
     def note(self) -> str | None:
-        """See the protocol."""
         with database_errors(f"reading journal {self.shown}"):
             return self._state.get(self._live(), SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
-        """See the protocol."""
         with database_errors(f"reading journal {self.shown}"):
             self._state.put(self._live(), SENTINEL_KEY, note)
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         return self._query("newest", limit=limit)
 
     def handed_out(self) -> int | None:
-        """See the protocol."""
         [[last]] = self._query("handed_out")
         return None if last is None else int(last)
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         return self._query("with_ids", ids=ids)
 
     def highest(self) -> int:
-        """See the protocol."""
         [[highest]] = self._query("highest")
         return int(highest)
 
     def increment(self) -> int:
         """Return 1 under hi/lo allocation, where the ids between two steps are used too."""
         found = self._allocation()
-        return found.increment if found.by_who_uses_them else 1
+        return found.increment if found.by_inserting_transaction else 1
 
     def newest_gaps(self, up_to: int, limit: int) -> Sequence[IdRange]:
-        """See the protocol."""
         return [
             (first, last) for first, last in self._query("newest_gaps", up_to=up_to, limit=limit)
         ]
@@ -139,31 +129,26 @@ class PostgresGaps:
     def read_entity(
         self, persistence_id: str, first: int, last: int, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
-        """See the protocol."""
         return self._rows(self._queries.entity(persistence_id, first, last), limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:
-        """See the protocol."""
         found = self._query("recent", up_to=up_to, limit=limit)
         return [RowKey(pid, seq) for id_, pid, seq in reversed(found) if id_ not in left_out]
 
     def make_durable(self) -> None:
-        """See the protocol."""
         with database_errors(f"reading journal {self.shown}"):
-            self._barrier.pass_now(self._live())
+            self._barrier.wait_for_current(self._live())
 
     def take_fence(self) -> SequenceHorizon | None:
         """Return None if ids are reserved in advance: then locks do not show their holders."""
-        if not self._allocation().by_who_uses_them:
+        if not self._allocation().by_inserting_transaction:
             return None
         return SequenceHorizon(self._live(), self._sequence)
 
     def interrupt(self) -> None:
-        """See the protocol."""
         interrupt(self._conn)
 
     def close(self) -> None:
-        """See the protocol."""
         if self._conn is not None:
             self._conn.close()
         self._conn = None

@@ -13,7 +13,7 @@ from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
 from bridge.journals.postgres.db.catalog import relation_oids
-from bridge.journals.postgres.db.read_queries import history_condition
+from bridge.journals.postgres.db.read_queries import backfill_condition
 from bridge.journals.postgres.db.session import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
@@ -61,7 +61,6 @@ class PostgresHealth:
             conn.execute("SELECT 1")
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        """See the port."""
         with self._session() as conn:
             try:
                 self._witness.establish(conn, named)
@@ -70,14 +69,12 @@ class PostgresHealth:
             return None
 
     def purge_problem(self, position: Position) -> str | None:
-        """See the port."""
         if self._table.install != "outbox":
             return None
         with self._session() as conn:
             return self._checkpoints.problem(conn, position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        """See the port."""
         text, params = self._rows_after(position)
         statement = compose(_FILE, "lag", rows=sql.SQL(text), limit=sql.Literal(limit))
         with self._session() as conn:
@@ -86,14 +83,12 @@ class PostgresHealth:
         return Lag(rows, rows >= limit, oldest_ms, newest_ms)
 
     def blockers(self) -> Sequence[Blocker]:
-        """See the port."""
         with self._session() as conn:
             oids = relation_oids(conn, self._table.schema, [self._table.read_table, *self._ids])
             rows = conn.execute(load(_FILE)["blockers"].encode(), {"oids": oids}).fetchall()
         return [Blocker(*row) for row in rows]
 
     def outbox(self, limit: int) -> OutboxSize | None:
-        """See the port."""
         if self._table.install != "outbox":
             return None
         statement = compose(
@@ -112,11 +107,9 @@ class PostgresHealth:
         return OutboxSize(rows, rows >= limit, size, tuple(readers))
 
     def kept_log(self) -> RetainedLog | None:
-        """See the port."""
         return None
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
-        """See the port."""
         own = self._table.shape is None
         tag_list = sql.SQL("array_to_json(tags)::text" if own else "tags")
         by_order = (
@@ -141,7 +134,6 @@ class PostgresHealth:
         return sorted(islice(dict.fromkeys(found), tag_limit))
 
     def close(self) -> None:
-        """See the port."""
         if self._conn is not None:
             self._conn.close()
             self._conn = None
@@ -170,16 +162,20 @@ class PostgresHealth:
         ordered = compose(_FILE, "every_row", **self._names)
         if self._table.install is None and self._table.reader is None:
             return ordered, {}
-        is_history = history_condition(self._table)
+        is_backfill = backfill_condition(self._table)
         after = position.after if position else None
         keyset = ""
         if position is not None and after is not None:
             order = "by_entity" if position.by_entity else "by_time"
-            keyset = load("read")[f"history_{order}_keyset"]
-        history = compose(
-            _FILE, "history", is_history=is_history, history_keyset=sql.SQL(keyset), **self._names
+            keyset = load("read")[f"backfill_{order}_keyset"]
+        backfill = compose(
+            _FILE,
+            "backfill",
+            is_backfill=is_backfill,
+            backfill_keyset=sql.SQL(keyset),
+            **self._names,
         )
-        both = history if self._table.reader is not None else f"{history} UNION ALL {ordered}"
+        both = backfill if self._table.reader is not None else f"{backfill} UNION ALL {ordered}"
         return both, _sort_key(after)
 
     def _after_snapshot(self, position: WindowPosition) -> _Fragment:

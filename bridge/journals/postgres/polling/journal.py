@@ -20,7 +20,7 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, UnavailableError
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.postgres.db.durability import DurabilityBarrier, lsn
-from bridge.journals.postgres.db.pages import PostgresPageReader, read_history
+from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.session import connect, database_errors, interrupt
@@ -108,7 +108,7 @@ class PostgresJournal:
                 case BackfillPosition():
                     then = WindowPosition(GENESIS)
                     return watch.guarded(
-                        lambda: read_history(conn, pages, self._barrier, position, then)
+                        lambda: read_backfill(conn, pages, self._barrier, position, then)
                     )
                 case WindowPosition():
                     return self._read_window(position, settle)
@@ -145,9 +145,9 @@ class PostgresJournal:
     def _first_position(self, conn: Connection[TupleRow]) -> Position:
         if self._start == "now":
             snapshot, position = self._now(conn)
-            self._barrier.pass_(conn, position)
+            self._barrier.wait_for(conn, position)
             return WindowPosition(snapshot)
-        if not self._queries.has_history:
+        if not self._queries.has_backfill:
             return WindowPosition(GENESIS)
         self._warn_of_lost_numbers(conn)
         query = self._queries.times_go_back()
@@ -169,11 +169,11 @@ class PostgresJournal:
         window = position if position.new else self._next_window(conn, position)
         if window is None:
             if settle:
-                self._barrier.pass_(conn, self._window_lsn)
+                self._barrier.wait_for(conn, self._window_lsn)
             return Page((), position, position, drained=True)
         rows, last = watch.guarded(lambda: pages.read(window))
         if rows or settle:
-            self._barrier.pass_(conn, self._window_lsn)
+            self._barrier.wait_for(conn, self._window_lsn)
         end = WindowPosition(window.new or window.old) if last is None else window.behind(last)
         own = self._own_window is not None and self._own_window.new == window.new
         found = self._duplicates.without(rows) if self._duplicates else rows

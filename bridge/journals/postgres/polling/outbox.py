@@ -53,7 +53,6 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
         return int(row[0]) if row else 0
 
     def purge(self) -> bool:
-        """See the port."""
         with self._session() as conn, conn.transaction():
             conn.execute(self._sql("settings").encode())
             self._rows.lock(conn)
@@ -74,7 +73,6 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
         return bool(rows == PURGE_ROWS)
 
     def close(self) -> None:
-        """See the port."""
         if self._conn is not None:
             self._conn.close()
             self._conn = None

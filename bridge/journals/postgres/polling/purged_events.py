@@ -21,11 +21,9 @@ class PostgresPurgedEvents:
         self._among = compose("read", "purged_before", purged=purged)
 
     def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
-        """See the port."""
         return dict(self._conn.execute(self._up_to, {"pids": list(persistence_ids)}).fetchall())
 
     def among(self, events: Collection[tuple[str, int]]) -> Collection[tuple[str, int]]:
-        """See the port."""
         pids, numbers = zip(*events, strict=True)
         params = {"pids": list(pids), "numbers": list(numbers)}
         return [(pid, number) for pid, number in self._conn.execute(self._among, params)]

@@ -90,16 +90,14 @@ class PostgresSource:
             on_failure.pop_all()
 
     def rows(self) -> Iterator[SourceEvent]:
-        """See the port."""
         return self._rows()
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
-        """See the port."""
         position = earlier.position if earlier else None
         if self._table.by_id:
             return self._rows(since=self._unread(position))
         since = self._part(
-            "since" if isinstance(position, WindowPosition) else "since_history",
+            "since" if isinstance(position, WindowPosition) else "since_backfill",
             txid=sql.Identifier(self._table.txid_column),
             old=sql.Literal(str(_window(position).old)),
             state=self._state(earlier),
@@ -111,23 +109,19 @@ class PostgresSource:
         return self._rows(since=since)
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
-        """See the port."""
         return self._rows(stored=self._among(entities)["stored"])
 
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
         copies = [read_source(self._table)] if self._table.install == "outbox" else []
         for table in (self._journal, *copies):
             for (pid,) in self._stream(compose(_FILE, "entities", table=table)):
                 yield pid.encode()
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
-        """See the port."""
         for pid, first in self._stream(self._kept_statement(self._among(entities))):
             yield pid.encode(), first
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
-        """See the port."""
         if self._table.install != "outbox":
             return
         statement = compose(
@@ -141,7 +135,6 @@ class PostgresSource:
             yield pid.encode(), first, last
 
     def close(self) -> None:
-        """See the port."""
         self._conn.close()
 
     def _begin(self) -> None:
@@ -240,7 +233,7 @@ class PostgresSource:
             "state",
             txid=sql.Identifier(self._table.txid_column),
             ordering=sql.Identifier(self._table.ordering_column),
-            history=self._history(position, origin),
+            backfill=self._backfill(position, origin),
             origin=sql.Literal(str(_window(origin).old)),
             old=sql.Literal(str(window.old)),
             new=sql.Literal(str(window.new or window.old)),
@@ -263,13 +256,13 @@ class PostgresSource:
             lasts=sql.Literal([last for _, last in left_out]),
         )
 
-    def _history(self, position: Position | None, origin: Position | None) -> sql.Composable:
+    def _backfill(self, position: Position | None, origin: Position | None) -> sql.Composable:
         """Return SQL for the state of backfill rows, which no snapshot covers."""
         if isinstance(position, BackfillPosition) and position.after is not None:
             row = "journal" if self._table.install == "outbox" else "placed"
             *time, pid, seq = position.after
             return self._part(
-                "history_by_entity" if position.by_entity else "history_by_time",
+                "backfill_by_entity" if position.by_entity else "backfill_by_time",
                 row=sql.Identifier(row),
                 time=sql.Literal(time[0] if time else None),
                 pid=sql.Literal(pid),
@@ -281,7 +274,7 @@ class PostgresSource:
         if isinstance(position, WindowPosition):
             skipped = isinstance(origin, WindowPosition) and origin.old != GENESIS
             if self._table.install == "outbox" and not skipped:
-                return self._part("history_done", purged=self._purged)
+                return self._part("backfill_done", purged=self._purged)
             return sql.Literal(int(RowState.BEFORE_START if skipped else RowState.EXPECTED))
         return sql.Literal(int(RowState.PENDING))
 

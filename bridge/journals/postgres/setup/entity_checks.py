@@ -12,7 +12,7 @@ from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import usable_id
 from bridge.journals.postgres.setup.required_columns import wrong_columns
-from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
+from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
 from bridge.layouts import Layout
 
 __all__ = [
@@ -145,7 +145,7 @@ def _truncated_entity(conn: Connection, table: JournalTable) -> str | None:
         journal=sql.Identifier(table.schema, table.table),
         pid=sql.Identifier(pid),
         number=sql.Identifier(number),
-        limit=sql.Literal(LOOKED_AT),
+        limit=sql.Literal(SAMPLED_ENTITIES),
         usable_id=sql.SQL(usable_id("id::text")),
     )
     row = conn.execute(statement.encode()).fetchone()

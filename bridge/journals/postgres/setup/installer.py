@@ -11,8 +11,7 @@ from psycopg.rows import TupleRow
 from bridge.journals.ports.findings import Inspection
 from bridge.journals.postgres.db.session import connect, database_errors
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.setup import ddl
-from bridge.journals.postgres.setup import plan as install
+from bridge.journals.postgres.setup import ddl, install
 from bridge.journals.postgres.setup.bypassed_rows import bypassed_rows
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.shared.lock_retry import random_pause
@@ -34,23 +33,19 @@ class PostgresInstaller:
         self._pause = random_pause(time.sleep, random.Random())
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         with self._connection() as conn:
             return install.plan_for(conn, self._table, relay_role=relay_role)
 
     def install(self, relay_role: str | None) -> None:
-        """See the port."""
         with self._connection(_INDEX_BUILD_TIMEOUT_S) as conn:
             install.install(
                 conn, self._table, pause=self._pause, limit_s=LOCK_LIMIT_S, relay_role=relay_role
             )
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port."""
         return ddl.removal_plan(self._table, relay_role, drop_events=drop_events, relay=self._relay)
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
-        """See the port."""
         with self._connection() as conn:
             install.uninstall(
                 conn,
@@ -63,12 +58,10 @@ class PostgresInstaller:
             )
 
     def inspect(self) -> Inspection:
-        """See the port."""
         with self._connection() as conn:
             return inspect(conn, self._table)
 
     def bypassed(self, limit: int) -> int:
-        """See the port."""
         with self._connection() as conn:
             return bypassed_rows(conn, self._table, limit)
 

@@ -1,5 +1,5 @@
 -- Queries of `bridge status` and `bridge check`. {table} is the table that the relay reads,
--- {journal} the one that applications write to. {rows}, {is_history}, {history_keyset} and
+-- {journal} the one that applications write to. {rows}, {is_backfill}, {backfill_keyset} and
 -- {published} are fragments.
 
 -- name: lag
@@ -25,8 +25,8 @@ LATERAL (SELECT {time} AS time FROM {table} AS source
 AND NOT (pg_visible_in_snapshot({txid}, %(new)s::pg_snapshot)
          AND ({ordering}, persistence_id, sequence_nr) <= (%(after_0)s, %(after_1)s, %(after_2)s))
 
--- name: history
-SELECT {time} AS time FROM {journal} AS journal WHERE {is_history} {history_keyset}
+-- name: backfill
+SELECT {time} AS time FROM {journal} AS journal WHERE {is_backfill} {backfill_keyset}
 
 -- name: blockers
 -- A writer holds RowExclusiveLock on the table, and a lock on its transaction id, until it ends. A

@@ -62,7 +62,7 @@ SELECT {columns}, sequence_nr FROM {table} AS copied, {content}
 WHERE {entity} {once}
 UNION ALL
 SELECT {columns}, sequence_nr FROM {journal} AS journal, {content}
-WHERE {entity} AND {is_history}
+WHERE {entity} AND {is_backfill}
 ORDER BY 2
 
 -- name: now
@@ -112,24 +112,24 @@ SELECT persistence_id::text, sequence_nr FROM {table} AS source
 WHERE {txid} < %(old_xmax)s::xid8 AND pg_visible_in_snapshot({txid}, %(old)s::pg_snapshot)
 ORDER BY {txid} DESC, {ordering} DESC LIMIT %(limit)s
 
--- name: history_by_time
+-- name: backfill_by_time
 -- The last sort key separates ids that their collation treats as equal.
 SELECT {columns}, moment, persistence_id::text, sequence_nr
 FROM {table} AS journal, {content}
-WHERE {is_history} {keyset}
+WHERE {is_backfill} {keyset}
 ORDER BY moment, persistence_id, sequence_nr, persistence_id COLLATE "C"
 
--- name: history_by_time_keyset
+-- name: backfill_by_time_keyset
 AND (moment, persistence_id, sequence_nr, persistence_id COLLATE "C")
     > (%(after_0)s, %(after_1)s, %(after_2)s, %(after_1)s)
 
--- name: history_by_entity
+-- name: backfill_by_entity
 SELECT {columns}, persistence_id::text, sequence_nr
 FROM {table} AS journal, {content}
-WHERE {is_history} {keyset}
+WHERE {is_backfill} {keyset}
 ORDER BY persistence_id, sequence_nr, persistence_id COLLATE "C"
 
--- name: history_by_entity_keyset
+-- name: backfill_by_entity_keyset
 AND (persistence_id, sequence_nr, persistence_id COLLATE "C")
     > (%(after_0)s, %(after_1)s, %(after_0)s)
 
@@ -153,17 +153,17 @@ WHERE EXISTS (SELECT FROM {purged} AS noted
               WHERE noted.persistence_id = asked.persistence_id
                 AND asked.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
 
--- name: is_history_outbox
+-- name: is_backfill_outbox
 -- Includes purged events, because a relay with a new cursor needs them too.
 NOT EXISTS (SELECT FROM {outbox} AS copied
             WHERE copied.persistence_id = journal.persistence_id
               AND copied.persistence_id = journal.persistence_id COLLATE "C"
               AND copied.sequence_nr = journal.sequence_nr {once})
 
--- name: is_history_columns
+-- name: is_backfill_columns
 {txid} IS NULL
 
--- name: is_history_wal
+-- name: is_backfill_wal
 EXISTS (SELECT FROM {before} AS noted
         WHERE noted.app = {app} AND noted.journal = {journal}
           AND noted.persistence_id = journal.persistence_id::text COLLATE "C"
@@ -176,7 +176,7 @@ SELECT EXISTS (
     SELECT moment IS NULL
            OR moment < lag(moment) OVER (PARTITION BY persistence_id COLLATE "C" ORDER BY sequence_nr)
            AS back
-    FROM {table} AS journal WHERE {is_history}
+    FROM {table} AS journal WHERE {is_backfill}
   ) AS steps WHERE back)
 
 -- name: force_flush

@@ -70,7 +70,7 @@ stored_id IN (SELECT stored_id FROM {outbox} AS copied
 
 -- name: state
 -- A row is pending if it follows the cursor in the current window, or no cursor snapshot sees it.
-CASE WHEN placed.{txid} IS NULL THEN {history}
+CASE WHEN placed.{txid} IS NULL THEN {backfill}
      WHEN pg_visible_in_snapshot(placed.{txid}, {origin}::pg_snapshot) THEN 2
      WHEN pg_visible_in_snapshot(placed.{txid}, {old}::pg_snapshot) THEN 0
      WHEN pg_visible_in_snapshot(placed.{txid}, {new}::pg_snapshot)
@@ -81,12 +81,12 @@ CASE WHEN placed.{txid} IS NULL THEN {history}
 -- name: id
 placed.{ordering}
 
--- name: history_by_time
+-- name: backfill_by_time
 CASE WHEN ({row}.moment, {row}.persistence_id, {row}.sequence_nr)
           <= ({time}::bigint, {pid}::text, {seq}::bigint) THEN 0
      ELSE 1 END
 
--- name: history_by_entity
+-- name: backfill_by_entity
 CASE WHEN ({row}.persistence_id, {row}.sequence_nr) <= ({pid}::text, {seq}::bigint) THEN 0
      ELSE 1 END
 
@@ -102,7 +102,7 @@ placed.{ordering} IN (
   LATERAL (SELECT {ordering} AS id FROM {table} AS source
            WHERE {ordering} BETWEEN left_out.first AND left_out.last) AS found)
 
--- name: since_history
+-- name: since_backfill
 {state} = 1
 
 -- name: among
@@ -115,7 +115,7 @@ stored_id = ANY ({entities}::text[]) AND persistence_id = ANY ({entities}::text[
 -- name: entities
 SELECT DISTINCT persistence_id::text FROM {table} AS source
 
--- name: history_done
+-- name: backfill_done
 -- A row without a copy was purged (3), or it belongs to the backfill or bypassed the trigger (0).
 CASE WHEN EXISTS (SELECT FROM {purged} AS noted
                   WHERE noted.persistence_id = journal.persistence_id
@@ -184,7 +184,7 @@ CASE WHEN EXISTS (SELECT FROM {before} AS noted
                   WHERE noted.app = {app} AND noted.journal = {journal}
                     AND noted.persistence_id = placed.persistence_id::text COLLATE "C"
                     AND placed.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
-     THEN {history}
+     THEN {backfill}
      WHEN EXISTS (SELECT FROM pg_temp.bridge_listed AS listed
                   WHERE listed.persistence_id = placed.persistence_id::text COLLATE "C"
                     AND listed.sequence_nr = placed.sequence_nr

@@ -128,10 +128,10 @@ ORDER BY number
 -- name: streamed
 -- Rows from the WAL, read with the same expressions as rows of the table.
 SELECT {columns}, location
-FROM {logged} AS journal WHERE NOT {is_history} ORDER BY location
+FROM {logged} AS journal WHERE NOT {is_backfill} ORDER BY location
 
 -- name: streamed_keys
-SELECT persistence_id::text, sequence_nr, {time}, {is_history}, location
+SELECT persistence_id::text, sequence_nr, {time}, {is_backfill}, location
 FROM {logged} AS journal ORDER BY location
 
 -- name: create_before

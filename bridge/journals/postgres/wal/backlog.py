@@ -12,15 +12,15 @@ from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.decoding import Decoder
 from bridge.journals.postgres.wal.reader import WalReader
 from bridge.journals.postgres.wal.rows import LoggedKey, WalRowConverter
-from bridge.journals.postgres.wal.slot import look, require_kept, require_slot
+from bridge.journals.postgres.wal.slot import require_retained, require_slot, slot_status
 from bridge.journals.postgres.wal.stream import WalStream
 
-__all__ = ["rows_behind"]
+__all__ = ["pending_rows"]
 
 _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
 
 
-def rows_behind(
+def pending_rows(
     url: str, label: str, table: JournalTable, position: Position | None
 ) -> Iterator[list[LoggedKey]]:
     """Yield the keys of the events after a position, in blocks that may be empty.
@@ -37,16 +37,16 @@ def rows_behind(
     ):
         names, slot = require_slot(conn, table)
         start = position if isinstance(position, WalPosition) else WalPosition(slot.began)
-        now = look(conn, names)
-        require_kept(table.shown, slot, now, start)
+        now = slot_status(conn, names)
+        require_retained(table.shown, slot, now, start)
         barrier = DurabilityBarrier(0)
-        barrier.pass_now(conn)
-        until = look(conn, names).flushed
+        barrier.wait_for_current(conn)
+        until = slot_status(conn, names).flushed
         reader = WalReader(
             lambda begin: WalStream(url, label, names.slot, begin),
             Decoder(conn, table, names, _BLOCK.event),
             _BLOCK,
-            lambda: barrier.pass_now(conn),
+            lambda: barrier.wait_for_current(conn),
             keys_only=True,
         )
         events = WalRowConverter(conn, table, names, ReadQueries(table, _BLOCK), _BLOCK)

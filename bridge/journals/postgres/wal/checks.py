@@ -8,8 +8,8 @@ from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.publication_watch import tables_of
-from bridge.journals.postgres.wal.slot import WalNames, damage, look, recorded, slot_name
-from bridge.journals.shared.deletion_warnings import LOOKED_AT
+from bridge.journals.postgres.wal.slot import WalNames, damage, recorded, slot_name, slot_status
+from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES
 
 __all__ = ["check_log", "check_server"]
 
@@ -35,7 +35,7 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     slot = recorded(conn, names)
     if slot is None:
         yield error(f"no replication slot was created for {table.shown}", "run `bridge init`")
-    elif (why := damage(slot, look(conn, names))) is not None:
+    elif (why := damage(slot, slot_status(conn, names))) is not None:
         hint = "run `bridge init`, which creates a new slot, then `bridge cursors reanchor`"
         yield error(f"{table.shown}: {why}", hint)
     else:
@@ -44,7 +44,7 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
 
 def _check_compaction(conn: Connection, table: JournalTable, names: WalNames) -> Iterator[Finding]:
     """Warn of events deleted before the slot was created; later ones still arrive from the WAL."""
-    statement = names.statement("cut_before", limit=sql.Literal(LOOKED_AT))
+    statement = names.statement("cut_before", limit=sql.Literal(SAMPLED_ENTITIES))
     row = conn.execute(statement.encode()).fetchone()
     if row is not None:
         yield warning(

@@ -5,8 +5,8 @@ import time
 from bridge.core.model.positions import Position, WalPosition
 from bridge.journals.ports.health import Lag, RetainedLog
 from bridge.journals.postgres.polling.health import PostgresHealth
-from bridge.journals.postgres.wal.backlog import rows_behind
-from bridge.journals.postgres.wal.slot import damage, look, require_slot
+from bridge.journals.postgres.wal.backlog import pending_rows
+from bridge.journals.postgres.wal.slot import damage, require_slot, slot_status
 
 __all__ = ["PostgresWalHealth"]
 
@@ -23,7 +23,7 @@ class PostgresWalHealth(PostgresHealth):
         else:
             found, stopped = [super().lag(position, limit)], False
         deadline = time.monotonic() + COUNT_S
-        for rows in rows_behind(self._url, "bridge status", self._table, position):
+        for rows in pending_rows(self._url, "bridge status", self._table, position):
             events = [row for row in rows if not row.is_backfill]
             known = [row.timestamp_ms for row in events if row.timestamp_ms is not None]
             found.append(
@@ -37,8 +37,7 @@ class PostgresWalHealth(PostgresHealth):
         return Lag(rows_found, stopped, min(times, default=None), max(times, default=None))
 
     def kept_log(self) -> RetainedLog | None:
-        """See the port."""
         with self._session() as conn:
             names, slot = require_slot(conn, self._table)
-            now = look(conn, names)
+            now = slot_status(conn, names)
         return RetainedLog(now.retained or 0, now.left, damage(slot, now))

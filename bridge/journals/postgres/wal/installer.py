@@ -16,13 +16,12 @@ from bridge.journals.ports.findings import Inspection
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.session import connect, database_errors, is_pooled
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
-from bridge.journals.postgres.setup import ddl
-from bridge.journals.postgres.setup import plan as install
+from bridge.journals.postgres.setup import ddl, install
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
 from bridge.journals.postgres.wal.checks import check_server
 from bridge.journals.postgres.wal.publication_watch import tables_of
-from bridge.journals.postgres.wal.slot import WalNames, damage, look, recorded, slot_name
+from bridge.journals.postgres.wal.slot import WalNames, damage, recorded, slot_name, slot_status
 from bridge.journals.postgres.wal.slot_creation import (
     create_publication,
     create_slot,
@@ -43,7 +42,6 @@ class WalInstaller:
         self._pause = random_pause(time.sleep, random.Random())
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         with self._connection() as (conn, names):
             base = install.plan_for(conn, self._table, relay_role=relay_role)
             slot = () if _is_intact(conn, self._table, names) else slot_statements(names)
@@ -72,7 +70,6 @@ class WalInstaller:
                 conn.execute(names.statement("forget_witnesses").encode())
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        """See the port."""
         rest = ddl.removal_plan(self._table, relay_role, drop_events, self._table.reader)
         with self._connection() as (_, names):
             return (*removal_statements(names), *rest)
@@ -93,7 +90,6 @@ class WalInstaller:
             )
 
     def inspect(self) -> Inspection:
-        """See the port."""
         with self._connection() as (conn, _):
             self._require_replication(conn)
             return inspect(conn, self._table)
@@ -129,4 +125,4 @@ def _is_intact(conn: Connection[TupleRow], table: JournalTable, names: WalNames)
     if catalog.relation(conn, table.schema, STATE_TABLE) is None:
         return False
     slot = recorded(conn, names)
-    return slot is not None and damage(slot, look(conn, names)) is None
+    return slot is not None and damage(slot, slot_status(conn, names)) is None

@@ -19,7 +19,7 @@ from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.durability import DurabilityBarrier
-from bridge.journals.postgres.db.pages import PostgresPageReader, read_history
+from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.session import connect, database_errors, interrupt
@@ -35,10 +35,10 @@ from bridge.journals.postgres.wal.slot import (
     Slot,
     WalNames,
     keep_alive,
-    look,
-    require_kept,
+    require_retained,
     require_slot,
     require_undamaged,
+    slot_status,
 )
 from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
@@ -91,7 +91,6 @@ class WalJournal:
         self._session: _Session | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
-        """See the protocol."""
         self.close()
         conn, catch_up = self._connect(""), self._connect(" catch-up")
         with database_errors(f"opening journal {self._table.shown}"):
@@ -113,7 +112,7 @@ class WalJournal:
                     "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
                 )
             self._barrier.reset()
-            self._barrier.pass_now(conn)
+            self._barrier.wait_for_current(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor)
             session.watch = watch
             position = self._first_position(session) if cursor is None else cursor.position
@@ -126,7 +125,7 @@ class WalJournal:
             match position:
                 case BackfillPosition():
                     then = WalPosition(session.slot.began)
-                    page = read_history(session.conn, session.pages, self._barrier, position, then)
+                    page = read_backfill(session.conn, session.pages, self._barrier, position, then)
                 case WalPosition():
                     page = self._read_log(session, position)
                 case _:
@@ -137,26 +136,22 @@ class WalJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
-        """See the protocol."""
         session = self._live()
         with database_errors(f"reading journal {self._table.shown}"):
             query = self._queries.entity(persistence_id, first, last)
             return read_rows(session.conn, self._queries, self._limits, query)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        """See the protocol."""
         session = self._live()
         with database_errors("writing the witness"):
             return self._witness.renew(session.conn, committed)
 
     def interrupt(self) -> None:
-        """See the protocol."""
         if self._session is not None:
             self._session.reader.stop()
         interrupt(*self._connections)
 
     def close(self) -> None:
-        """See the protocol."""
         if self._session is not None:
             self._session.reader.close()
         self._session = None
@@ -165,7 +160,7 @@ class WalJournal:
 
     def _require_intact_slot(self, conn: Connection[TupleRow]) -> None:
         names, slot = require_slot(conn, self._table)
-        require_undamaged(self._table.shown, slot, look(conn, names))
+        require_undamaged(self._table.shown, slot, slot_status(conn, names))
 
     def _connect(self, purpose: str) -> Connection[TupleRow]:
         conn = connect(self._url, self._label + purpose, unfiltered=True)
@@ -181,13 +176,13 @@ class WalJournal:
         cursor: Cursor | None,
     ) -> "_Session":
         queries = self._queries = self._queries.on(conn)
-        now = look(conn, names)
+        now = slot_status(conn, names)
         from_table = (
             isinstance(cursor.position, BackfillPosition) if cursor else self._start != "now"
         )
         if from_table and (now.confirmed or 0) > slot.began:
             if not self._renews:
-                queries = ReadQueries(self._table, self._limits, all_is_history=True).on(conn)
+                queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
                 slot = replace(slot, began=now.flushed)
             elif cursor is None:
                 slot = create_slot(conn, self._url, names)
@@ -196,7 +191,7 @@ class WalJournal:
             lambda begin: WalStream(self._url, f"{self._label} log", names.slot, begin),
             Decoder(conn, self._table, names, self._limits.event),
             self._limits,
-            lambda: self._barrier.pass_now(conn),
+            lambda: self._barrier.wait_for_current(conn),
         )
         pages = PostgresPageReader(conn, catch_up, queries, self._limits)
         return _Session(conn, names, slot, pages, rows, reader)
@@ -209,8 +204,8 @@ class WalJournal:
         return BackfillPosition(by_entity=bool(row and row[0]))
 
     def _begin(self, session: "_Session", position: Position) -> list[RowKey]:
-        now = look(session.conn, session.names)
-        require_kept(self._table.shown, session.slot, now, position)
+        now = slot_status(session.conn, session.names)
+        require_retained(self._table.shown, session.slot, now, position)
         if not isinstance(position, WalPosition):
             return []
         session.at = position
@@ -226,7 +221,7 @@ class WalJournal:
         found, end, reached = session.reader.read(flushed)
         rows: list[JournalRow] = []
         if found:
-            self._barrier.pass_(session.conn, end.lsn)
+            self._barrier.wait_for(session.conn, end.lsn)
             try:
                 rows, taken = session.rows.rows(found)
             except OperatorError:  # name the cause if it is a column list or a generated column
@@ -242,9 +237,9 @@ class WalJournal:
         """Raise if anything may have hidden rows from a page that has just been read."""
         if session.watch is not None and moves:
             session.watch.check()
-        now = look(session.conn, session.names)
+        now = slot_status(session.conn, session.names)
         if self._renews or isinstance(position, WalPosition):
-            require_kept(self._table.shown, session.slot, now, position)
+            require_retained(self._table.shown, session.slot, now, position)
         due = session.kept_alive + now.idle_limit_s * _KEEP_ALIVE_SHARE
         if now.idle_limit_s and self._renews and time.monotonic() > due:
             keep_alive(session.conn, session.names)

@@ -19,15 +19,15 @@ __all__ = [
     "element",
     "elements",
     "parse",
-    "standing",
+    "status_update",
 ]
 
 
 class Keepalive(NamedTuple):
-    """All commits before `lsn` have been sent. `asks`: the server requests a reply."""
+    """All commits before `lsn` have been sent. `requests_reply`: the server requests a reply."""
 
     lsn: int
-    asks: bool
+    requests_reply: bool
 
 
 class Begin(NamedTuple):
@@ -83,8 +83,8 @@ def parse(view: memoryview) -> Message | None:
     """
     data = bytes(view[:_COPIED_BYTES])
     if data[:1] == b"k":
-        _, lsn, _, asks = _KEEPALIVE.unpack(data)
-        return Keepalive(lsn, bool(asks))
+        _, lsn, _, requests_reply = _KEEPALIVE.unpack(data)
+        return Keepalive(lsn, bool(requests_reply))
     match data[_KIND : _KIND + 1]:
         case b"I":
             whole = data if len(data) == len(view) else view
@@ -103,9 +103,9 @@ def parse(view: memoryview) -> Message | None:
             raise ValueError(f"unknown message {kind!r}")
 
 
-def standing(lsn: int, *, asks: bool) -> bytes:
-    """Encode a standby status update that confirms `lsn`; `asks` requests a `Keepalive`."""
-    return _STATUS_UPDATE.pack(b"r", lsn, lsn, lsn, 0, asks)
+def status_update(lsn: int, *, requests_reply: bool) -> bytes:
+    """Encode a standby status update that confirms `lsn`; `requests_reply` requests a `Keepalive`."""
+    return _STATUS_UPDATE.pack(b"r", lsn, lsn, lsn, 0, requests_reply)
 
 
 def elements(

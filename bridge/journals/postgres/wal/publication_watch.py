@@ -9,7 +9,7 @@ from bridge.journals.ports.findings import Finding, error
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.slot import WalNames
 
-__all__ = ["TableWatch", "Tables", "note", "partitions_entry", "tables_of"]
+__all__ = ["TableWatch", "Tables", "partitions_entry", "tables_of", "write_state"]
 
 
 class Tables(NamedTuple):
@@ -49,7 +49,7 @@ def tables_of(conn: Connection[Any], names: WalNames) -> Tables:
     return Tables(*conn.execute(names.statement("tables").encode()).fetchall()[0])
 
 
-def note(conn: Connection[Any], names: WalNames, key: str, value: str) -> None:
+def write_state(conn: Connection[Any], names: WalNames, key: str, value: str) -> None:
     """Store a value of the journal's reader in `bridge_state`."""
     conn.execute(names.statement("note", key=sql.Literal(key), value=sql.Literal(value)).encode())
 
@@ -122,4 +122,4 @@ class TableWatch:
     def _note(self, key: str, value: str) -> None:
         with self._conn.transaction():
             self._conn.execute("SET LOCAL synchronous_commit = local")  # do not wait for standbys
-            note(self._conn, self._names, key, value)
+            write_state(self._conn, self._names, key, value)

@@ -154,14 +154,14 @@ class WalReader:
             if not forced:  # the last WAL record before that LSN may be only partly flushed
                 self._make_durable()
                 forced = True
-            stream.ask(self._end.lsn)
+            stream.request_reply(self._end.lsn)
 
     def _next(self, stream: WalStream) -> Message:
         while True:
             self._require_not_stopped()
             message = stream.next(SILENCE_S)
             if message is None:
-                stream.ask(self._end.lsn)
+                stream.request_reply(self._end.lsn)
                 continue
             self._take(stream, message)
             return message
@@ -176,7 +176,7 @@ class WalReader:
                 self._reach(WalPosition(lsn))
             case Keepalive(lsn):
                 self._reach(WalPosition(lsn))
-                stream.answer(message, self._end.lsn)
+                stream.reply(message, self._end.lsn)
 
     def _next_sort_key(self) -> tuple[int, int]:
         self._number += 1

@@ -14,12 +14,12 @@ from bridge.journals.postgres.db.session import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.slot import (
-    SlotNow,
+    SlotStatus,
     WalNames,
     keep_alive,
-    look,
-    require_kept,
+    require_retained,
     require_slot,
+    slot_status,
 )
 from bridge.journals.postgres.wal.stream import lsn_text
 from bridge.journals.shared.witness import Witness
@@ -63,7 +63,6 @@ class WalRetention:
     def release(
         self, _checkpoint: PurgeCheckpoint, cursor: Cursor, _parked: Sequence[ParkedEntity], /
     ) -> None:
-        """See the port."""
         if isinstance(cursor.position, WalPosition):
             with self._errors():
                 self._witness.establish(self._live(), cursor.identity)
@@ -80,16 +79,15 @@ class WalRetention:
         return False
 
     def close(self) -> None:
-        """See the port."""
         if self._conn is not None:
             self._conn.close()
             self._conn = None
 
-    def _query_slot(self) -> tuple[WalNames, SlotNow]:
+    def _query_slot(self) -> tuple[WalNames, SlotStatus]:
         with self._errors():
             names, slot = require_slot(self._live(), self._table)
-            now = look(self._live(), names)
-        require_kept(self._table.shown, slot, now, WalPosition(now.confirmed or 0))
+            now = slot_status(self._live(), names)
+        require_retained(self._table.shown, slot, now, WalPosition(now.confirmed or 0))
         return names, now
 
     def _live(self) -> Connection[TupleRow]:

@@ -187,7 +187,7 @@ class WalRowConverter:
             logged=logged_source(self._table, raw),
             columns=self._queries.columns,
             time=sql.Identifier("timestamp" if self._table.shape else "timestamp_ms"),
-            is_history=self._queries.is_history,
+            is_backfill=self._queries.is_backfill,
         ).encode()
         return statement
 

@@ -21,17 +21,17 @@ from bridge.journals.postgres.wal.stream import lsn_text
 
 __all__ = [
     "Slot",
-    "SlotNow",
+    "SlotStatus",
     "WalNames",
     "damage",
     "keep_alive",
-    "look",
     "read_columns",
     "recorded",
-    "require_kept",
+    "require_retained",
     "require_slot",
     "require_undamaged",
     "slot_name",
+    "slot_status",
 ]
 
 _FILE = "wal"
@@ -79,7 +79,7 @@ class Slot:
 
 
 @dataclass(frozen=True, slots=True)
-class SlotNow:
+class SlotStatus:
     """The current state of a slot, in LSNs and bytes.
 
     Attributes:
@@ -174,9 +174,9 @@ def recorded(conn: Connection[Any], names: WalNames) -> Slot | None:
     return None if row is None else Slot.parse(row[0])
 
 
-def look(conn: Connection[Any], names: WalNames) -> SlotNow:
+def slot_status(conn: Connection[Any], names: WalNames) -> SlotStatus:
     """Query the current state of the slot and its publication."""
-    with conn.cursor(row_factory=class_row(SlotNow)) as cursor:
+    with conn.cursor(row_factory=class_row(SlotStatus)) as cursor:
         found = cursor.execute(names.statement("look").encode()).fetchone()
     if found is None:
         raise UnavailableError(
@@ -192,7 +192,7 @@ def keep_alive(conn: Connection[Any], names: WalNames) -> None:
         conn.execute(names.statement("keep_alive").encode())
 
 
-def damage(slot: Slot, now: SlotNow) -> str | None:
+def damage(slot: Slot, now: SlotStatus) -> str | None:
     """Return why the slot cannot deliver all rows written since its creation; None if it can."""
     if now.kept is None:
         return (
@@ -216,13 +216,13 @@ def damage(slot: Slot, now: SlotNow) -> str | None:
     return now.lost and f"rows may have got past the write-ahead log: {now.lost}"
 
 
-def require_undamaged(shown: str, slot: Slot, now: SlotNow) -> None:
+def require_undamaged(shown: str, slot: Slot, now: SlotStatus) -> None:
     """Raise `OperatorError` if `damage` finds a problem."""
     if (why := damage(slot, now)) is not None:
         raise OperatorError(f"journal {shown}: {why}", _RECREATE, code="log-lost")
 
 
-def require_kept(shown: str, slot: Slot, now: SlotNow, position: Position) -> None:
+def require_retained(shown: str, slot: Slot, now: SlotStatus, position: Position) -> None:
     """Raise `OperatorError` unless all WAL after a position can be read."""
     require_undamaged(shown, slot, now)
     if (now.confirmed or 0) > _needed(slot, position):

@@ -14,8 +14,8 @@ from psycopg import Connection, sql
 from bridge.errors import SetupError
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.db.session import connect
-from bridge.journals.postgres.wal.publication_watch import note, partitions_entry
-from bridge.journals.postgres.wal.slot import Slot, WalNames, look
+from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
+from bridge.journals.postgres.wal.slot import Slot, WalNames, slot_status
 
 __all__ = ["create_publication", "create_slot", "removal_statements", "slot_statements"]
 
@@ -71,10 +71,10 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
             raise SetupError("PostgreSQL created no replication slot", "try again")
         try:
             _note_before(conn, names, created[2])
-            slot = Slot(names.slot, lsn(created[1]), look(conn, names).publication or "")
+            slot = Slot(names.slot, lsn(created[1]), slot_status(conn, names).publication or "")
             with conn.transaction():
-                note(conn, names, "slot", slot.text)
-                note(conn, names, "partitions", partitions)
+                write_state(conn, names, "slot", slot.text)
+                write_state(conn, names, "partitions", partitions)
                 conn.execute(names.statement("forget_lost").encode())
         except BaseException:
             conn.rollback()

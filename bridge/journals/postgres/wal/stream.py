@@ -15,7 +15,7 @@ from psycopg import sql
 from bridge.drivers import failures
 from bridge.errors import UnavailableError
 from bridge.journals.postgres.db.session import connect, database_errors
-from bridge.journals.postgres.wal.pgoutput import Keepalive, Message, parse, standing
+from bridge.journals.postgres.wal.pgoutput import Keepalive, Message, parse, status_update
 
 __all__ = ["WalStream", "lsn_text"]
 
@@ -88,25 +88,25 @@ class WalStream:
             if (message := parse(data)) is not None:
                 return message
 
-    def answer(self, message: Keepalive, reached: int) -> None:
+    def reply(self, message: Keepalive, reached: int) -> None:
         """Confirm `reached`, if the server requests a reply or one is due."""
         now = time.monotonic()
-        if message.asks or now - self._confirmed_at > _CONFIRM_S:
-            self._send(reached, asks=False)
+        if message.requests_reply or now - self._confirmed_at > _CONFIRM_S:
+            self._send(reached, requests_reply=False)
             self._confirmed_at = now
 
-    def ask(self, reached: int) -> None:
+    def request_reply(self, reached: int) -> None:
         """Request a `Keepalive` with the server's position."""
-        self._send(reached, asks=True)
+        self._send(reached, requests_reply=True)
         self._asked_at = self._asked_at or time.monotonic()
 
     def close(self) -> None:
         """Disconnect; the server drops the copy of the slot."""
         self._conn.close()
 
-    def _send(self, reached: int, *, asks: bool) -> None:
+    def _send(self, reached: int, *, requests_reply: bool) -> None:
         with database_errors("reading the write-ahead log"):
-            self._pg.put_copy_data(standing(reached, asks=asks))
+            self._pg.put_copy_data(status_update(reached, requests_reply=requests_reply))
             self._pg.flush()
 
     def _arrives(self, timeout_s: float) -> bool:

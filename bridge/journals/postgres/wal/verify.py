@@ -14,7 +14,7 @@ from bridge.journals.ports.verify import RowState, SourceEvent
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.polling.verify import PostgresSource
-from bridge.journals.postgres.wal.backlog import rows_behind
+from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.slot import reader_of
 
 __all__ = ["PostgresWalSource"]
@@ -45,7 +45,7 @@ class PostgresWalSource(PostgresSource):
             self._list_after(_wal_position(earlier))
         except OperatorError:
             return self._rows()
-        return self._rows(since=self._part("since_history", state=self._state(earlier)))
+        return self._rows(since=self._part("since_backfill", state=self._state(earlier)))
 
     def _begin(self) -> None:
         """Take the snapshot. The list lives in its transaction: a pooler shares the session."""
@@ -59,7 +59,7 @@ class PostgresWalSource(PostgresSource):
         if before is not None and place is not None and place >= before:
             return
         statement = compose(_FILE, "list").encode()
-        for rows in rows_behind(self._url, "bridge verify", self._table, place):
+        for rows in pending_rows(self._url, "bridge verify", self._table, place):
             if rows:
                 keys = ((row.persistence_id, row.sequence_nr, *row.place) for row in rows)
                 params = [list(column) for column in zip(*keys, strict=True)]
@@ -77,7 +77,7 @@ class PostgresWalSource(PostgresSource):
             before=sql.Identifier(self._table.schema, BEFORE_TABLE),
             app=sql.Literal(app),
             journal=sql.Literal(journal),
-            history=self._history(position, origin),
+            backfill=self._backfill(position, origin),
             lsn=sql.Literal(place.lsn),
             number=sql.Literal(place.rows),
             other=sql.Literal(int(_other(position))),
@@ -91,5 +91,5 @@ def _wal_position(cursor: Cursor | None) -> WalPosition | None:
 
 def _other(position: Position | None) -> RowState:
     """Return the state of a row that is neither listed nor part of the backfill."""
-    in_history = position is None or isinstance(position, BackfillPosition)
-    return RowState.PENDING if in_history else RowState.EXPECTED
+    in_backfill = position is None or isinstance(position, BackfillPosition)
+    return RowState.PENDING if in_backfill else RowState.EXPECTED

@@ -37,13 +37,13 @@ class SqlitePageReader:
         self._make = table.row_maker
         self._sql = cache(table.sql)
         self._large = LargeRows(conn, table, limits.event)
-        self._history_at: BackfillPosition | None = None
-        self._history_number = 0
+        self._backfill_at: BackfillPosition | None = None
+        self._backfill_number = 0
 
     def read(self, position: SequencePosition | BackfillPosition) -> tuple[list[JournalRow], bool]:
         """Return the rows after `position`, and whether more follow."""
         if isinstance(position, BackfillPosition):
-            return self._read_history(position)
+            return self._read_backfill(position)
         return self._page("page", {"after": position.after}, self._make)
 
     def read_entity(
@@ -54,10 +54,10 @@ class SqlitePageReader:
         statement = "entity" if self._table.install is None else "entity_outbox"
         return self._page(statement, params, self._make, **conditions)
 
-    def _read_history(self, position: BackfillPosition) -> tuple[list[JournalRow], bool]:
-        if self._history_at != position:
-            self._sort_history(position)
-        number = self._history_number
+    def _read_backfill(self, position: BackfillPosition) -> tuple[list[JournalRow], bool]:
+        if self._backfill_at != position:
+            self._sort_backfill(position)
+        number = self._backfill_number
 
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
             nonlocal number
@@ -65,9 +65,9 @@ class SqlitePageReader:
             place = raw[:2] if position.by_entity else (time, *raw[:2])
             return self._make((*raw[:_SORT_KEY], *place), payload)
 
-        rows, more = self._page("history_page", {"after": number}, make)
-        self._history_number = number
-        self._history_at = position.behind(rows[-1].place) if rows else position
+        rows, more = self._page("backfill_page", {"after": number}, make)
+        self._backfill_number = number
+        self._backfill_at = position.behind(rows[-1].place) if rows else position
         return rows, more
 
     def _page(
@@ -99,13 +99,13 @@ class SqlitePageReader:
         rows, used = take_page(counted, make, fetch, self._limits)
         return rows, next(stepped) > used or next(found, None) is not None
 
-    def _sort_history(self, position: BackfillPosition) -> None:
+    def _sort_backfill(self, position: BackfillPosition) -> None:
         order = _ORDERS[position.by_entity]
-        for name in ("history_table_drop", "history_table", "history_sort"):
+        for name in ("backfill_table_drop", "backfill_table", "backfill_sort"):
             self._conn.execute(self._sql("read", name, order=order))
-        self._history_number = 0
+        self._backfill_number = 0
         if position.after is not None:
             params = place_params(position.after)
             place = ", ".join(f":{name}" for name in params)
-            statement = self._sql("read", "history_behind", order=order, place=place)
-            self._history_number = self._conn.execute(statement, params).fetchone()[0]
+            statement = self._sql("read", "backfill_behind", order=order, place=place)
+            self._backfill_number = self._conn.execute(statement, params).fetchone()[0]

@@ -144,5 +144,5 @@ class SqliteTable:
             "time": '"timestamp"' if self.shape else "timestamp_ms",
             "content_type": "NULL" if self.shape else "content_type",
             "raw_key": ", ".join(raw_key),
-            "same_raw_key": " AND ".join(f"journal.{name} IS history.{name}" for name in raw_key),
+            "same_raw_key": " AND ".join(f"journal.{name} IS backfill.{name}" for name in raw_key),
         }

@@ -40,7 +40,6 @@ class SqliteHealth:
             conn.execute("PRAGMA schema_version")
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        """See the port."""
         with self._session() as conn:
             try:
                 self._witness.establish(conn, named)
@@ -49,14 +48,12 @@ class SqliteHealth:
             return None
 
     def purge_problem(self, position: Position) -> str | None:
-        """See the port."""
         if self._table.install != "outbox":
             return None
         with self._session() as conn:
             return self._checkpoints.problem(conn, position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        """See the port."""
         statement, params = self._rows_after(position)
         with self._session() as conn:
             found = conn.execute(statement, {**params, "limit": limit}).fetchone()
@@ -77,11 +74,9 @@ class SqliteHealth:
             return OutboxSize(rows[0], rows[0] >= limit, None, tuple(name for (name,) in found))
 
     def kept_log(self) -> RetainedLog | None:
-        """See the port."""
         return None
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
-        """See the port."""
         with self._session() as conn:
             lists = conn.execute(self._table.sql(_FILE, "tag_lists"), {"rows": row_limit})
             shape = self._table.shape
@@ -89,7 +84,6 @@ class SqliteHealth:
             return sorted(islice(dict.fromkeys(found), tag_limit))
 
     def close(self) -> None:
-        """See the port."""
         if self._conn is not None:
             self._conn.close()
             self._conn = None
@@ -102,7 +96,9 @@ class SqliteHealth:
                 return self._rows_after(BackfillPosition(by_entity=True))
             case BackfillPosition(by_entity, after):
                 condition = self._table.sql(_FILE, "after_entity" if by_entity else "after_time")
-                statement = self._table.sql(_FILE, "lag_history", after=condition if after else "1")
+                statement = self._table.sql(
+                    _FILE, "lag_backfill", after=condition if after else "1"
+                )
                 return statement, place_params(after or ())
             case SequencePosition(number):
                 return self._table.sql(_FILE, "lag"), {"after": number}

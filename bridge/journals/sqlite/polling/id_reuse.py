@@ -22,15 +22,12 @@ class SqliteSentinels:
         self._relay = relay
 
     def note(self) -> str | None:
-        """See the protocol."""
         return read_state(self._conn, *self._relay).get(SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
-        """See the protocol."""
         write_state(self._conn, self._relay, {SENTINEL_KEY: note}, once=False)
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         return self._conn.execute(self._table.sql("read", "newest"), {"limit": limit}).fetchall()
 
     def handed_out(self) -> int | None:
@@ -38,6 +35,5 @@ class SqliteSentinels:
         return None
 
     def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
-        """See the protocol."""
         statement = self._table.sql("read", "with_ids")
         return self._conn.execute(statement, {"ids": json.dumps(ids)}).fetchall()

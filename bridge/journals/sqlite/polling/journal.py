@@ -101,7 +101,7 @@ class SqliteJournal:
         with database_errors(f"reading journal {self._table.table} in {self._path}"):
             match position:
                 case BackfillPosition():
-                    page = self._read_history(pages, position)
+                    page = self._read_backfill(pages, position)
                 case SequencePosition():
                     page = self._read_rows(conn, pages, id_reuse, position)
                 case _:
@@ -173,7 +173,7 @@ class SqliteJournal:
         found = conn.execute(self._table.sql("read", "recent"), params).fetchall()
         return [RowKey(pid, nr) for pid, nr in reversed(found)]
 
-    def _read_history(self, pages: SqlitePageReader, position: BackfillPosition) -> Page:
+    def _read_backfill(self, pages: SqlitePageReader, position: BackfillPosition) -> Page:
         rows, more = pages.read(position)
         if rows:
             self._make_durable()

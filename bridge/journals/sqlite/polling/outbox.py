@@ -48,7 +48,6 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
         return int(last - first)
 
     def purge(self) -> bool:
-        """See the port."""
         with self._session() as conn, immediate(conn):
             released, parked = self._released(conn)
             if not released:
@@ -65,7 +64,6 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
         return bool(rows == PURGE_ROWS)
 
     def close(self) -> None:
-        """See the port."""
         if self._conn is not None:
             self._conn.close()
             self._conn = None

@@ -135,28 +135,23 @@ class SqliteSource:
             }
 
     def rows(self) -> Iterator[SourceEvent]:
-        """See the port."""
         return self._read(self._raw())
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:
-        """See the port."""
         if earlier is not None and isinstance(earlier.position, SequencePosition):
             return self._read(self._raw(since=f"ordering > {earlier.position.after}"))
         raw = self._raw()
         return self._read(row for row in raw if _state(earlier, row) == RowState.PENDING)
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
-        """See the port."""
         return self._read(self._raw(_AMONG, entities=entities))
 
     def entities(self) -> Iterator[bytes]:
-        """See the port."""
         for name in ("{journal}", *(["bridge_outbox"] if self._table.install else [])):
             for (pid,) in self._stream(f"SELECT DISTINCT {{key}} FROM {name} AS source"):
                 yield _key(pid)
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
-        """See the port."""
         with self._errors():
             found = self._db.execute(
                 "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?", [self._meta]
@@ -168,14 +163,12 @@ class SqliteSource:
                 yield _key(pid), first
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
-        """See the port."""
         if self._table.install is not None:
             statement = _PURGED if with_rows else _PURGED_AND_DELETED
             for pid, first, last in self._stream(statement, _AMONG, entities=entities):
                 yield _key(pid), first, last
 
     def close(self) -> None:
-        """See the port."""
         self._db.close()
 
     def _raw(

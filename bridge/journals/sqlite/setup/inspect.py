@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from bridge.errors import shortened
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
-from bridge.journals.shared.deletion_warnings import LOOKED_AT, compacted
+from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.sqlite.db.column_sql import key_columns
 from bridge.journals.sqlite.db.required_columns import (
@@ -74,7 +74,7 @@ def _findings(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]
 
 
 def _check_compaction(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
-    row = conn.execute(table.sql("inspect", "cut_entity"), {"limit": LOOKED_AT}).fetchone()
+    row = conn.execute(table.sql("inspect", "cut_entity"), {"limit": SAMPLED_ENTITIES}).fetchone()
     if row is not None:
         yield compacted(table.table, f"entity {shortened(repr(row[0]))} starts with event {row[1]}")
 

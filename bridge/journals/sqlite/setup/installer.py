@@ -45,14 +45,12 @@ class SqliteInstaller:
         self._table = table
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        """See the port."""
         _refuse_role(relay_role)
         with self._connection() as conn:
             self._precheck(conn)
             return self._statements(conn)
 
     def install(self, relay_role: str | None) -> None:
-        """See the port."""
         _refuse_role(relay_role)
         with self._connection() as conn, immediate(conn):
             self._precheck(conn)
@@ -91,7 +89,6 @@ class SqliteInstaller:
                 self._forget(conn)
 
     def inspect(self) -> Inspection:
-        """See the port."""
         with self._connection() as conn:
             return inspect(conn, self._table)
 

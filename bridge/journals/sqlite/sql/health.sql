@@ -5,7 +5,7 @@ SELECT count(*), min(time), max(time) FROM (
   SELECT CASE typeof({time}) WHEN 'integer' THEN {time} END AS time
   FROM {read_table} WHERE ordering > :after LIMIT :limit)
 
--- name: lag_history
+-- name: lag_backfill
 SELECT count(*), min(time), max(time) FROM (
   SELECT "timestamp" AS time FROM {journal} AS journal WHERE {has_no_copy} AND {after}
   UNION ALL

@@ -94,29 +94,29 @@ SELECT ordering, {key}, CAST({number} AS TEXT) FROM {read_table} ORDER BY orderi
 SELECT ordering, {key}, CAST({number} AS TEXT) FROM {read_table}
 WHERE ordering IN (SELECT value FROM json_each(:ids))
 
--- name: history_table
+-- name: backfill_table
 -- The backfill's keys are sorted into a temporary table once per attachment.
-CREATE TEMP TABLE bridge_history (number INTEGER PRIMARY KEY, time, id_bytes, nr, pid, {raw_key})
+CREATE TEMP TABLE bridge_backfill (number INTEGER PRIMARY KEY, time, id_bytes, nr, pid, {raw_key})
 
--- name: history_table_drop
-DROP TABLE IF EXISTS temp.bridge_history
+-- name: backfill_table_drop
+DROP TABLE IF EXISTS temp.bridge_backfill
 
--- name: history_sort
-INSERT INTO temp.bridge_history (time, id_bytes, nr, pid, {raw_key})
+-- name: backfill_sort
+INSERT INTO temp.bridge_backfill (time, id_bytes, nr, pid, {raw_key})
 SELECT moment AS time, {key_bytes} AS id_bytes, sequence_nr AS nr, persistence_id, {raw_key}
 FROM {journal} AS journal WHERE {has_no_copy} ORDER BY {order}
 
--- name: history_behind
+-- name: backfill_behind
 -- Counts the sorted backfill rows at or before a sort key.
-SELECT coalesce(max(number), 0) FROM temp.bridge_history WHERE ({order}) <= ({place})
+SELECT coalesce(max(number), 0) FROM temp.bridge_backfill WHERE ({order}) <= ({place})
 
--- name: history_page
+-- name: backfill_page
 -- Skips rows that were deleted meanwhile. A reinserted row is read from the outbox instead.
-SELECT {selected}, NULL, history.number, history.time
-FROM temp.bridge_history AS history
-CROSS JOIN {journal} AS journal ON {same_raw_key} AND journal.persistence_id = history.pid
-WHERE history.number > :after AND {has_no_copy}
-ORDER BY history.number LIMIT :limit
+SELECT {selected}, NULL, backfill.number, backfill.time
+FROM temp.bridge_backfill AS backfill
+CROSS JOIN {journal} AS journal ON {same_raw_key} AND journal.persistence_id = backfill.pid
+WHERE backfill.number > :after AND {has_no_copy}
+ORDER BY backfill.number LIMIT :limit
 
 -- name: times_go_back
 SELECT EXISTS (

@@ -3,9 +3,9 @@
 import pytest
 
 from bridge.journals.mysql.binlog.statements import (
-    changes_unseen,
+    rollback_target,
     savepoint,
-    undoes_to,
+    unlogged_change,
     writes,
 )
 
@@ -36,9 +36,9 @@ def test_statements_that_may_write_to_the_journal(statement: str, may_write: boo
 
 
 def test_savepoints_are_told_by_name() -> None:
-    assert savepoint("SAVEPOINT `a b`") == undoes_to("ROLLBACK TO `a b`") == "`a b`"
-    assert undoes_to("ROLLBACK TO SAVEPOINT x") == "x"
-    assert savepoint("ROLLBACK") is undoes_to("ROLLBACK") is None
+    assert savepoint("SAVEPOINT `a b`") == rollback_target("ROLLBACK TO `a b`") == "`a b`"
+    assert rollback_target("ROLLBACK TO SAVEPOINT x") == "x"
+    assert savepoint("ROLLBACK") is rollback_target("ROLLBACK") is None
 
 
 @pytest.mark.parametrize(
@@ -65,5 +65,5 @@ def test_savepoints_are_told_by_name() -> None:
     ],
 )
 def test_changes_after_which_rows_are_missing_in_the_log(statement: str, why: str | None) -> None:
-    found = changes_unseen(statement, "shop", _OURS)
+    found = unlogged_change(statement, "shop", _OURS)
     assert found is None if why is None else why in (found or "")

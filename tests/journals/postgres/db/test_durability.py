@@ -45,7 +45,7 @@ def test_a_logical_reader_is_no_standby(database_url: str) -> None:
             stream.ask(lsn(now))
             wait_until(lambda: conn.execute(_FLUSHED).fetchone() == (now,), 60, "it has flushed")
             with pytest.raises(UnavailableError, match="0 physical standbys are connected"):
-                DurabilityBarrier(1).pass_(conn, lsn(now))
+                DurabilityBarrier(1).wait_for(conn, lsn(now))
 
 
 def test_an_archiver_is_no_standby(postgres: PostgresServer, tmp_path: Path) -> None:
@@ -55,7 +55,7 @@ def test_an_archiver_is_no_standby(postgres: PostgresServer, tmp_path: Path) -> 
     ):
         flushed = wait_until(lambda: conn.execute(_FLUSHED).fetchall()[0][0], 60, "it has flushed")
         with pytest.raises(UnavailableError, match="0 of 1 standbys"):
-            DurabilityBarrier(1).pass_(conn, lsn(flushed))
+            DurabilityBarrier(1).wait_for(conn, lsn(flushed))
 
 
 def test_a_clone_is_waited_for(postgres: PostgresServer, tmp_path: Path) -> None:
@@ -68,11 +68,11 @@ def test_a_clone_is_waited_for(postgres: PostgresServer, tmp_path: Path) -> None
     ):
         wait_until(lambda: conn.execute(cloning).fetchall(), 60, "the backup runs")
         with pytest.raises(UnavailableError, match="a base backup is running"):
-            DurabilityBarrier(1).pass_now(conn)
+            DurabilityBarrier(1).wait_for_current(conn)
         with conn.transaction(force_rollback=True):
             conn.execute(f"CREATE ROLE {role}; SET LOCAL ROLE {role}")
             with pytest.raises(SetupError, match="pg_monitor"):
-                DurabilityBarrier(1).pass_(conn, 1)
+                DurabilityBarrier(1).wait_for(conn, 1)
         conn.execute(
             "SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE state = 'backup'"
         )

@@ -49,7 +49,9 @@ def test_index_build_that_was_cut_off_is_replaced(
 ) -> None:
     """An old snapshot anywhere in the database keeps a concurrent build from ending."""
     only_the_build_is_limited = partial(LockRetry, clock=lambda: 0.0)
-    monkeypatch.setattr("bridge.journals.postgres.setup.plan.LockRetry", only_the_build_is_limited)
+    monkeypatch.setattr(
+        "bridge.journals.postgres.setup.install.LockRetry", only_the_build_is_limited
+    )
     if partitioned:
         foreign.make_partitioned()
     foreign.append(foreign.connect(foreign.writer), "p", 1)

@@ -7,7 +7,7 @@ import pytest
 
 from bridge.errors import SetupError
 from bridge.journals.postgres.db.table import Install
-from bridge.journals.postgres.setup.plan import install
+from bridge.journals.postgres.setup.install import install
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
 from tests.journals.dumps import schema_dump
 from tests.journals.postgres.foreign import ForeignJournal, Writers
@@ -30,7 +30,7 @@ def test_gives_up_naming_the_blocker_and_lets_writers_through(
         wait_until(lambda: writers.total() > written[-1] + 4, what="writers get through")
 
     a_second_a_pause = partial(LockRetry, clock=lambda: len(written))
-    monkeypatch.setattr("bridge.journals.postgres.setup.plan.LockRetry", a_second_a_pause)
+    monkeypatch.setattr("bridge.journals.postgres.setup.install.LockRetry", a_second_a_pause)
     with blocker.transaction():
         foreign.append(blocker, "slow", 1)
         writers.start()

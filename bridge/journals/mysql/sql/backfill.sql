@@ -1,7 +1,7 @@
 -- The backfill: journal rows from before the installation, which have no copy in the outbox. Their
 -- keys are sorted into a temporary table once per connection.
 
--- name: is_history
+-- name: is_backfill
 -- Ignores the copy of a row that was reinserted after a purge, as the relay does. Purged events are
 -- part of the backfill, because a relay with a new cursor needs them too.
 NOT EXISTS (SELECT 1 FROM {read_table} AS copied
@@ -24,38 +24,38 @@ EXISTS (SELECT 1 FROM bridge_purged AS noted
           AND journal.sequence_nr BETWEEN noted.first_nr AND noted.last_nr)
 
 -- name: drop
-DROP TEMPORARY TABLE IF EXISTS bridge_history
+DROP TEMPORARY TABLE IF EXISTS bridge_backfill
 
 -- name: sort
 -- `found_by` keeps the type and collation of the journal's column, so that its index can be used.
-CREATE TEMPORARY TABLE bridge_history (number BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY)
+CREATE TEMPORARY TABLE bridge_backfill (number BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY)
 SELECT journal.moment AS time, {exact_id} AS exact_pid, journal.sequence_nr AS nr,
        journal.row_key AS found_by, journal.row_nr AS found_by_nr
-FROM {journal} AS journal WHERE {is_history} ORDER BY {order}
+FROM {journal} AS journal WHERE {is_backfill} ORDER BY {order}
 
 -- name: behind
 -- Counts the sorted backfill rows at or before a sort key.
-SELECT COALESCE(MAX(number), 0) FROM bridge_history WHERE {order} <= {place}
+SELECT COALESCE(MAX(number), 0) FROM bridge_backfill WHERE {order} <= {place}
 
 -- name: rows
-bridge_history AS history
+bridge_backfill AS backfill
 STRAIGHT_JOIN {journal} AS journal
-ON journal.row_key <=> history.found_by AND journal.row_nr <=> history.found_by_nr
-   AND {exact_id} = history.exact_pid AND journal.sequence_nr = history.nr
+ON journal.row_key <=> backfill.found_by AND journal.row_nr <=> backfill.found_by_nr
+   AND {exact_id} = backfill.exact_pid AND journal.sequence_nr = backfill.nr
 
 -- name: page
 -- Skips rows that were deleted meanwhile. A reinserted row is read from the outbox instead.
-SELECT {history_columns}, NULL, history.number, history.time FROM {history_rows}
-WHERE history.number > %(after)s AND {is_history}
-ORDER BY history.number LIMIT %(limit)s
+SELECT {backfill_columns}, NULL, backfill.number, backfill.time FROM {backfill_rows}
+WHERE backfill.number > %(after)s AND {is_backfill}
+ORDER BY backfill.number LIMIT %(limit)s
 
 -- name: content
-SELECT {history_content} FROM {history_rows} WHERE history.number = %(number)s LIMIT 1
+SELECT {backfill_content} FROM {backfill_rows} WHERE backfill.number = %(number)s LIMIT 1
 
 -- name: times_go_back
 SELECT EXISTS (
   SELECT 1 FROM (
     SELECT journal.moment < LAG(journal.moment)
              OVER (PARTITION BY {exact_id} ORDER BY journal.sequence_nr) AS back
-    FROM {journal} AS journal WHERE {is_history}) AS steps
+    FROM {journal} AS journal WHERE {is_backfill}) AS steps
   WHERE back)
