@@ -130,8 +130,8 @@ def _whole(value: object) -> object:
 def _name(value: str) -> str:
     if len(value) > NAME_LENGTH_MAX or not _NAME.fullmatch(value):
         raise problem(
-            "is not a valid name: expected groups of lower-case letters and digits, joined by single "
-            f"hyphens, at most {NAME_LENGTH_MAX} characters"
+            "is not a valid name: expected groups of lower-case letters and digits, joined by "
+            f"single hyphens, at most {NAME_LENGTH_MAX} characters"
         )
     return value
 

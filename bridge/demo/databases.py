@@ -244,7 +244,7 @@ def open_database(url: str, run: str) -> DemoDatabase:
     if scheme == "sqlite":
         return SqliteDatabase(url)
     if scheme in {"postgresql", "postgres"}:
-        require_driver("postgresql")
+        require_driver("psycopg", "postgres")
         return PostgresDatabase(f"postgresql://{url.partition('://')[2]}", run.replace("-", "_"))
     raise ConfigError(
         f"--journal: the demo does not support {scheme or 'this URL'}",

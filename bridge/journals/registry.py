@@ -45,7 +45,7 @@ _BACKENDS: Final[list[Backend]] = [
 
 
 def register(backend: Backend) -> None:
-    """Add a backend from outside this package; raise `ValueError` if one of its schemes is taken."""
+    """Add a backend from outside this package; raise `ValueError` if its URL scheme is taken."""
     if taken := [scheme for scheme in backend.schemes if _by_scheme(scheme)]:
         raise ValueError(f"the URL scheme {taken[0]} belongs to another backend")
     _BACKENDS.append(backend)

@@ -28,7 +28,6 @@ AKKA_JDBC = Layout(
     headers=("event_ser_id", "adapter_manifest"),
     skip=("deleted", True),
     id="ordering",
-    databases=frozenset({"postgresql", "mysql"}),
 )
 
 PEKKO_JDBC = replace(AKKA_JDBC, tags=TagTable("event_tag", "tag", {"event_id": "ordering"}))
@@ -45,7 +44,6 @@ AKKA_R2DBC = Layout(
     event_type="event_ser_manifest",
     headers=("event_ser_id", "adapter_manifest"),
     skip=("deleted", True),
-    databases=frozenset({"postgresql"}),
 )
 
 AKKA_CASSANDRA = Layout(
@@ -54,6 +52,5 @@ AKKA_CASSANDRA = Layout(
     sequence_nr="sequence_nr",
     payload="event",
     tags=TagColumn("tags"),
-    databases=frozenset({"cassandra"}),
 )
 """Only the fields that the configuration needs; the backend defines how the table is read."""

@@ -16,5 +16,4 @@ DEBEZIUM_OUTBOX = Layout(
     event_type="type",
     headers=("id",),
     event_id="id",
-    databases=frozenset({"postgresql", "mysql"}),
 )

@@ -14,5 +14,4 @@ EVENTSOURCING = Layout(
     tags=FixedTags(("events",)),
     event_type="topic",
     id="notification_id",
-    databases=frozenset({"postgresql", "sqlite"}),
 )

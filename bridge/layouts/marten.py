@@ -20,7 +20,6 @@ MARTEN = Layout(
     event_type="type",
     headers=("id", "tenant_id", "mt_dotnet_type"),
     skip=("type", "tombstone"),
-    databases=frozenset({"postgresql"}),
     id="seq_id",
     id_at_insert=False,
     updates_rows=True,

@@ -17,6 +17,5 @@ MESSAGE_DB = Layout(
     event_type="type",
     headers=("id",),
     metadata="metadata",
-    databases=frozenset({"postgresql"}),
     id="global_position",
 )

@@ -80,7 +80,6 @@ class Layout:
         event_id: identifies an event that has no sequence number; see `identity`.
         binary_payload: an optional column of bytes that replaces `payload` unless it is NULL.
         updates_rows: the framework updates or moves rows after it has written them.
-        databases: the databases that support this layout, as the configuration names them.
     """
 
     table: str
@@ -99,7 +98,6 @@ class Layout:
     skip: tuple[str, str | bool] | None = None
     id: str | None = None
     id_at_insert: bool = True
-    databases: frozenset[str] = frozenset({"postgresql", "mysql", "sqlite"})
     event_id: str | None = None
     binary_payload: str | None = None
     updates_rows: bool = False

@@ -6,8 +6,8 @@ import annotated_types
 import pytest
 
 from bridge.config import Journal, Kafka, Relay, Topics
-from bridge.config.models import Section, Service
 from bridge.config.key_paths import known_paths
+from bridge.config.models import Section, Service
 from bridge.config.properties import REFUSED
 
 TEXT = (Path(__file__).parents[2] / "docs/reference/configuration.md").read_text(encoding="utf-8")

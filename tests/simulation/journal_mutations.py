@@ -10,7 +10,7 @@ from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition
 from bridge.core.relay.batching import BatchStep
 from bridge.core.relay.effects import Attached
-from bridge.journals.memory import identity as memory_identity
+from bridge.journals.shared import witness
 from bridge.journals.memory import snapshot as memory_journal
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.snapshot import MemoryJournal
@@ -64,7 +64,7 @@ def _no_barrier() -> AbstractContextManager[object]:
 
 
 def _no_witness() -> AbstractContextManager[object]:
-    return patch.object(memory_identity, "require_same", lambda *_: None)
+    return patch.object(witness, "require_same", lambda *_: None)
 
 
 def _position_of_window() -> AbstractContextManager[object]:

@@ -139,7 +139,7 @@ class DynamodbInstaller:
         if relay_role is not None:
             raise SetupError(
                 "bridge does not grant permissions in DynamoDB",
-                "leave the role out; the manual names the actions that its policy must allow",
+                "leave out --relay-role, and grant access in an IAM policy instead",
                 code="unsupported",
             )
         clients = Clients(self._url)

@@ -95,7 +95,7 @@ def _check_entities(connection: Connection, tables: BridgeTables) -> Iterator[Fi
         yield compacted(tables.events.fullname, f"entity {entity} starts with event {number}")
     if connection.execute(select(state.key).where(state.key == "SYSTEM")).first():
         yield warning(
-            "the database treats strings as equal that differ in case only: to the application such "
-            "ids are one entity, to bridge they are two",
+            "the database treats strings that differ only in case as equal: to the application "
+            "such ids are one entity, to bridge they are two",
             "let the application use ids that differ otherwise",
         )

@@ -97,7 +97,7 @@ class S3Installer:
         if relay_role is not None:
             raise SetupError(
                 "bridge does not grant permissions in object storage",
-                "leave the role out; the manual names the actions that its policy must allow",
+                "leave out --relay-role, and grant access in an IAM policy instead",
                 code="unsupported",
             )
         session = S3Session(self._url)

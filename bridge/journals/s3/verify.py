@@ -92,7 +92,8 @@ class S3Source(UnorderedSource):
             return [self.stored(row) for row in rows]
         except (KeyError, RecursionError, TypeError, ValueError) as e:
             raise OperatorError(
-                f"{self._objects.url(key)} is not an append of layout bridge: {type(e).__name__}: {e}",
+                f"{self._objects.url(key)} is not an append of layout bridge: "
+                f"{type(e).__name__}: {e}",
                 "restore the object, or delete it if no writer of the journal created it",
                 code="event-unreadable",
             ) from None

@@ -1,7 +1,7 @@
 """Detect that a journal's database was replaced, or restored to a state before the cursor.
 
-A restored copy can have the same system identifier and timeline, and can be ahead of the cursor once
-it is written to. So each shard periodically writes a random token, the witness, into the database
+A restored copy can have the same system identifier and timeline, and new writes can take it past
+the cursor. So each shard periodically writes a random token, the witness, into the database
 and then commits it in its cursor. A copy from before that write lacks the token. The previous
 witness stays valid as well, because the relay can crash between the write and the commit.
 """

@@ -49,7 +49,7 @@ def colliding_topics(names: Iterable[str]) -> list[tuple[str, str]]:
 def _ordering(journal: Journal) -> str:
     if journal.ordering != "auto":
         return journal.ordering
-    if journal.database == "mongodb":
+    if "change_stream" in journal.backend.orderings:
         return "change_stream if the server has one, else watermark"
     return journal.strategy
 

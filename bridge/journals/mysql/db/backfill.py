@@ -47,7 +47,7 @@ class MysqlBackfill:
 
         rows, more = self._rows.page(statement, {"after": number}, limits, make)
         if rows:
-            self._at, self._number = position.count_before(rows[-1].place), number
+            self._at, self._number = position.behind(rows[-1].place), number
         return rows, more
 
     def _sort(self, position: BackfillPosition) -> None:

@@ -123,7 +123,8 @@ def _execute(
         execute(conn, table, steps, retry)
     except errors.InsufficientPrivilege as error:
         raise SetupError(
-            f"role {conn.info.user} lacks a privilege on {table.shown}: {error.diag.message_primary}",
+            f"role {conn.info.user} lacks a privilege on {table.shown}: "
+            f"{error.diag.message_primary}",
             "run this as the owner of the journal",
             code="database-privilege",
         ) from error

@@ -48,8 +48,8 @@ def _check_compaction(conn: Connection, table: JournalTable, names: WalNames) ->
     row = conn.execute(statement.encode()).fetchone()
     if row is not None:
         yield warning(
-            f"{table.shown} was compacted before `bridge init` (entity {row[0]!r} started with event "
-            f"{row[1]}): the events deleted by then are not published",
+            f"{table.shown} was compacted before `bridge init` (entity {row[0]!r} started with "
+            f"event {row[1]}): the events deleted by then are not published",
             "ignore this if no consumer needs them: events that are deleted later are still "
             "published, from the WAL",
         )

@@ -104,7 +104,7 @@ def parse(view: memoryview) -> Message | None:
 
 
 def status_update(lsn: int, *, requests_reply: bool) -> bytes:
-    """Encode a standby status update that confirms `lsn`; `requests_reply` requests a `Keepalive`."""
+    """Encode a standby status update that confirms `lsn`; optionally request a `Keepalive`."""
     return _STATUS_UPDATE.pack(b"r", lsn, lsn, lsn, 0, requests_reply)
 
 

@@ -196,8 +196,8 @@ def damage(slot: Slot, now: SlotStatus) -> str | None:
     """Return why the slot cannot deliver all rows written since its creation; None if it can."""
     if now.kept is None:
         return (
-            f"its replication slot {slot.name} is gone: it was dropped, or this server has replaced "
-            "another one"
+            f"its replication slot {slot.name} is gone: it was dropped, or this server has "
+            "replaced another one"
         )
     if now.idled_out:
         return (
