@@ -25,6 +25,7 @@ Rule = Callable[[str, str], list[str]]
 @pytest.mark.parametrize(
     "rule",
     [
+        tidy.backend_violations,
         tidy.layer_violations,
         tidy.print_violations,
         tidy.public_names_violations,
@@ -41,6 +42,19 @@ def test_the_core_is_pure() -> None:
 
 def test_every_module_is_reached() -> None:
     assert tidy.orphans(_SOURCES) == []
+
+
+@pytest.mark.parametrize(
+    ("rule", "bad_sample"),
+    [
+        (tidy.import_cycles, {"a.b": "import a.c", "a.c": "def f():\n    from a import b"}),
+        (tidy.repeated_class_names, {"a": "class Page: ...", "b": "class Page: ..."}),
+        (tidy.plural_twins, {"a.topic": "", "a.topics": ""}),
+    ],
+)
+def test_the_package_as_a_whole_keeps_the_rule(rule, bad_sample) -> None:
+    assert rule(_SOURCES) == []
+    assert len(rule(bad_sample)) == 1
 
 
 def test_no_work_is_put_off() -> None:
@@ -74,6 +88,8 @@ def test_the_changelog_knows_the_version() -> None:
         ),
         (tidy.layer_violations, "bridge.kafka.admin.topics", "from bridge.journals import base"),
         (tidy.layer_violations, "bridge.novelty", ""),
+        (tidy.backend_violations, "bridge.ops.a", "from bridge.journals.mysql.db import state"),
+        (tidy.backend_violations, "bridge.journals.s3.a", "from bridge.journals import dynamodb"),
         (tidy.core_violations, "bridge.core.a", "import time"),
         (tidy.core_violations, "bridge.core.a", "from random import random"),
         (tidy.core_violations, "bridge.core.a", "import logging.handlers"),

@@ -3,15 +3,21 @@
 import ast
 import re
 import sys
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from graphlib import CycleError, TopologicalSorter
 
 __all__ = [
+    "backend_violations",
     "core_violations",
     "forbidden_words",
+    "import_cycles",
     "layer_violations",
     "orphans",
+    "plural_twins",
     "print_violations",
     "public_names_violations",
+    "repeated_class_names",
     "version_violations",
 ]
 
@@ -45,10 +51,15 @@ ENTRY_MODULES = (
     "bridge.kafka.memory.adapters",
     "bridge.kafka.memory.open_transactions",
     "bridge.projections",
-    "bridge.retry",
 )
 """What users run or import, tests of their own included: every other module has to be reached from
 here."""
+
+_BACKENDS = frozenset(
+    f"bridge.journals.{name}"
+    for name in ("cassandra", "dynamodb", "generic", "mongodb", "mysql", "postgres", "s3", "sqlite")
+)
+_RELEASED_TWICE = frozenset({"Event"})  # of bridge.writer and bridge.projections
 
 _IMPURE_MODULES = frozenset(
     [
@@ -202,3 +213,47 @@ def version_violations(version: str, changelog: str) -> list[str]:
     headings = re.findall(r"^## \[([^\]]+)\]", changelog, re.MULTILINE)
     known = version in headings or "Unreleased" in headings
     return [] if known else [f"CHANGELOG.md knows neither {version} nor Unreleased"]
+
+
+def import_cycles(sources: Mapping[str, str]) -> list[str]:
+    """One cycle of modules that import each other, if there is any; deferred imports count."""
+    graph = {
+        module: {name for name in _imports(module, source) if name in sources} - _packages(module)
+        for module, source in sources.items()
+    }
+    try:
+        TopologicalSorter(graph).prepare()
+    except CycleError as error:
+        return [" <- ".join(error.args[1])]
+    return []
+
+
+def _packages(module: str) -> set[str]:
+    """A module and the packages that contain it, which Python imports first in any case."""
+    parts = module.split(".")
+    return {".".join(parts[:length]) for length in range(1, len(parts) + 1)}
+
+
+def backend_violations(module: str, source: str) -> list[str]:
+    """Imports of a backend from outside its folder. The demo creates its own databases."""
+    if module == "bridge.journals.registry" or _part(module) == "demo":
+        return []
+    imported = {package for name in _imports(module, source) for package in _packages(name)}
+    others = (imported & _BACKENDS) - _packages(module)
+    return [f"{module}: reach {backend} through the registry" for backend in sorted(others)]
+
+
+def repeated_class_names(sources: Mapping[str, str]) -> list[str]:
+    """Public class names that more than one module defines, except released ones."""
+    counts = Counter(
+        node.name
+        for source in sources.values()
+        for node in ast.parse(source).body
+        if isinstance(node, ast.ClassDef) and not node.name.startswith("_")
+    )
+    return [name for name, count in counts.items() if count > 1 and name not in _RELEASED_TWICE]
+
+
+def plural_twins(modules: Collection[str]) -> list[str]:
+    """Modules of one package whose names differ only by a plural."""
+    return [f"{module} and {module}s" for module in modules if f"{module}s" in modules]

@@ -120,7 +120,7 @@ def rows_within_gap_limit(position: GapsPosition, ids: Sequence[int]) -> int:
     fits.
     """
     count = len(ids)
-    while count and len(position.having_taken(ids[:count]).missing.ranges) > MAX_MISSING:
+    while count and len(position.after_ids(ids[:count]).missing.ranges) > MAX_MISSING:
         count //= 2
     return count
 

@@ -67,7 +67,7 @@ class ParkingRecords:
         """The compacted topic of parked entities."""
         return TopicIdentity(self._parked.name, self._parked.topic_id, self._parked.partitions)
 
-    def learn(self, found: Mapping[str, TopicFacts]) -> None:
+    def update_topics(self, found: Mapping[str, TopicFacts]) -> None:
         """Update the topics' settings, whose limits may have changed."""
         self._dead_letters = found.get(self._dead_letters.name, self._dead_letters)
         self._parked = found.get(self._parked.name, self._parked)

@@ -49,7 +49,7 @@ class HeadRecords:
         """The topic's identity, stored in the cursor: if it is lost, events are published again."""
         return TopicIdentity(self._topic.name, self._topic.topic_id, self._topic.partitions)
 
-    def behind(self, steps: Iterable[BatchStep[OutboundRecord]]) -> Sequence[OutboundRecord]:
+    def after(self, steps: Iterable[BatchStep[OutboundRecord]]) -> Sequence[OutboundRecord]:
         """Return the entities' heads after these steps. A row's sort key encodes its head.
 
         Parking an event advances the head too, so releasing it does not.

@@ -11,6 +11,7 @@ from bridge.core.model.paging import PageLimits
 from bridge.core.model.sharding import Shard
 from bridge.drivers.extras import require_driver
 from bridge.journals.generic import backend as generic
+from bridge.journals.generic.urls import has_dialect
 from bridge.journals.ports.backend import Backend, Factories, ReaderOptions, Target, VerifyOptions
 from bridge.journals.ports.heads import HeadsView, NoHeads
 from bridge.journals.ports.health import JournalHealth
@@ -78,20 +79,22 @@ def open_journal(
     limits: PageLimits,
     shard: int = 0,
     *,
-    claims: bool = True,
+    writes_checkpoint: bool = True,
     heads: HeadsView | None = None,
 ) -> JournalReader:
     """Return the reader of one shard of a journal, not yet connected.
 
     Args:
-        claims: whether `attach` writes the relay's purge checkpoint. Without a cursor that resets
-            the checkpoint, after which a cursor that needs purged rows would be accepted. So a
-            caller that only inspects the journal must pass False.
+        writes_checkpoint: whether `attach` writes the relay's purge checkpoint. Without a cursor
+            that resets the checkpoint, after which a cursor that needs purged rows would be
+            accepted. So a caller that only inspects the journal must pass False.
         heads: the shard's published heads, which a store without an order needs to read events.
     """
     factories, target = _resolve(config, name)
     owned = Shard(shard, config.relay.shards)
-    return factories.reader(target, ReaderOptions(limits, owned, claims, heads or NoHeads()))
+    return factories.reader(
+        target, ReaderOptions(limits, owned, writes_checkpoint, heads or NoHeads())
+    )
 
 
 def open_installer(config: Config, name: str) -> Installer:
@@ -155,4 +158,4 @@ def _by_scheme(scheme: str) -> Backend | None:
 def _is_generic(url: str) -> bool:
     # A known database with an unsupported driver, such as `+asyncpg`, is refused.
     dialect = url.partition("://")[0].lower().partition("+")[0]
-    return _by_scheme(dialect) is None and generic.has_dialect(url)
+    return _by_scheme(dialect) is None and has_dialect(url)

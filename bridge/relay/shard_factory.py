@@ -57,12 +57,12 @@ class ReshardingStep:
 
     Attributes:
         until: the position to stop at; None for the end of the journal.
-        sieve: drops records that the topics already have.
+        row_filter: drops records that the topics already have.
     """
 
     change: Resharding
     until: Position | None = None
-    sieve: RowFilter | None = None
+    row_filter: RowFilter | None = None
 
 
 def publisher_of(config: Config, journal: str, shard: int, brokers: Brokers) -> KafkaPublisher:
@@ -205,7 +205,7 @@ class KafkaShardFactory:
                 HangingTransactionDetector(KafkaTails(settings), owned, runtime),
                 BATCH_BYTES,
                 runtime,
-                self._step.sieve if self._step else None,
+                self._step.row_filter if self._step else None,
                 heads=heads,
                 routing=routing_of(config, journal),
             ),
@@ -275,7 +275,7 @@ class KafkaShardFactory:
             routing=routing_of(self._config, self._journal),
         )
         # Commit the position after filtered rows at once, as an idle relay eventually would.
-        if self._step is not None and self._step.sieve is not None:
+        if self._step is not None and self._step.row_filter is not None:
             return replace(settings, idle_commit_ms=0)
         if self._config.journals[self._journal].strategy in ("wal", "binlog"):
             return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)

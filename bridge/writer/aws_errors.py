@@ -166,6 +166,6 @@ s3_errors = ServiceErrors(
         "NotImplemented",
         "PermanentRedirect",
     ),
-    set_up="make the bucket, or correct its name, region, endpoint, credentials and permissions",
+    set_up="create the bucket, or correct its name, region, endpoint, credentials and permissions",
     relief="append more events at once",
 )

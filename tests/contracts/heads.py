@@ -57,7 +57,7 @@ class HeadsSubject(ABC):
         publisher = self.publisher()
         assert publisher.open(1_000_000) is None
         assert publisher.begin() is None
-        assert publisher.send(self.records().behind(steps)) is None
+        assert publisher.send(self.records().after(steps)) is None
         if not aborted:
             assert publisher.commit(b"cursor") is None
         publisher.close()

@@ -153,7 +153,7 @@ class JournalContract(BoundedJournalContract):
             for row in page.rows:
                 done += 1
                 again = reading.twin()
-                again.keep(page.window.behind(row.place))
+                again.keep(page.window.after_row(row.place))
                 again.restart()
                 assert keys(again.poll()) == everything[done:]
                 again.journal.close()
@@ -325,7 +325,7 @@ class JournalContract(BoundedJournalContract):
         subject.commit(*EIGHT[2:])
         page = reading.page()
         assert not isinstance(page.window, BackfillPosition)
-        reading.keep(page.window.behind(page.rows[0].place))
+        reading.keep(page.window.after_row(page.rows[0].place))
         reading.restart()
         assert reading.recent == [RowKey(*key) for key in EIGHT[:3]]
 

@@ -54,7 +54,7 @@ class HistoryContract:
         assert keys(page.rows) == events
         for done, row in enumerate(page.rows, start=1):
             reading = Reading(foreign)
-            reading.keep(page.window.behind(row.place))
+            reading.keep(page.window.after_row(row.place))
             reading.restart()
             assert keys(reading.poll()) == events[done:]
 

@@ -56,5 +56,5 @@ class BoundedJournalContract:
         reading = Reading(subject)
         reading.poll()
         bounded = BoundedJournal(reading.journal, reading.cursor.position)
-        with pytest.raises(OperatorError, match="history"):
+        with pytest.raises(OperatorError, match="backfill"):
             bounded.read(BackfillPosition(by_entity=False), settle=False)

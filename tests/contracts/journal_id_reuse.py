@@ -27,14 +27,14 @@ class RenumberedContract:
         self.begin_anew(subject)
         subject.commit(*_NINE)
         subject.journal().attach(None)  # whoever only looks leaves what tells of it alone
-        with pytest.raises(OperatorError, match="handed out again"):
+        with pytest.raises(OperatorError, match="reused"):
             reading.renew_witness() if running else reading.restart()
 
     def test_ids_that_are_below_the_cursor_stop_the_relay(self, subject: JournalSubject) -> None:
         reading = self._reading(subject)
         self.begin_anew(subject)
         subject.commit(*_NINE[:3])
-        with pytest.raises(OperatorError, match=r"up to 3.* cursor stands behind 5"):
+        with pytest.raises(OperatorError, match=r"up to 3.* cursor is after id 5"):
             reading.restart()
 
     def test_a_reader_that_begins_anew_reads_all(self, subject: JournalSubject) -> None:

@@ -14,4 +14,4 @@ class InspectedContract:
         assert all("compacted" not in found.what for found in installer.inspect().findings)
         subject.run("DELETE FROM bridge_events WHERE persistence_id = 'b' AND sequence_nr < 3")
         [found] = [found for found in installer.inspect().warnings if "compacted" in found.what]
-        assert "entity 'b' begins with event 3" in found.what
+        assert "entity 'b' starts with event 3" in found.what

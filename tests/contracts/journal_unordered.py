@@ -53,7 +53,7 @@ class UnorderedJournalContract(JournalContract):
             page = _next_rows(reading)
             assert keys(page.rows)[:1] == [row]
             subject.published(page.rows[:1])
-            reading.keep(page.window.behind(page.rows[0].place))
+            reading.keep(page.window.after_row(page.rows[0].place))
             reading.restart()
         assert reading.poll() == []
         assert isinstance(reading.cursor.position, WatermarkPosition)
@@ -99,7 +99,7 @@ class UnorderedJournalContract(JournalContract):
         reading = Reading(subject, NARROW)
         subject.commit(*EIGHT)
         page = _next_rows(reading)
-        assert str(page.window.behind(page.rows[0].place)) == str(page.window)
+        assert str(page.window.after_row(page.rows[0].place)) == str(page.window)
 
     # --- what only such stores are asked -----------------------------------------------------
 

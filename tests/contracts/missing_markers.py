@@ -72,21 +72,21 @@ class OutageContract:
         last one even the cursor has no mark."""
         ends = []
         for shard in range(_SHARDS):
-            publisher, recalled = _opened(outage, shard)
-            assert recalled.cursor is None
-            _publish(outage, publisher, shard, recalled.transaction, "first", 1)
+            publisher, recovered = _opened(outage, shard)
+            assert recovered.cursor is None
+            _publish(outage, publisher, shard, recovered.transaction, "first", 1)
             publisher.close()
-            ends.append(outage.write(shard, _records(outage, shard, recalled.transaction.next)))
+            ends.append(outage.write(shard, _records(outage, shard, recovered.transaction.next)))
         outage.begin_outage()
         for shard, end in enumerate(ends):
             end(shard > 0)
         outage.end_outage()
         for shard in range(_SHARDS):
-            publisher, recalled = _opened(outage, shard)
-            assert recalled.cursor == _cursor(outage, 1 if shard == 0 else 2)
+            publisher, recovered = _opened(outage, shard)
+            assert recovered.cursor == _cursor(outage, 1 if shard == 0 else 2)
             if shard == 0:
-                _publish(outage, publisher, shard, recalled.transaction, "second", 2)
-            _publish(outage, publisher, shard, recalled.transaction.next, "third", 3)
+                _publish(outage, publisher, shard, recovered.transaction, "second", 2)
+            _publish(outage, publisher, shard, recovered.transaction.next, "third", 3)
             publisher.close()
         for topic in (HELD, OTHER):
             seen = [(r.partition, r.value) for r in outage.committed(topic)]
@@ -104,7 +104,7 @@ def _opened(outage: OutageSubject, shard: int) -> tuple[Publisher, RecoveredStat
     """As the relay does it: a new producer after each failure."""
     publisher, cursors, tails = outage.ports(shard)
     internal = (outage.name(CURSORS), shard), (outage.name(PARKED), shard)
-    aftermath = TransactionRecovery(
+    recovery = TransactionRecovery(
         publisher, cursors, tails, internal, Shard(shard, _SHARDS), ThreadRuntime()
     )
 
@@ -112,10 +112,10 @@ def _opened(outage: OutageSubject, shard: int) -> tuple[Publisher, RecoveredStat
         # A broker is named as a partition's leader a moment before it knows so itself.
         with suppress(UnavailableError):
             if publisher.open(BATCH_BYTES) is None:
-                recalled = aftermath.recall()
-                if isinstance(recalled, RecoveredState):
-                    return recalled
-                assert recalled.verdict is Verdict.NEW_PRODUCER
+                recovered = recovery.recover()
+                if isinstance(recovered, RecoveredState):
+                    return recovered
+                assert recovered.verdict is Verdict.NEW_PRODUCER
         return None
 
     return publisher, wait_until(attempt, _OPENING_LIMIT_S, f"the cursor of shard {shard}")

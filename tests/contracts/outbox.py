@@ -76,9 +76,9 @@ def parked(pid: str, first: int, last: int) -> ParkedEntity:
 
 def purge(outbox: Outbox, cursor: Cursor, waiting: Collection[ParkedEntity] = ()) -> None:
     """One round, as the relay does it."""
-    claim = outbox.claim()
-    assert claim is not None
-    outbox.release(claim, cursor, list(waiting))
+    checkpoint = outbox.checkpoint()
+    assert checkpoint is not None
+    outbox.release(checkpoint, cursor, list(waiting))
     while outbox.purge():
         pass
 
@@ -131,7 +131,7 @@ class OutboxContract:
         outbox = subject.outbox(kept=3)
         purge(outbox, reading.cursor)
         assert subject.copies() == [("a", 7), ("a", 8), ("a", 9)]
-        assert outbox.claim() is None, "nothing more is to be had"
+        assert outbox.checkpoint() is None, "nothing more is to be had"
         reading.restart()
         assert [key.sequence_nr for key in reading.recent] == [7, 8, 9]
 
@@ -211,10 +211,10 @@ class OutboxContract:
         before = Reading(subject)
         before.poll()
         frozen = subject.outbox()
-        claim = frozen.claim()
-        assert claim is not None
+        checkpoint = frozen.checkpoint()
+        assert checkpoint is not None
         again = Reading(subject)  # its cursors were deleted: it begins anew
-        frozen.release(claim, before.cursor, [])
+        frozen.release(checkpoint, before.cursor, [])
         assert not frozen.purge()
         assert len(again.poll()) == 2
         assert subject.copies() == [("a", 1), ("a", 2)]
@@ -231,7 +231,7 @@ class OutboxContract:
         with pytest.raises(OperatorError, match="purged beyond the cursor"):
             old.restart()
         subject.execute("DELETE FROM bridge_state WHERE key = 'outbox'")
-        with pytest.raises(OperatorError, match="holds no claim"):
+        with pytest.raises(OperatorError, match="holds no purge checkpoint"):
             reading.restart()
 
     def test_a_claim_that_speaks_of_another_database_is_void(self, subject: OutboxSubject) -> None:

@@ -64,13 +64,13 @@ class Reader:
         here, there = self.position, sorted(self.table.visible)
         found = [id_ for id_ in there if id_ > here.highest or id_ in here.missing]
         ids = found[:limit]
-        end = here.having_taken(ids)
+        end = here.after_ids(ids)
         up_to = ids[-1] if len(ids) < len(found) else None
         end = end.without(self.retirement.read(end.missing, up_to))
         if keep < len(ids):
             self.published += ids[:keep]
             if keep:
-                self.position = replace(here, page_end=end).behind((ids[keep - 1],))
+                self.position = replace(here, page_end=end).after_row((ids[keep - 1],))
             self.restart()
             return
         self.published += ids
@@ -138,12 +138,12 @@ def test_shared_is_the_intersection_of_two_readers() -> None:
 
 
 def test_a_thousand_rollbacks_and_a_late_first_id_take_no_room() -> None:
-    position = GapsPosition(0).having_taken([30_000_000, 30_001_001])
+    position = GapsPosition(0).after_ids([30_000_000, 30_001_001])
     assert position.missing.ranges == ((1, 29_999_999), (30_000_001, 30_001_000))
 
 
 def test_ids_that_expired_long_ago_are_forgotten() -> None:
-    position = GapsPosition(0).having_taken(range(2, 5_000, 2))
+    position = GapsPosition(0).after_ids(range(2, 5_000, 2))
     position = position.without(position.missing)
     assert not position.missing
     assert len(position.retired.ranges) == MAX_RETIRED
@@ -163,10 +163,10 @@ def test_at_the_limit_no_row_is_read_that_adds_missing_ids(
 
 
 def test_ids_skipped_by_the_increment_are_recognized() -> None:
-    position = GapsPosition(1).having_taken([11, 21, 31, 61, 71])
+    position = GapsPosition(1).after_ids([11, 21, 31, 61, 71])
     assert never_allocated(position.missing, 10).ranges == ((2, 10), (12, 20), (22, 30), (62, 70))
     assert never_allocated(position.missing, 1) == NO_IDS
-    assert never_allocated(position.having_taken([73]).missing, 10) == NO_IDS, "hi/lo allocation"
+    assert never_allocated(position.after_ids([73]).missing, 10) == NO_IDS, "hi/lo allocation"
 
 
 def test_an_unrequested_horizon_raises() -> None:

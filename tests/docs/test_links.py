@@ -61,6 +61,22 @@ def test_pages_named_outside_the_manual_exist() -> None:
     assert broken_links(_ROOT / "README.md", links) == []
 
 
+@pytest.mark.parametrize("page", _PAGES, ids=_name)
+def test_source_paths_exist(page: Path) -> None:
+    paths = re.findall(r"`((?:bridge|tests|benchmarks|schemas)/[\w/.-]*)`", _read(page))
+    assert [path for path in paths if not (_ROOT / path).exists()] == []
+
+
+def test_the_architecture_shows_the_tree() -> None:
+    block = _read(_ROOT / "ARCHITECTURE.md").split("```")[1]
+    parents, shown = [], set()
+    for indent, name in re.findall(r"(?m)^( *)(\S+)", block):
+        parents[len(indent) // 2 :] = [name]
+        shown.add(_ROOT.joinpath(*parents))
+    assert [path for path in shown if not path.exists()] == []
+    assert {path.parent for path in _ROOT.glob("bridge/*/__init__.py")} <= shown
+
+
 def test_every_page_is_linked_from_another() -> None:
     linked = {
         (page.parent / target).resolve()

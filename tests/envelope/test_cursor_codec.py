@@ -158,7 +158,7 @@ _FOURTH = {
             "-3074457345",
             "8265",
             DiscoveryStats(
-                Counter({FoundBy.FEED: 9, FoundBy.DOUBT: 8}),
+                Counter({FoundBy.FEED: 9, FoundBy.RECHECK: 8}),
                 LatenessHistogram.of([7, 840]),
                 *range(1, 7),
             ),

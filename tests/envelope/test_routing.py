@@ -9,7 +9,7 @@ from bridge.config import Config
 from bridge.core.model.cursor import TopicIdentity
 from bridge.envelope.routing import routing_changes
 from bridge.kafka.factory import routing_of, topic_names
-from tests.core.relay.relay_desk import committed
+from tests.core.relay.harness import committed
 
 _JOURNAL = {"url": "sqlite:///journal.db", "layout": "actor-ts"}
 _BEFORE = {"map": {"paid": "payments"}, "all": "everything"}
@@ -97,7 +97,7 @@ def test_the_journal_that_names_a_topic_more_exactly_owns_it():
         ({"map": {}, "all": None}, "journals.NAME.topics.name"),
         ({"name": "b.{tag}", "all": None}, "merge them into one topic"),
         ({"name": "b.{tag}", "map": {}, "all": "payments"}, "merge them into one topic"),
-        ({"name": "{tag}.b", "map": {}, "all": None}, "could meet in one topic"),
+        ({"name": "{tag}.b", "map": {}, "all": None}, "could share a topic"),
         ({"name": "b.{tag}", "map": {}, "all": "shop--x"}, "marks internal topics"),
         ({"name": "b.{tag}", "partitions": 3}, "partitions"),
     ],

@@ -21,11 +21,11 @@ def purge_all(file: Path, name: str = "orders") -> None:
     config = load_config(file, {})
     outbox = _outbox(config, name)
     try:
-        claim = outbox.claim()
+        checkpoint = outbox.checkpoint()
         published = published_by_all(config, name, brokers_of(config))
-        assert claim is not None
+        assert checkpoint is not None
         assert published is not None
-        outbox.release(claim, published.cursor, published.parked)
+        outbox.release(checkpoint, published.cursor, published.parked)
         while outbox.purge():
             pass
     finally:

@@ -120,7 +120,7 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(target: Target, plac
         stage.catch_up()
         assert len(history) >= past + part
         assert len(written) - len(history) >= part
-        assert stage.attached_at()[before].startswith("history by time, behind")
+        assert stage.attached_at()[before].startswith("backfill by time, after")
         stage.require_sound(written, unordered=history)
         _require_history_first(stage, history)
 

@@ -60,8 +60,8 @@ def _published_through_a_kill(stage: ForeignStage, timed: Timed, order: str) -> 
         stage.wait_for_log(relay, TAG, len(timed))
         assert relay.terminate() == 0
     stage.catch_up()
-    assert before[0] == f"history {order}, at its beginning"
-    assert stage.attached_at()[len(before)].startswith(f"history {order}, behind")
+    assert before[0] == f"backfill {order}, at its beginning"
+    assert stage.attached_at()[len(before)].startswith(f"backfill {order}, after")
     return event_ids(stage.records(TAG))
 
 

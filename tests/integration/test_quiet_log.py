@@ -46,5 +46,5 @@ def test_an_idle_relay_does_not_need_the_log_of_other_tables(
 
 def _taken(stage: Stage) -> GtidState:
     """Where the cursor stands."""
-    found = re.search(r"behind transaction ([\da-f:,-]+)", stage.bridge.call("cursors", "show"))
+    found = re.search(r"after transaction ([\da-f:,-]+)", stage.bridge.call("cursors", "show"))
     return GtidState.parse(found[1] if found else "")

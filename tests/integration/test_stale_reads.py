@@ -19,7 +19,7 @@ def _answer_once(monkeypatch, topic, span):
     answers, true_span = [span], StatePartition.span
 
     def told(log, **options):
-        stale = answers and log.shown == f"{topic}[0]"
+        stale = answers and log.display_name == f"{topic}[0]"
         return answers.pop() if stale else true_span(log, **options)
 
     monkeypatch.setattr(StatePartition, "span", told)

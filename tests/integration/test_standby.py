@@ -148,7 +148,7 @@ def test_a_promoted_standby_lacks_the_slot(primary: PostgresServer, places: Plac
         standby.promote()
         url = standby.server.url(_database_of(stage.url))
         promoted = _elsewhere(stage, url)
-        _require_stopped(promoted, "this server has taken another one's place")
+        _require_stopped(promoted, "this server has replaced another one")
         promoted.run("init")
         refused = promoted.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "reanchor" in refused.err) == (_OPERATOR, True), refused

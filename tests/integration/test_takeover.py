@@ -93,7 +93,7 @@ def test_a_frozen_relay_comes_back_stands_by_and_takes_over_again(stage: Stage) 
 @pytest.mark.parametrize(
     ("harm", "stall_ms", "words"),
     [
-        pytest.param(Forwarder.silence, 8_000, "shard 0 got nothing done", id="hangs"),
+        pytest.param(Forwarder.silence, 8_000, "shard 0 made no progress", id="hangs"),
         pytest.param(
             Forwarder.cut, 120_000, "has not reached the database", id="cut", marks=pytest.mark.slow
         ),

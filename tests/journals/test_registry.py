@@ -7,7 +7,6 @@ import pytest
 
 from bridge.config import Config, Journal, load_config
 from bridge.core.model.paging import PageLimits
-from bridge.core.model.rows import JournalRow
 from bridge.errors import ConfigError, SetupError
 from bridge.journals import registry
 from bridge.journals.memory import MemoryJournal
@@ -70,7 +69,7 @@ def test_a_backend_from_outside_the_package_is_configured_and_read(toy, tmp_path
         "snapshot",
     )
     transaction = toy[1].begin()
-    transaction.append(JournalRow("order-1", 1, b"{}", ("order",), 0, None, None, (), ()))
+    transaction.append("order-1", 1, tags=("order",))
     transaction.commit()
 
     reader = registry.open_journal(config, "orders", PageLimits(10, 10_000))

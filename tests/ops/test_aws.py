@@ -43,7 +43,7 @@ def test_a_table(bare_shop: Shop, dynamodb: DynamodbServer, layout: str) -> None
     _events_are_published_once_however_late(bare_shop, journal)
     journal.save_copy()
     journal.restore_copy()
-    assert "made anew, or restored" in bare_shop.status(code=6)["problems"][0]
+    assert "recreated or restored" in bare_shop.status(code=6)["problems"][0]
 
 
 @pytest.mark.slow

@@ -64,7 +64,7 @@ def test_heads_and_cursor_belong_together(
     for name in topics.existing():
         if name.startswith(bare_shop.app) and name != heads:
             administrator.delete_topic(name)
-    assert "to begin anew delete this topic, too" in bare_shop.relay(code=6)
+    assert "to start over, delete this topic, too" in bare_shop.relay(code=6)
     assert heads in bare_shop.status(code=6)["problems"][0]
     administrator.delete_topic(heads)
     bare_shop.relay()

@@ -25,7 +25,7 @@ def test_a_rollback_leaves_an_id_that_is_awaited_until_an_operator_forgets_it(
         append(quick, "quick", [event], expected_sequence_nr=0)
         quick.commit()
         checked = bare_shop.bridge("check", "--connect")
-        assert (checked.code, "does not know who may hold" in checked.out) == (0, True)
+        assert (checked.code, "cannot see open transactions" in checked.out) == (0, True)
         bare_shop.relay()
         assert bare_shop.status()["missing"]["ids"] == 2
         slow.commit()

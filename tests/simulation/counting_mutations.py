@@ -26,7 +26,7 @@ def _highest_ids_read_last() -> AbstractContextManager[object]:
     def page(link: GenericLink, above: int, missing: Any, limits: Any, _: int) -> IdPage:
         lower = link.among(missing, limits)
         link.network.scheduler.sleep(50.0)  # others commit a cause, and its effect
-        return link.above(above, limits).behind(lower, limits)
+        return link.above(above, limits).after(lower, limits)
 
     return patch.object(statements, "page_by_id", page)
 

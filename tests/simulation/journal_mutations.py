@@ -10,7 +10,6 @@ from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition
 from bridge.core.relay.batching import BatchStep
 from bridge.core.relay.effects import Attached
-from bridge.journals.shared import witness
 from bridge.journals.memory import snapshot as memory_journal
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.snapshot import MemoryJournal
@@ -30,13 +29,13 @@ _STARTS = {
 
 
 def _sorted_by_txid() -> AbstractContextManager[object]:
-    behind = MemoryJournal._behind
+    remaining = MemoryJournal._remaining
 
     def by_txid(journal: MemoryJournal, window: WindowPosition) -> Any:
         txids = {s.row.place: s.txid for s in journal._database.rows()}
-        return sorted(behind(journal, window), key=lambda row: (txids[row.place], row.place))
+        return sorted(remaining(journal, window), key=lambda row: (txids[row.place], row.place))
 
-    return patch.object(MemoryJournal, "_behind", by_txid)
+    return patch.object(MemoryJournal, "_remaining", by_txid)
 
 
 def _no_xip_below() -> AbstractContextManager[object]:
@@ -92,7 +91,7 @@ def _nothing_recent() -> AbstractContextManager[object]:
 
 
 def _witness_driven_out() -> AbstractContextManager[object]:
-    return patch.object(witness, "_standing_witness", lambda *_: None)
+    return patch.object(witness, "_is_superseded", lambda *_: False)
 
 
 def _begins_on_a_restored_journal() -> AbstractContextManager[object]:

@@ -109,11 +109,11 @@ def _cursor_up_to_stable() -> Iterator[None]:
 
 @contextmanager
 def _marks_believed() -> Iterator[None]:
-    def recall(recovery: TransactionRecovery) -> RecoveredState:
+    def recover(recovery: TransactionRecovery) -> RecoveredState:
         return RecoveredState(recovery._cursors.latest(), TransactionId(1, 0))
 
     with (
-        patch.multiple(TransactionRecovery, recall=recall),
+        patch.multiple(TransactionRecovery, recover=recover),
         patch.object(TransactionRecovery, "ensure_no_open_transaction", lambda *_: None),
     ):
         yield

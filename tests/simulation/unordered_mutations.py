@@ -20,7 +20,7 @@ _UNORDERED = {"ordering": "watermark", "projections": 0, "shards": 0}
 
 
 def _heads_not_committed() -> AbstractContextManager[object]:
-    return patch.object(HeadRecords, "behind", lambda records, steps: ())  # noqa: ARG005
+    return patch.object(HeadRecords, "after", lambda records, steps: ())  # noqa: ARG005
 
 
 def _heads_kept() -> AbstractContextManager[object]:
@@ -46,7 +46,7 @@ def _no_sweep() -> AbstractContextManager[object]:
 
 
 def _part_of_a_page_not_counted() -> AbstractContextManager[object]:
-    return patch.object(WatermarkPosition, "behind", lambda position, _: position)
+    return patch.object(WatermarkPosition, "after_row", lambda position, _: position)
 
 
 def _feed_believed() -> AbstractContextManager[object]:

@@ -19,13 +19,13 @@ _MAX_COUNT = 2**63 - 1
 
 
 class FoundBy(StrEnum):
-    """The kind of scan that found an event. ``DOUBT`` is the recheck of a pending hole."""
+    """The kind of scan that found an event. ``RECHECK`` is the recheck of a pending hole."""
 
     INDEX = "index"
     BACKTRACKING = "backtracking"
     FEED = "feed"
     SWEEP = "sweep"
-    DOUBT = "doubt"
+    RECHECK = "doubt"
 
 
 class DiscoverySample(NamedTuple):

@@ -1,6 +1,7 @@
 """Positions in a journal, one type for each ordering.
 
-On every type, ``behind(place)`` returns the position just after the row with that sort key.
+On every type, ``after_row(place)`` returns the position just after the row with that sort key.
+`behind` and `having_taken` are aliases for programs written against version 0.1.0.
 """
 
 from collections.abc import Sequence
@@ -51,13 +52,15 @@ class BackfillPosition:
     by_entity: bool
     after: SortKey | None = None
 
-    def behind(self, place: SortKey) -> "BackfillPosition":
+    def after_row(self, place: SortKey) -> "BackfillPosition":
         """Return the position after the row with this sort key."""
         return replace(self, after=place)
 
     def __str__(self) -> str:
         order = "by entity" if self.by_entity else "by time"
-        return f"history {order}, {_format_after(self.after) or 'at its beginning'}"
+        return f"backfill {order}, {_format_after(self.after) or 'at its beginning'}"
+
+    behind = after_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +84,7 @@ class WindowPosition:
         if self.new is not None and not self.new.follows(self.old):
             raise ValueError(f"snapshot {self.new} does not follow {self.old}")
 
-    def behind(self, place: SortKey) -> "WindowPosition":
+    def after_row(self, place: SortKey) -> "WindowPosition":
         """Return the position after the row with this sort key in the current window."""
         return replace(self, after=place)
 
@@ -91,6 +94,8 @@ class WindowPosition:
         window = f"window {_short(self.old)} to {_short(self.new)}"
         return f"{window}, {_format_after(self.after) or 'at its beginning'}"
 
+    behind = after_row
+
 
 @dataclass(frozen=True, slots=True)
 class SequencePosition:
@@ -98,12 +103,14 @@ class SequencePosition:
 
     after: int
 
-    def behind(self, place: SortKey) -> "SequencePosition":
+    def after_row(self, place: SortKey) -> "SequencePosition":
         """Return the position after the row whose sort key is ``(id,)``."""
         return SequencePosition(int(place[0]))
 
     def __str__(self) -> str:
         return f"after id {self.after}"
+
+    behind = after_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,18 +130,18 @@ class GapsPosition:
     retired: IdRanges = NO_IDS
     page_end: "GapsPosition | None" = None
 
-    def behind(self, place: SortKey) -> "GapsPosition":
+    def after_row(self, place: SortKey) -> "GapsPosition":
         """Return the position after the row whose sort key starts with its id."""
         id_, end = int(place[0]), self.page_end
         if end is None:
-            return self.having_taken([id_])
+            return self.after_ids([id_])
         return GapsPosition(
             max(self.highest, id_),
             end.missing.up_to(id_) | self.missing.above(id_),
             end.retired.up_to(id_) | self.retired.above(id_),
         )
 
-    def having_taken(self, ids: Sequence[int]) -> "GapsPosition":
+    def after_ids(self, ids: Sequence[int]) -> "GapsPosition":
         """Return the position after the sorted `ids`, which were all visible ids up to the last."""
         if not ids:
             return self
@@ -177,6 +184,9 @@ class GapsPosition:
         first = self.missing.ranges[0][0]
         return f"after id {self.highest}, {self.missing.size} ids from {first} on missing"
 
+    behind = after_row
+    having_taken = after_ids
+
 
 @dataclass(frozen=True, slots=True, order=True)
 class WalPosition:
@@ -190,17 +200,19 @@ class WalPosition:
     lsn: int
     rows: int = 0
 
-    def behind(self, place: SortKey) -> "WalPosition":
+    def after_row(self, place: SortKey) -> "WalPosition":
         """Return the position after the row whose sort key is (commit LSN, row number)."""
         return WalPosition(int(place[0]), int(place[1]))
 
     def took(self, place: SortKey) -> bool:
         """Return whether the row with this sort key has been read."""
-        return self.behind(place) <= self
+        return self.after_row(place) <= self
 
     def __str__(self) -> str:
         into = f", after {self.rows} rows of the transaction there" if self.rows else ""
         return f"WAL {self.lsn >> 32:X}/{self.lsn & 0xFFFFFFFF:X}{into}"
+
+    behind = after_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,17 +227,19 @@ class BinlogPosition:
     taken: GtidState
     rows: int = 0
 
-    def behind(self, place: SortKey) -> "BinlogPosition":
+    def after_row(self, place: SortKey) -> "BinlogPosition":
         """Return the position after the row whose sort key is (preceding GTIDs, row number)."""
         return BinlogPosition(GtidState.parse(str(place[0])), int(place[1]))
 
     def took(self, place: SortKey) -> bool:
         """Return whether the row with this sort key has been read."""
-        return progress_key(self.behind(place)) <= progress_key(self)
+        return progress_key(self.after_row(place)) <= progress_key(self)
 
     def __str__(self) -> str:
         into = f", and {self.rows} rows of the next one" if self.rows else ""
-        return f"binary log, behind transaction {str(self.taken) or 'none'}{into}"
+        return f"binary log, after transaction {str(self.taken) or 'none'}{into}"
+
+    behind = after_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,7 +269,7 @@ class WatermarkPosition:
         """The name of the ordering that applies from this position on."""
         return "change_stream" if self.feed else "watermark"
 
-    def behind(self, place: SortKey) -> "WatermarkPosition":
+    def after_row(self, place: SortKey) -> "WatermarkPosition":
         """Return the position with the page's samples counted up to the row with this sort key."""
         return self.counting(DiscoveryStats.of(self.finds[: int(place[0])])) if self.finds else self
 
@@ -267,6 +281,8 @@ class WatermarkPosition:
         indexed = f"index {_format_after(self.after) or 'at its beginning'}"
         place = f"change stream after {self.feed}" if self.feed else indexed
         return f"{place}, sweeping after {self.swept!r}" if self.swept else place
+
+    behind = after_row
 
 
 Position = (
@@ -308,7 +324,7 @@ def progress_key(position: Position) -> tuple[int, ...]:
 
 
 def _format_after(place: SortKey | None) -> str:
-    return "" if place is None else f"behind ({', '.join(map(repr, place))})"
+    return "" if place is None else f"after ({', '.join(map(repr, place))})"
 
 
 def _short(snapshot: PgSnapshot) -> str:

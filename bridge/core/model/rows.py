@@ -85,7 +85,7 @@ class Page:
     Attributes:
         rows: the rows, possibly none.
         window: the base for the rows' sort keys: the position after row `i` is
-            ``window.behind(rows[i].place)``.
+            ``window.after_row(rows[i].place)``.
         end: the position after all rows; beyond the last row if its window is exhausted.
         drained: the page ends a window opened since the journal was attached, so everything
             committed before the attachment lies at or before `end`.

@@ -89,7 +89,7 @@ class BatchStep(NamedTuple, Generic[R]):
         """The position after the step; computed on demand, as few steps become a cursor."""
         if self.end is not None:
             return self.end
-        return self.window if self.row is None else self.window.behind(self.row.place)
+        return self.window if self.row is None else self.window.after_row(self.row.place)
 
 
 @dataclass(frozen=True, slots=True)

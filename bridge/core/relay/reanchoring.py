@@ -59,7 +59,7 @@ def reanchor_origin(
         if isinstance(start, BackfillPosition):
             return start
         raise OperatorError(
-            f"journal {journal} began at {known.origin} (`start: now`), and the server does not "
+            f"journal {journal} has `start: now` ({known.origin}), and the server does not "
             "keep its write-ahead log from there on",
             "set `start: beginning` to publish what the topics lack, old events included; or "
             "delete the journal's topics and start over",
@@ -69,7 +69,7 @@ def reanchor_origin(
         if isinstance(start, BackfillPosition) or start == known.origin:
             return start
         raise OperatorError(
-            f"journal {journal} began at {known.origin} (`start: now`), and `bridge init` has set "
+            f"journal {journal} has `start: now` ({known.origin}), and `bridge init` has set "
             "a new start position since",
             "set `start: beginning` to publish what the topics lack, old events included; or "
             "delete the journal's topics and start over",
@@ -78,7 +78,7 @@ def reanchor_origin(
     if _is_beginning(known.origin) or known.identity.system == found.system:
         return known.origin
     raise OperatorError(
-        f"journal {journal} began at {known.origin} (`start: now`), a position that database "
+        f"journal {journal} has `start: now` ({known.origin}), a position that database "
         f"{found.system} does not know",
         "after `pg_upgrade` add --same-history; else delete the journal's topics and start over",
         code="reanchor-refused",

@@ -45,7 +45,7 @@ class EventCollector:
     ) -> Generator[StoreRequest, Any, tuple[Sequence[ReadyEvent], set[str]]]:
         """Return up to one page of publishable events, by time, and the entities with more."""
         while ranges:
-            responses = yield from self._read(ranges, thorough=by is FoundBy.DOUBT)
+            responses = yield from self._read(ranges, thorough=by is FoundBy.RECHECK)
             read_ms: float = yield GetTime()
             parts: dict[str, list[tuple[EventRange, EventsRead]]] = defaultdict(list)
             for wanted, response in zip(ranges, responses, strict=False):
@@ -104,7 +104,7 @@ class EventCollector:
             scan_time.cutoff,
             self.pending_holes,
             scan_time.now_ms,
-            thorough=by is FoundBy.DOUBT,
+            thorough=by is FoundBy.RECHECK,
             deleted_to=final.deleted_to,
         )
         if found.full:
@@ -119,7 +119,7 @@ class EventCollector:
             # The index lists the event. A sweep's number may belong to an event that was never
             # written.
             self.pending_holes.missing_at_end(pid, (reached + 1, last), read_ms)
-        if by is FoundBy.DOUBT:
+        if by is FoundBy.RECHECK:
             fruitless = found.missing is not None or not rows
             self.pending_holes.rechecked(pid, scan_time.now_ms, fruitless=fruitless)
         return found.taken

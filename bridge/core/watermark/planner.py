@@ -159,7 +159,7 @@ class WatermarkPlanner:
     def _scans(
         self, position: WatermarkPosition
     ) -> Mapping[FoundBy, Callable[[WatermarkPosition, ScanTime], Scan]]:
-        always = {FoundBy.DOUBT: self._recheck_holes, FoundBy.SWEEP: self._reconcile}
+        always = {FoundBy.RECHECK: self._recheck_holes, FoundBy.SWEEP: self._reconcile}
         if position.feed:
             return {**always, FoundBy.FEED: self._feed.scan}
         by_index = {FoundBy.INDEX: self._index.ahead, FoundBy.BACKTRACKING: self._index.back}
@@ -188,7 +188,7 @@ class WatermarkPlanner:
                 pending_holes.settled(pid)
             else:
                 ranges.append(EventRange(pid, heads[pid].last + 1, hole.last))
-        taken, _ = yield from self._collector.take(ranges, heads, FoundBy.DOUBT, scan_time)
+        taken, _ = yield from self._collector.take(ranges, heads, FoundBy.RECHECK, scan_time)
         yield from self._recheck_duty.rest(scan_time)
         return ScanResult(position, taken)
 

@@ -33,7 +33,7 @@ class CassandraStore:
     def __init__(
         self, relay: tuple[str, str], url: str, table: CassandraTable, shard: int = 0
     ) -> None:
-        self.shown = relay[1]
+        self.display_name = relay[1]
         self.indexed = False
         self._table = table
         self._cluster = CassandraSession(url)
@@ -95,5 +95,5 @@ class CassandraStore:
 
     def _connected(self) -> Session:
         if self._session is None:
-            raise not_connected(self.shown)
+            raise not_connected(self.display_name)
         return self._session

@@ -31,7 +31,7 @@ class DynamodbStore:
     """Reads the journal of `relay`. It needs no witness: a restored table has a new identity."""
 
     def __init__(self, relay: tuple[str, str], url: str, table: DynamodbTable) -> None:
-        self.shown = relay[1]
+        self.display_name = relay[1]
         self.indexed = False
         self._relay = relay
         self._table = table
@@ -110,5 +110,5 @@ class DynamodbStore:
 
     def _connected(self) -> TableDescription:
         if self._found is None:
-            raise not_connected(self.shown)
+            raise not_connected(self.display_name)
         return self._found

@@ -25,10 +25,10 @@ class GapsDatabase(SentinelStore, Protocol):
     Methods raise errors of :mod:`bridge.errors`: `UnavailableError` if reconnecting may help.
 
     Attributes:
-        shown: the journal's name in messages.
+        display_name: the journal's name in messages.
     """
 
-    shown: str
+    display_name: str
 
     def connect(self) -> None:
         """Reconnect, and refuse a table unless its ids are unique, positive and rising."""

@@ -76,7 +76,7 @@ class GapsJournal:
             left_out = position.left_out(position.highest)
             recent = self._database.recent(position.highest, left_out, RECENT_EVENTS)
             begun = cursor is not None and position.highest > 0
-        id_reuse = IdReuseDetector(self._database.shown, self._database, begun=begun)
+        id_reuse = IdReuseDetector(self._database.display_name, self._database, begun=begun)
         id_reuse.check()
         self._id_reuse = id_reuse
         return Attached(identity, position, recent)
@@ -85,7 +85,7 @@ class GapsJournal:
         """`settle` needs no work: an empty page keeps the highest id of an earlier, durable row."""
         self._require_attached()
         if not isinstance(position, GapsPosition):
-            raise wrong_ordering(self._database.shown, position)
+            raise wrong_ordering(self._database.display_name, position)
         wanted = position.missing | self._expired_to_recheck(position)
         rows, more = self._database.read(position.highest, wanted, self._limits)
         if rows:
@@ -112,7 +112,7 @@ class GapsJournal:
     def _page(self, position: GapsPosition, rows: list[JournalRow], more: bool) -> Page:
         ids = [int(row.place[0]) for row in rows]
         count = rows_within_gap_limit(position, ids)
-        end = position.having_taken(ids[:count])
+        end = position.after_ids(ids[:count])
         not_there = end.missing - IdRanges.of(ids[count:])
         end = end.without(self._expiry.read(not_there, ids[-1] if more else None))
         if len(end.missing.ranges) > MANY_MISSING:
@@ -129,9 +129,9 @@ class GapsJournal:
 
     def _stalled(self, position: GapsPosition) -> str:
         return (
-            f"journal {self._database.shown}: rows after id {position.highest} wait, because they "
-            f"would leave more than {MAX_MISSING} ranges of ids missing; `bridge status` names the "
-            "transactions that may hold them, if the database shows them"
+            f"journal {self._database.display_name}: rows after id {position.highest} wait, "
+            f"because they would leave more than {MAX_MISSING} ranges of ids missing; `bridge "
+            "status` names the transactions that may hold them, if the database shows them"
         )
 
     def _check_horizon(self) -> None:
@@ -174,8 +174,8 @@ class GapsJournal:
         highest = self._database.highest()
         if highest is not None and highest < position.highest:
             raise OperatorError(
-                f"journal {self._database.shown}: its ids go up to {highest}, but the cursor is "
-                f"after id {position.highest}",
+                f"journal {self._database.display_name}: its ids go up to {highest}, but the "
+                f"cursor is after id {position.highest}",
                 "the table was recreated, its sequence was reset, or the database was restored; "
                 f"{REANCHOR}",
                 code="ids-reused",
@@ -183,5 +183,5 @@ class GapsJournal:
 
     def _require_attached(self) -> IdReuseDetector:
         if self._id_reuse is None:
-            raise not_connected(self._database.shown)
+            raise not_connected(self._database.display_name)
         return self._id_reuse

@@ -61,11 +61,11 @@ class GenericDatabase:
         self._token = token
         self._session: GenericSession | None = None
         self._reader: GenericPageReader | None = None
-        self.shown = self._tables.events.fullname
+        self.display_name = self._tables.events.fullname
 
     def connect(self) -> None:
         self.close()
-        self._session = session = GenericSession(self._url, f"journal {self.shown}")
+        self._session = session = GenericSession(self._url, f"journal {self.display_name}")
         errors = inspect_journal(session, self._tables).errors
         if errors:
             self.close()
@@ -164,5 +164,5 @@ class GenericDatabase:
 
     def _live(self) -> GenericSession:
         if self._session is None:
-            raise not_connected(self.shown)
+            raise not_connected(self.display_name)
         return self._session

@@ -96,6 +96,6 @@ class GenericHealth:
 
     def _connected(self) -> GenericSession:
         if self._session is None:
-            shown = self._tables.events.fullname
-            self._session = GenericSession(self._url, f"querying journal {shown}")
+            display_name = self._tables.events.fullname
+            self._session = GenericSession(self._url, f"querying journal {display_name}")
         return self._session

@@ -20,8 +20,8 @@ from bridge.drivers.engines import connection_error, limit_waits, require_extra
 from bridge.drivers.failures import mark_reached, network_error, was_reached
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError
-from bridge.journals.generic.backend import GENERIC_PREFIX
 from bridge.journals.generic.dialects import server_of
+from bridge.journals.generic.urls import GENERIC_PREFIX
 from bridge.journals.generic.values import as_text
 from bridge.redact import redact
 

@@ -39,7 +39,7 @@ class MemoryGaps:
         token: Callable[[], str] = new_token,
         shard: int = 0,
     ) -> None:
-        self.shown = name
+        self.display_name = self.shown = name  # `shown` is its name in 0.1.0
         self._database = database
         self._relay = (app, name)
         self._identity = MemoryIdentity(self._relay, database, token, shard)
@@ -119,4 +119,4 @@ class MemoryGaps:
 
     def _require_connected(self) -> None:
         if self._life != self._database.lives:
-            raise not_connected(self.shown)
+            raise not_connected(self.display_name)

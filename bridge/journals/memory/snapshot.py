@@ -71,7 +71,7 @@ class MemoryJournal:
             if rows or settle:
                 self._database.flush()
             done = WindowPosition(window.new or window.old)
-            end = window.behind(rows[-1].place) if more else done
+            end = window.after_row(rows[-1].place) if more else done
             own = self._own_window is not None and self._own_window.new == window.new
             return Page(rows, window, end, drained=own and not more)
 

@@ -67,7 +67,7 @@ class MemoryUnorderedStore:
         shard: int = 0,
         feed: MemoryFeed | None = None,
     ) -> None:
-        self.shown = name
+        self.display_name = self.shown = name  # `shown` is its name in 0.1.0
         self.indexed = indexed
         self._database = database
         self._feed = feed
@@ -137,6 +137,6 @@ class MemoryUnorderedStore:
 
     def _rows(self) -> list[JournalRow]:
         if self._life != self._database.lives:
-            raise not_connected(self.shown)
+            raise not_connected(self.display_name)
         with self._database.lock:
             return [stored.row for stored in self._database.rows()]

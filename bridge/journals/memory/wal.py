@@ -64,7 +64,9 @@ class MemoryWalJournal:
             unread = [row for row in self._rows() if not here.took(row.place)]
             rows, more = cut_page(unread, self._limits)
             end = self._after(len(self._database.durable()))
-            return Page(rows, here, here.behind(rows[-1].place) if more else end, drained=not more)
+            return Page(
+                rows, here, here.after_row(rows[-1].place) if more else end, drained=not more
+            )
 
     def read_entity(
         self, persistence_id: str, first: int, last: int

@@ -58,7 +58,7 @@ class MongodbStore:
         shard: int = 0,
         ordering: str = "auto",
     ) -> None:
-        self.shown = relay[1]
+        self.display_name = relay[1]
         self._collection = collection
         self._client = MongodbClient(url)
         self._state = MongodbState(relay, collection.name)
@@ -89,7 +89,7 @@ class MongodbStore:
             return self._stream
         if self._ordering == "change_stream":
             raise SetupError(
-                f"journal {self.shown}: the server has no change streams",
+                f"journal {self.display_name}: the server has no change streams",
                 "run it as a replica set (one member is enough), or set `ordering: auto`",
                 code="database-settings",
             )
@@ -177,8 +177,8 @@ class MongodbStore:
         if isinstance(entity, str) and usable_id(entity) == entity and is_number:
             return entity, int(document[last])
         raise OperatorError(
-            f"journal {self.shown}: {self._collection.name} has a document without a valid id of "
-            f"at most {MAX_ID_BYTES} bytes in {pid}, or a number in {last}: "
+            f"journal {self.display_name}: {self._collection.name} has a document without a valid "
+            f"id of at most {MAX_ID_BYTES} bytes in {pid}, or a number in {last}: "
             f"{shortened(str(dict(document)))}",
             "fix it, or move it to another collection",
             code="event-unreadable",
@@ -189,7 +189,7 @@ class MongodbStore:
 
     def _connected(self) -> Database[dict[str, Any]]:
         if self._database is None:
-            raise not_connected(self.shown)
+            raise not_connected(self.display_name)
         return self._database
 
 

@@ -46,7 +46,7 @@ class ReaderOptions:
 
     limits: PageLimits
     shard: Shard
-    claims: bool
+    writes_checkpoint: bool
     heads: HeadsView
 
 

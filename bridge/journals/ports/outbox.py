@@ -79,7 +79,7 @@ class Outbox(Protocol):
     All methods raise errors of :mod:`bridge.errors`; after one, only `close` may be called.
     """
 
-    def claim(self) -> PurgeCheckpoint | None:
+    def checkpoint(self) -> PurgeCheckpoint | None:
         """Return this reader's checkpoint; None while there is too little to purge.
 
         Call it before reading the cursors that are passed to `release`.

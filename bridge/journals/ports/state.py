@@ -49,7 +49,7 @@ class CheckpointTable(Protocol[Conn]):
     """
 
     @property
-    def shown(self) -> str:
+    def display_name(self) -> str:
         """The journal's name in messages."""
 
     def locked(self, conn: Conn, /) -> AbstractContextManager[object]:

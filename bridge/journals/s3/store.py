@@ -32,7 +32,7 @@ class S3Store:
     indexed = True
 
     def __init__(self, relay: tuple[str, str], url: str, shard: int = 0) -> None:
-        self.shown = relay[1]
+        self.display_name = relay[1]
         self._url = url
         self._witness = Witness(S3State(relay), shard=shard)
         self._session: S3Session | None = None
@@ -91,6 +91,6 @@ class S3Store:
     @contextmanager
     def _request(self, doing: str) -> Iterator[S3Session]:
         if self._session is None:
-            raise not_connected(self.shown)
-        with s3_errors(f"journal {self.shown}: {doing}"):
+            raise not_connected(self.display_name)
+        with s3_errors(f"journal {self.display_name}: {doing}"):
             yield self._session

@@ -80,7 +80,8 @@ class Checkpoints(Generic[Conn]):
     def _refuse(self, why: str | None) -> None:
         if why:
             raise OperatorError(
-                f"the outbox of journal {self.table.shown} was purged beyond the cursor: {why}",
+                f"the outbox of journal {self.table.display_name} was purged beyond the cursor: "
+                f"{why}",
                 "the cursor topic was restored from an older state, or this app's checkpoint in "
                 "bridge_state was deleted; stop the relays and run `bridge cursors reanchor`, "
                 "which publishes the events that the topics lack and the journal still has; a "
@@ -123,7 +124,7 @@ class SqlOutbox(ABC, Generic[Conn]):
     def _estimate_rows(self, conn: Conn, /) -> int:
         """Estimate the rows in the outbox without scanning it."""
 
-    def claim(self) -> PurgeCheckpoint | None:
+    def checkpoint(self) -> PurgeCheckpoint | None:
         with self._session() as conn:
             enough = self._estimate_rows(conn) >= self._policy.kept + self._policy.slack
             return Checkpoints(self._state).own(conn) if enough else None

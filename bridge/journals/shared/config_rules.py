@@ -106,7 +106,7 @@ def unordered_rules(
     if journal.install is not None:
         yield ("install",), f"must be absent: nothing is installed into {title}"
     if journal.start == "now":
-        yield ("start",), f"now is not possible on {title}: it has no order to tell old from new"
+        yield ("start",), f"now is not possible on {title}: it has no commit order"
     yield from no_schema(journal, backend, path)
     if journal.standbys:
         yield (

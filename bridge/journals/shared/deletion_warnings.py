@@ -11,10 +11,10 @@ SAMPLED_ENTITIES = 100
 _HINT = "delete only published events: `bridge status` shows how far the relay is"
 
 
-def compacted(shown: str, evidence: str, hint: str = _HINT) -> Finding:
+def compacted(display_name: str, evidence: str, hint: str = _HINT) -> Finding:
     """Return the warning; `evidence` says what shows that events were deleted."""
     return warning(
-        f"{shown} is compacted ({evidence}): an event that is deleted before it was relayed is "
-        "lost undetected",
+        f"{display_name} is compacted ({evidence}): an event that is deleted before it was relayed "
+        "is lost undetected",
         hint,
     )

@@ -60,14 +60,14 @@ class IdReuseDetector:
     """Compares a table with the stored sentinels; valid for one connection.
 
     Args:
-        shown: the journal's name in messages.
+        display_name: the journal's name in messages.
         begun: whether the reader has already read rows by id. A new reader ignores earlier
             sentinels, but does not overwrite them until it has committed a cursor and renews its
             witness: another reader's cursor may depend on them.
     """
 
-    def __init__(self, shown: str, notes: SentinelStore, *, begun: bool) -> None:
-        self._shown = shown
+    def __init__(self, display_name: str, notes: SentinelStore, *, begun: bool) -> None:
+        self._display_name = display_name
         self._notes = notes
         self._events: dict[int, list[Any]] = {}
         self._handed_out: int | None = None
@@ -80,12 +80,13 @@ class IdReuseDetector:
             last = self._notes.handed_out()
             if last is not None and last < self._handed_out:
                 raise _reused(
-                    self._shown, f"ids continue after {last}, but had reached {self._handed_out}"
+                    self._display_name,
+                    f"ids continue after {last}, but had reached {self._handed_out}",
                 )
         if not self._events:
             return
         for found in self._notes.events_with(list(self._events)):
-            require_same_event(self._shown, (found[0], *self._events[found[0]]), found)
+            require_same_event(self._display_name, (found[0], *self._events[found[0]]), found)
 
     def renew(self) -> None:
         """Check, and store the current sentinels."""
@@ -102,21 +103,21 @@ class IdReuseDetector:
         self._events = {id_: event for id_, *event in found["events"]}
 
 
-def require_same_event(shown: str, noted: SentinelEvent, found: SentinelEvent) -> None:
+def require_same_event(display_name: str, noted: SentinelEvent, found: SentinelEvent) -> None:
     """Raise `OperatorError` if a sentinel's id now belongs to another event."""
     (id_, old_pid, old_nr), (_, pid, nr) = noted, found
     # An operator may have corrected an unusable key.
     if (pid, nr) != (old_pid, old_nr) and _is_usable(old_pid):
         raise _reused(
-            shown,
+            display_name,
             f"id {id_} belongs to event {shortened(repr(pid))}/{nr} now, and belonged to "
             f"{shortened(repr(old_pid))}/{old_nr}",
         )
 
 
-def _reused(shown: str, what: str) -> OperatorError:
+def _reused(display_name: str, what: str) -> OperatorError:
     return OperatorError(
-        f"journal {shown}: {what}",
+        f"journal {display_name}: {what}",
         "the table was truncated or recreated, or its sequence was reset, and ids were "
         f"reused: unpublished events may lie below the cursor; {REANCHOR}",
         code="ids-reused",

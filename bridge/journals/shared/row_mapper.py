@@ -96,7 +96,9 @@ def _checked_row(
     problems: list[str] = []
     pid, number = usable_id(raw[0]), _integer(raw[1])
     if number is None or number not in _INT64:
-        problems.append(f"the sequence number {_shown(raw[1])} of {_shown(raw[0])} is no integer")
+        problems.append(
+            f"the sequence number {_quoted(raw[1])} of {_quoted(raw[0])} is not an integer"
+        )
         pid, number = None, 0
     elif pid is None or pid.startswith(STAND_IN_PREFIX):
         problems.append(_id_problem(raw[0]))
@@ -104,18 +106,18 @@ def _checked_row(
         pid = stand_in_id(ascii((raw[:2], row.place)).encode())
     timestamp = _integer(raw[5], exact=False)
     if timestamp is None:
-        value = "" if raw[5] is None else f" {_shown(raw[5])}"
+        value = "" if raw[5] is None else f" {_quoted(raw[5])}"
         problems.append(f"its time{value} is infinite, out of range or no time")
     tags: _Tags | None = None
     metadata: _Metadata = ()
     try:
         tags = tags_of(raw[4]) if raw[4] else ()
     except _BAD_VALUE as e:
-        problems.append(f"its tags {_shown(raw[4])} cannot be read: {_cause(e)}")
+        problems.append(f"its tags {_quoted(raw[4])} cannot be read: {_cause(e)}")
     try:
         metadata = metadata_of(raw[8]) if raw[8] else ()
     except _BAD_VALUE as e:
-        problems.append(f"its metadata {_shown(raw[8])} cannot be read: {_cause(e)}")
+        problems.append(f"its metadata {_quoted(raw[8])} cannot be read: {_cause(e)}")
     row = row._replace(
         persistence_id=pid,
         sequence_nr=number,
@@ -149,8 +151,8 @@ def _id_problem(value: object) -> str:
             f"its persistence id is NULL, invalid or longer than {MAX_ID_BYTES} bytes "
             "(255 characters in an outbox on MySQL), or its sequence number is NULL or no integer"
         )
-    shown = "NULL" if value is None else _shown(value)
-    return f"its persistence id {shown} is no valid string of at most {MAX_ID_BYTES} bytes"
+    value_text = "NULL" if value is None else _quoted(value)
+    return f"its persistence id {value_text} is not a valid string of at most {MAX_ID_BYTES} bytes"
 
 
 def _integer(value: object, *, exact: bool = True) -> int | None:
@@ -162,7 +164,7 @@ def _integer(value: object, *, exact: bool = True) -> int | None:
     return None
 
 
-def _shown(value: object) -> str:
+def _quoted(value: object) -> str:
     return shortened(repr(value))
 
 
@@ -222,7 +224,7 @@ def _metadata_parser(shape: Layout | None) -> Callable[[str], _Metadata]:
 def _own_metadata(text: str) -> _Metadata:
     metadata = _json_object(text)
     if not all(isinstance(value, str) for value in metadata.values()):
-        raise ValueError("it has a value that is no string")
+        raise ValueError("it has a value that is not a string")
     return tuple(sorted(metadata.items()))
 
 

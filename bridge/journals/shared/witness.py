@@ -62,7 +62,7 @@ class Witness(Generic[Conn]):
 
         def change(stored: Mapping[str, str]) -> Mapping[str, str]:
             nonlocal current
-            if committed.witness in (None, stored.get(previous)) and stored.get(newest):
+            if _is_superseded(committed.witness, stored.get(newest), stored.get(previous)):
                 # Adopt the newer witness. This relay may have been replaced without knowing, and a
                 # new token would evict one that its successor's cursor names.
                 current = stored[newest]
@@ -113,6 +113,10 @@ def mismatch(relay: tuple[str, str], why: str) -> OperatorError:
         REANCHOR,
         code="database-changed",
     )
+
+
+def _is_superseded(committed: str | None, newest: str | None, previous: str | None) -> bool:
+    return bool(newest) and committed in (None, previous)
 
 
 def _witnesses(stored: Mapping[str, str]) -> set[str]:

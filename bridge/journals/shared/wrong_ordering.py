@@ -13,7 +13,7 @@ from bridge.errors import OperatorError
 __all__ = ["wrong_ordering"]
 
 
-def wrong_ordering(shown: str, position: Position) -> OperatorError:
+def wrong_ordering(display_name: str, position: Position) -> OperatorError:
     """Return the error for a journal that cannot resume from this kind of position."""
     match position:
         case SequencePosition():
@@ -29,7 +29,7 @@ def wrong_ordering(shown: str, position: Position) -> OperatorError:
         case _:
             ordering = "snapshot"
     return OperatorError(
-        f"the cursor of journal {shown} was written with ordering `{ordering}`",
+        f"the cursor of journal {display_name} was written with ordering `{ordering}`",
         "the journal's url or ordering was changed; change it back",
         code="ordering-changed",
     )

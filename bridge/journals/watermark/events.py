@@ -24,7 +24,7 @@ def converted(persistence_id: str, number: int, convert: Callable[[], JournalRow
 def unreadable(persistence_id: str, number: int, cause: str) -> UnreadableRow:
     """Return the event that stands for an item of which only the key is known."""
     row = JournalRow(persistence_id, number, None, (), 0, None, None, (), ())
-    reason = f"it is no event of the layout: {shortened(cause)}"
+    reason = f"it is not an event of the layout: {shortened(cause)}"
     return UnreadableRow.of(row, reason, tags_known=False)
 
 
@@ -37,4 +37,4 @@ def _require_types(row: JournalRow) -> None:
         raise TypeError("its time is no 64-bit integer")
     texts = [*tags, event_type or "", content_type or "", *(t for pair in metadata for t in pair)]
     if not all(isinstance(text, str) for text in texts):
-        raise TypeError("a tag, its type or its metadata is no string")
+        raise TypeError("a tag, its type or its metadata is not a string")

@@ -87,7 +87,7 @@ class WatermarkJournal:
         """`settle` needs no work: a quorum read returns only durable events."""
         watermark = self._require_attached()
         if not isinstance(position, WatermarkPosition):
-            raise wrong_ordering(self._store.shown, position)
+            raise wrong_ordering(self._store.display_name, position)
         if position.feed and self._feed is None:
             self._alarms.feed_lost("the server no longer has one, or `ordering` was changed")
         page = self._run(watermark.page(position))
@@ -150,7 +150,7 @@ class WatermarkJournal:
 
     def _query_feed(self, request: GetFeedEnd | ReadFeed) -> object:
         if self._feed is None:
-            raise TypeError(f"journal {self._store.shown} has no change feed for {request}")
+            raise TypeError(f"journal {self._store.display_name} has no change feed for {request}")
         if isinstance(request, GetFeedEnd):
             return self._feed.end()
         response = self._feed.read(request.after, self._limits)
@@ -169,5 +169,5 @@ class WatermarkJournal:
 
     def _require_attached(self) -> WatermarkPlanner:
         if self._watermark is None:
-            raise not_connected(self._store.shown)
+            raise not_connected(self._store.display_name)
         return self._watermark

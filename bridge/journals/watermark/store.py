@@ -25,11 +25,11 @@ class UnorderedStore(Protocol):
     raise errors of :mod:`bridge.errors`: `UnavailableError` if reconnecting may help.
 
     Attributes:
-        shown: the journal's name in messages.
+        display_name: the journal's name in messages.
         indexed: the store has a time index; known once it is connected.
     """
 
-    shown: str
+    display_name: str
     indexed: bool
 
     def connect(self) -> None:

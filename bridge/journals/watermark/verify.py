@@ -30,7 +30,7 @@ class UnorderedSource(ABC):
     means exactly that.
 
     Args:
-        shown: the journal's name in messages.
+        display_name: the journal's name in messages.
         heads: the published heads of all shards; None if nothing was ever published.
         max_payload_bytes: None: the content is not compared.
     """
@@ -38,10 +38,10 @@ class UnorderedSource(ABC):
     has_outbox = False
 
     def __init__(
-        self, shown: str, heads: HeadsView | None, max_payload_bytes: int | None = None
+        self, display_name: str, heads: HeadsView | None, max_payload_bytes: int | None = None
     ) -> None:
         self._max_payload_bytes = max_payload_bytes
-        self._shown = shown
+        self._display_name = display_name
         self._heads = heads
         if heads is not None:
             heads.recall()
@@ -77,7 +77,7 @@ class UnorderedSource(ABC):
 
     def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:  # noqa: ARG002
         raise SetupError(
-            f"{self._shown}: a store without an order does not say which events are new",
+            f"{self._display_name}: a store without an order does not say which events are new",
             "leave --watch out: a comparison of everything, or --sample, is possible",
             code="unsupported",
         )

@@ -56,7 +56,7 @@ def require_empty_topics(admin: TopicLister, names: TopicNames, internal_prefix:
         raise OperatorError(
             f"topic {heads} says that events were published, but there is no cursor, and no tag "
             "topic holds records",
-            "those events would never be published again; to begin anew delete this topic, too",
+            "those events would never be published again; to start over, delete this topic, too",
             code="cursor-lost",
         )
 

@@ -174,7 +174,9 @@ class Resharder:
 
     def _identity(self, shard: int) -> JournalIdentity:
         """Return the database identity with this shard's witness."""
-        journal = open_journal(self._config, self._journal, PageLimits(1, 1), shard, claims=False)
+        journal = open_journal(
+            self._config, self._journal, PageLimits(1, 1), shard, writes_checkpoint=False
+        )
         try:
             return journal.attach(None).identity
         finally:

@@ -137,7 +137,7 @@ class TopicDiff:
         _log.info("reading_journal")
         relay = self._config.relay
         limits = relay.page_limits
-        journal = open_journal(self._config, self._journal, limits, claims=False)
+        journal = open_journal(self._config, self._journal, limits, writes_checkpoint=False)
         try:
             position = journal.attach(start).position
             for row in all_rows(journal, position, lambda: time.sleep(STALL_PAUSE_S)):

@@ -75,7 +75,9 @@ class MissingRecordFilter:
         entity = self._ledger.entities.get(row.persistence_id)
         return entity is not None and entity.holds(row.sequence_nr)
 
-    def sift(self, rows: Sequence[EncodedRow[OutboundRecord]]) -> list[EncodedRow[OutboundRecord]]:
+    def filter_rows(
+        self, rows: Sequence[EncodedRow[OutboundRecord]]
+    ) -> list[EncodedRow[OutboundRecord]]:
         return [kept for row in rows if (kept := self._filtered(row)) is not None]
 
     def _filtered(self, row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord] | None:

@@ -123,7 +123,7 @@ class Reanchorer:
 
     def _fresh_identity(self, shard: int) -> JournalIdentity:
         """Return the identity with a new witness, which older copies of the database lack."""
-        journal = self._open(shard, claims=False)
+        journal = self._open(shard, writes_checkpoint=False)
         try:
             return journal.renew_witness(journal.attach(self._start_cursor).identity)
         finally:
@@ -131,14 +131,20 @@ class Reanchorer:
 
     def _reset_purge_checkpoint(self) -> None:
         """Reset the outbox's purge checkpoint. Call it once no cursor needs purged rows."""
-        journal = self._open(claims=True)
+        journal = self._open(writes_checkpoint=True)
         try:
             journal.attach(None)
         finally:
             journal.close()
 
-    def _open(self, shard: int = 0, *, claims: bool) -> JournalReader:
-        return open_journal(self._config, self._journal, PageLimits(1, 1), shard, claims=claims)
+    def _open(self, shard: int = 0, *, writes_checkpoint: bool) -> JournalReader:
+        return open_journal(
+            self._config,
+            self._journal,
+            PageLimits(1, 1),
+            shard,
+            writes_checkpoint=writes_checkpoint,
+        )
 
     def _lost_records(self, shard: int) -> Sequence[OutboundRecord]:
         """Return the parked-topic records that list the events which the journal has lost."""
@@ -164,7 +170,7 @@ class Reanchorer:
             shards,
             ThreadRuntime(),
             until_caught_up=True,
-            step=ReshardingStep(change, sieve=self._comparison.row_filter),
+            step=ReshardingStep(change, row_filter=self._comparison.row_filter),
         )
         factory.prepare()
         for shard in range(shards):

@@ -81,7 +81,7 @@ class SameHistoryReanchorer:
             journal.close()
 
     def _found_identity(self) -> JournalIdentity:
-        journal = self._open(0, claims=False)
+        journal = self._open(0, writes_checkpoint=False)
         try:
             return journal.attach(None).identity
         finally:
@@ -95,8 +95,14 @@ class SameHistoryReanchorer:
         finally:
             journal.close()
 
-    def _open(self, shard: int, *, claims: bool = True) -> JournalReader:
-        return open_journal(self._config, self._journal, PageLimits(1, 1), shard, claims=claims)
+    def _open(self, shard: int, *, writes_checkpoint: bool = True) -> JournalReader:
+        return open_journal(
+            self._config,
+            self._journal,
+            PageLimits(1, 1),
+            shard,
+            writes_checkpoint=writes_checkpoint,
+        )
 
     def _moved(self, found: Cursor | None, expected: Cursor, moved: Cursor) -> Cursor:
         if found != expected:

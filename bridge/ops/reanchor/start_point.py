@@ -46,7 +46,7 @@ class StartPoint:
     def refusal(self, why: str) -> OperatorError:
         """Return the error for a database that may predate the start position."""
         return OperatorError(
-            f"journal {self.cursor.journal} began at {self.cursor.origin} (`start: now`), and the "
+            f"journal {self.cursor.journal} has `start: now` ({self.cursor.origin}), and the "
             "database may have been restored from a state before that; events written since would "
             f"be left out: {why}",
             _RESET_HINT,
@@ -104,7 +104,7 @@ def _topic_ids(cursors: Sequence[Cursor], topics: _Topics) -> Mapping[str, str]:
 
 
 def _attached(config: Config, journal: str) -> Attached:
-    reader = open_journal(config, journal, PageLimits(1, 1), claims=False)
+    reader = open_journal(config, journal, PageLimits(1, 1), writes_checkpoint=False)
     try:
         return reader.attach(None)
     finally:
@@ -134,7 +134,7 @@ def _may_predate(
             same = all(topic_ids.get(topic.name) == topic.topic_id for topic in slowest.topics)
             if why := health.purge_problem(slowest.position if same else position):
                 raise OperatorError(
-                    f"journal {journal} began at {position} (`start: now`), its outbox is purged, "
+                    f"journal {journal} has `start: now` ({position}), its outbox is purged, "
                     f"and the topics may lack events that were in it: {why}",
                     f"restore the topics with their newest records, or {_RESET_HINT}",
                     code="reanchor-refused",

@@ -29,7 +29,9 @@ def id_reuse_problem(
     if not (by_id or (isinstance(cursor.position, WindowPosition) and not is_witnessed(cursor))):
         return None
     parked = parked_store(config, journal, cursor.shard)
-    with closing(open_journal(config, journal, PageLimits(1, 1), claims=False)) as reader:
+    with closing(
+        open_journal(config, journal, PageLimits(1, 1), writes_checkpoint=False)
+    ) as reader:
         try:
             require_last_events(reader, cursor, reader.attach(cursor), parked.follow)
         except SetupError:

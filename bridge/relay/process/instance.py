@@ -351,7 +351,7 @@ class RelayInstance:
 
     def _stalled(self, shard: int, idle_ms: float) -> UnavailableError:
         return UnavailableError(
-            f"journal {self._settings.journal}: shard {shard} got nothing done for "
+            f"journal {self._settings.journal}: shard {shard} made no progress for "
             f"{idle_ms / 1000:.0f} s",
             "the process exits so that another relay takes over the shard; if this repeats, check "
             "the brokers and the database, or raise relay.stall_ms",

@@ -115,11 +115,11 @@ class OutboxPurger:
     def _round(self) -> None:
         try:
             self._outbox = outbox = self._outbox or self._open()
-            claim = outbox.claim() if outbox else None
-            published = self._published() if claim else None
-            if outbox is None or claim is None or published is None:
+            checkpoint = outbox.checkpoint() if outbox else None
+            published = self._published() if checkpoint else None
+            if outbox is None or checkpoint is None or published is None:
                 return
-            outbox.release(claim, published.cursor, published.parked)
+            outbox.release(checkpoint, published.cursor, published.parked)
             self._purge(outbox)
         except BridgeError as e:  # no event depends on it, and the next round retries
             self._drop()

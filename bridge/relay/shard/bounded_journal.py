@@ -53,7 +53,7 @@ class BoundedJournal:
                 return Page((), until, until, drained=True)  # the heads record what is published
         raise OperatorError(
             f"the shard cannot advance from {position} to {self._until}",
-            "let the relays finish the history first: see `bridge status`",
+            "let the relays finish the backfill first: see `bridge status`",
             code="command-refused",
         )
 
@@ -82,7 +82,7 @@ class BoundedJournal:
         rows = [row for row in page.rows if int(row.place[0]) <= highest]
         here = GapsPosition(highest, wanted | until.missing, until.retired)
         done = page.drained or len(rows) < len(page.rows)
-        end = until if done else here.having_taken([int(row.place[0]) for row in rows])
+        end = until if done else here.after_ids([int(row.place[0]) for row in rows])
         late = late_rows(position, rows)
         return Page(rows, replace(here, page_end=end), end, done, late, page.stalled)
 

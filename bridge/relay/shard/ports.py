@@ -126,7 +126,9 @@ class Purger(Protocol):
 class RowFilter(Protocol):
     """Filters out already published records while a restored journal is re-anchored."""
 
-    def sift(self, rows: Sequence[EncodedRow[OutboundRecord]]) -> list[EncodedRow[OutboundRecord]]:
+    def filter_rows(
+        self, rows: Sequence[EncodedRow[OutboundRecord]]
+    ) -> list[EncodedRow[OutboundRecord]]:
         """Return the rows to publish, each with only the records that its topics lack."""
 
 

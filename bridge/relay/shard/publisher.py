@@ -143,7 +143,7 @@ class ShardPublisher:
         return Failed(Verdict.STOP, error)
 
     def _read_cursor(self) -> CursorRead | Failed:
-        recovered = self._recovery.recall()
+        recovered = self._recovery.recover()
         if isinstance(recovered, Failed):
             return recovered
         cursor, self._transaction = recovered.cursor, recovered.transaction
@@ -183,7 +183,7 @@ class ShardPublisher:
             late = self._runtime.clock_ms() - began_ms >= self._transaction_max_ms
             if late or self._hurried:
                 break
-        heads = () if self._heads is None else self._heads.behind(steps[:sent])
+        heads = () if self._heads is None else self._heads.after(steps[:sent])
         state = [
             with_transaction_header(record, begins, begun)
             for record in (*heads, *self._recovery.probes())

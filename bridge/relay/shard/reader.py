@@ -127,7 +127,7 @@ class ShardReader:
 
     def _check_topics(self, effect: CheckTopics) -> TopicsMatch | Failed:
         try:
-            self._parking.learn(self._catalog.check(effect.stored, fresh=effect.fresh))
+            self._parking.update_topics(self._catalog.check(effect.stored, fresh=effect.fresh))
         except OperatorError:  # perhaps caused by records of a shard that has just started
             if not self._is_overtaken(effect):
                 raise
@@ -146,7 +146,7 @@ class ShardReader:
     def _requests(self, effect: CheckTopics) -> tuple[ReleaseRequest, ...]:
         requests = tuple(self._parked.follow().requests.values())
         if requests:  # the operator may have raised a topic's limit since the check
-            self._parking.learn(self._catalog.check(effect.stored, fresh=False))
+            self._parking.update_topics(self._catalog.check(effect.stored, fresh=False))
         return requests
 
     def _is_overtaken(self, effect: CheckTopics) -> bool:
@@ -165,7 +165,7 @@ class ShardReader:
             found = [row for row in found if owns(row[0])]
         rows, topics, batch_bytes = self._encode(found, read_at_ms)
         if self._row_filter is not None:
-            rows = self._row_filter.sift(rows)
+            rows = self._row_filter.filter_rows(rows)
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
             passed=len(page.rows) - len(rows), late=page.late, stalled=page.stalled,

@@ -96,7 +96,7 @@ class TransactionRecovery:
         self._checked_topics: Sequence[TopicIdentity] = ()
         self.guard = StaleReadGuard(tails)
 
-    def recall(self) -> RecoveredState | Failed:
+    def recover(self) -> RecoveredState | Failed:
         """Make all committed records visible, and return the committed state.
 
         After a failure, or a `BridgeError` from a port, start again with a new producer.

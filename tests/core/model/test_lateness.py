@@ -61,6 +61,6 @@ def test_relay_downtime_and_waiting_for_a_hole_do_not_count_as_lateness() -> Non
     world.write("p")
     world.settle(2 * SETTINGS.hole_timeout_ms)
     tally = world.position.tally
-    assert tally.found == {FoundBy.INDEX: 1, FoundBy.SWEEP: 1, FoundBy.DOUBT: 1}
+    assert tally.found == {FoundBy.INDEX: 1, FoundBy.SWEEP: 1, FoundBy.RECHECK: 1}
     assert tally.lateness.samples == 1
     assert tally.lateness.within_ms(999) <= SETTINGS.delay_ms

@@ -35,7 +35,7 @@ _PAGE = GapsPosition(5, IdRanges(((2, 3),)), page_end=GapsPosition(8, IdRanges((
 def test_advancing_past_a_row_changes_only_the_sort_key(
     position: Position, place: SortKey, expected: Position
 ) -> None:
-    assert position.behind(place) == expected
+    assert position.after_row(place) == expected
 
 
 @pytest.mark.parametrize(

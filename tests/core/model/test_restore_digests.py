@@ -7,7 +7,7 @@ from bridge.core.model.positions import SequencePosition
 from bridge.core.model.restore_digests import KEPT_EVENTS, last_events_after, sign_of_restore
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.batching import BatchStep, EncodedRow
-from tests.core.relay.relay_desk import committed
+from tests.core.relay.harness import committed
 
 _PUBLISHED = range(1, 41)
 

@@ -9,7 +9,7 @@ from bridge.core.relay.effects import (
     Verdict,
 )
 from bridge.errors import OperatorError
-from tests.core.relay.relay_desk import Harness, at, committed, failed, page, row
+from tests.core.relay.harness import Harness, at, committed, failed, page, row
 
 
 def test_a_duplicate_is_dropped_also_one_from_before_the_start() -> None:

@@ -19,7 +19,7 @@ from bridge.core.relay.effects import (
     Verdict,
 )
 from bridge.core.relay.machine import Phase
-from tests.core.relay.relay_desk import Harness, at, failed, go_to, identity, page, published, row
+from tests.core.relay.harness import Harness, at, failed, go_to, identity, page, published, row
 
 _BAD: list[tuple[type[Effect[str]], Outcome[str]]] = [
     (OpenPublisher, CursorRead(None)),

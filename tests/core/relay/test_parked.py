@@ -20,7 +20,7 @@ from bridge.core.relay.effects import (
     WitnessRenewed,
 )
 from bridge.errors import OperatorError
-from tests.core.relay.relay_desk import (
+from tests.core.relay.harness import (
     DEAD_LETTERS,
     HOPELESS,
     TOPIC,

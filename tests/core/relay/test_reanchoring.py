@@ -24,7 +24,7 @@ from bridge.core.relay.reanchoring import (
 )
 from bridge.core.relay.resharding import plan_reshard
 from bridge.errors import OperatorError
-from tests.core.relay.relay_desk import Harness, at, committed, identity, page, row
+from tests.core.relay.harness import Harness, at, committed, identity, page, row
 
 _BEGINNINGS: list[Position] = [
     BackfillPosition(by_entity=False),

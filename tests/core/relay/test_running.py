@@ -17,7 +17,7 @@ from bridge.core.relay.effects import (
     WaitUntil,
 )
 from bridge.errors import FencedError
-from tests.core.relay.relay_desk import (
+from tests.core.relay.harness import (
     TOPIC,
     Harness,
     at,

@@ -19,7 +19,7 @@ from bridge.core.relay.effects import (
     TopicsMatch,
     Verdict,
 )
-from tests.core.relay.relay_desk import Harness, at, committed, failed, identity, page, row
+from tests.core.relay.harness import Harness, at, committed, failed, identity, page, row
 
 
 def _passed(end: int, rows: int, *, drained: bool = False) -> PageRead[str]:

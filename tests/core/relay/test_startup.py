@@ -23,7 +23,7 @@ from bridge.core.relay.effects import (
     WitnessRenewed,
 )
 from bridge.errors import BridgeError, FencedError, OperatorError, UnavailableError
-from tests.core.relay.relay_desk import Harness, at, committed, failed, go_to, identity, page, row
+from tests.core.relay.harness import Harness, at, committed, failed, go_to, identity, page, row
 
 
 def test_a_first_start_fences_then_finds_its_position_then_claims_it() -> None:

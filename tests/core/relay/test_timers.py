@@ -15,7 +15,7 @@ from bridge.core.relay.effects import (
     WaitUntil,
     WitnessRenewed,
 )
-from tests.core.relay.relay_desk import (
+from tests.core.relay.harness import (
     TOPIC,
     Harness,
     at,

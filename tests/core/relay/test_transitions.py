@@ -24,7 +24,7 @@ from bridge.core.relay.machine import (
     PhaseEvent,
     next_phase,
 )
-from tests.core.relay.relay_desk import Harness, failed, go_to
+from tests.core.relay.harness import Harness, failed, go_to
 
 _STARTUP_EFFECTS = (OpenPublisher, ReadCursor, AttachJournal, CheckTopics, Publish)
 

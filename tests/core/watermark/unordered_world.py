@@ -157,7 +157,9 @@ class UnorderedWorld:
             self.heads[row.persistence_id] = PublishedHead.at(row.place)
         if not rows and not page.checkpoint:
             return
-        position = page.end if len(rows) == len(page.rows) else page.window.behind(rows[-1].place)
+        position = (
+            page.end if len(rows) == len(page.rows) else page.window.after_row(rows[-1].place)
+        )
         assert isinstance(position, WatermarkPosition)
         self.position = position
 

@@ -47,7 +47,7 @@ class DynamodbContract(UnorderedJournalContract):
         subject.save_copy()
         subject.restore_copy()
         subject.commit(("q", 1))
-        with pytest.raises(OperatorError, match="made anew, or restored"):
+        with pytest.raises(OperatorError, match="recreated or restored"):
             reading.restart()
 
 

@@ -23,7 +23,7 @@ def test_the_clock_is_never_ahead_and_soon_close() -> None:
     behind_ms = []
     for step in range(40):
         there_ms = 1_700_000_000_400 + 70 * step
-        clock.heard(formatdate(there_ms // 1_000, usegmt=True))
+        clock.on_response(formatdate(there_ms // 1_000, usegmt=True))
         behind_ms.append(there_ms - clock.now_ms())
         here_ms[0] += 70
     assert 0 <= min(behind_ms) <= max(behind_ms) < 1_000
@@ -33,7 +33,7 @@ def test_the_clock_is_never_ahead_and_soon_close() -> None:
 def test_the_clock_does_not_keep_an_estimate_for_ever() -> None:
     here_ms = [0.0]
     clock = StoreClock(lambda: here_ms[0])
-    clock.heard(formatdate(1_700_000_000, usegmt=True))
+    clock.on_response(formatdate(1_700_000_000, usegmt=True))
     here_ms[0] = 1_000_000.0  # this clock goes too fast
-    clock.heard(formatdate(1_700_000_990, usegmt=True))
+    clock.on_response(formatdate(1_700_000_990, usegmt=True))
     assert clock.now_ms() == 1_700_000_990_000

@@ -54,7 +54,7 @@ def test_at_the_bound_it_waits_until_an_id_is_there_or_given_up(
 
     found, page = read()
     assert found == [("quick", 1), ("quick", 2)]
-    assert (page.drained, "rows behind id 4 wait" in (page.stalled or "")) == (False, True)
+    assert (page.drained, "rows after id 4 wait" in (page.stalled or "")) == (False, True)
     held[1].commit()
     assert read()[0] == [("slow", 2), ("quick", 3)]
     for writing in (held[0], held[2], held[3]):
@@ -67,7 +67,7 @@ def test_at_the_bound_it_waits_until_an_id_is_there_or_given_up(
 def test_a_shard_that_is_brought_up_marks_what_came_late(database: MemoryDatabase) -> None:
     for nr in (1, 2, 3):
         _append(database, "p", nr).commit()
-    behind = GapsPosition(3, retired=GapsPosition(0).having_taken([2]).missing)
+    behind = GapsPosition(3, retired=GapsPosition(0).after_ids([2]).missing)
     journal = _journal(database)
     journal.attach(None)
     page = BoundedJournal(journal, GapsPosition(3)).read(behind, settle=False)

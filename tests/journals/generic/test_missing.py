@@ -75,6 +75,6 @@ def test_at_the_bound_it_reads_no_further_and_says_why(
     assert got[0] == [("p", 1), ("p", 2)]
     page = reading.page()
     assert (list(page.rows), page.drained) == ([], False)
-    assert "rows behind id 6 wait" in str(page.stalled)
+    assert "rows after id 6 wait" in str(page.stalled)
     assert isinstance(page.end, GapsPosition)
     assert page.end.missing.ranges == ((1, 1), (3, 3), (5, 5))

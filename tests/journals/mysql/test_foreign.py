@@ -206,7 +206,7 @@ def test_waiting_events_that_cannot_be_copied_in_order_are_refused(
 ) -> None:
     subject = outbox_table
     subject.write(Event("a", 0, "1", 0), Event("a", 0, "2", 0))
-    with pytest.raises(SetupError, match="nothing tells their order"):
+    with pytest.raises(SetupError, match="nothing shows their order"):
         subject.installer().install(None)
     assert len(subject.run("SHOW TABLES")) == 1
     monkeypatch.setattr(unnumbered, "MAX_UNNUMBERED", 1)

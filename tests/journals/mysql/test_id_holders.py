@@ -235,7 +235,7 @@ class _Listed:
         self._commands = iter(commands)
 
     def rows(self, statement: str) -> list[tuple[object, ...]]:
-        if statement != load("fence", "statements"):
+        if statement != load("open_transactions", "statements"):
             return []
         command, text = next(self._commands)
         return [(2, "app", "host", "shop", command, 3, "", text)]

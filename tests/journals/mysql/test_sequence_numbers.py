@@ -40,7 +40,7 @@ def test_ids_that_are_handed_out_again_stop_the_relay(
         reading.renew_witness()  # from here on it knows which events had the newest ids
     reset(ours)
     ours.commit(*(("q", nr) for nr in range(1, rows + 1)))
-    expected = "handed out again" if rows > len(_FIVE) else "ids go up to 3"
+    expected = "reused" if rows > len(_FIVE) else "ids go up to 3"
     with pytest.raises(OperatorError, match=expected):
         reading.restart()
     anew = Reading(ours)
@@ -117,7 +117,7 @@ def test_mysql_that_does_not_flush_commits_is_refused(careless: MysqlServer) -> 
     subject.installer().install(None)
     careless.run("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
     try:
-        with pytest.raises(SetupError, match="does not tell what is on the disk"):
+        with pytest.raises(SetupError, match="does not report its flushed LSN"):
             Reading(subject)
     finally:
         careless.run("SET GLOBAL innodb_flush_log_at_trx_commit = 1")

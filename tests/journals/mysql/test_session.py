@@ -30,7 +30,7 @@ def test_a_user_with_any_password_gets_in_and_no_error_shows_it(
         assert "sesame" not in refusal
         assert "correct the database" in _refused(f"mysql://root@127.0.0.1:{mysql.port}/nowhere")
         assert "not installed" in _refused(f"mariadb+mariadbconnector://root@{place}")
-        assert "question mark" in _refused(f"mysql://root@{place}?no_such_option=1")
+        assert "query parameters" in _refused(f"mysql://root@{place}?no_such_option=1")
     finally:
         mysql.run("DROP USER %s", name)
 

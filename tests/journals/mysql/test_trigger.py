@@ -238,7 +238,7 @@ def test_an_emptied_outbox_is_noticed_by_the_next_page(subject: LooseDatabase) -
     reading.poll()
     subject.run("TRUNCATE bridge_outbox")
     subject.commit(("p", 2), ("p", 3))
-    with pytest.raises(OperatorError, match="handed out again"):
+    with pytest.raises(OperatorError, match="reused"):
         reading.page()
 
 

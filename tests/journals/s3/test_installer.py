@@ -62,7 +62,7 @@ def test_where_there_is_no_journal_everybody_says_so(bare: S3Subject) -> None:
     for use in (bare.connected, lambda: bare.append("p", 1), lambda: S3Source(bare.url, None)):
         with pytest.raises(SetupError, match="bridge init"):
             use()
-    with pytest.raises(SetupError, match="make the bucket"):
+    with pytest.raises(SetupError, match="create the bucket"):
         S3Installer(bare.url.replace(bare.bucket, "missing")).install(None)
 
 
@@ -117,4 +117,4 @@ def test_a_server_without_lifecycle_rules_will_do_with_a_warning(bare: S3Subject
     with refused("GetBucketLifecycleConfiguration", "NotImplemented"):
         bare.installer.install(None)
         assert "cannot be read" in bare.installer.inspect().warnings[0].what
-    assert "grows for ever" in bare.installer.inspect().warnings[0].what
+    assert "grows forever" in bare.installer.inspect().warnings[0].what

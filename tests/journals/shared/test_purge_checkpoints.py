@@ -10,8 +10,8 @@ HOUR_MS = 3_600_000
 
 
 def test_a_claim_is_read_as_it_was_written() -> None:
-    claim = PurgeCheckpoint("life", "here", "5:9:7", (("ä\ud800", 1, 3),), "9:9:", 17)
-    assert PurgeCheckpoint.parse(claim.text) == claim
+    checkpoint = PurgeCheckpoint("life", "here", "5:9:7", (("ä\ud800", 1, 3),), "9:9:", 17)
+    assert PurgeCheckpoint.parse(checkpoint.text) == checkpoint
 
 
 def test_without_retention_it_moves_at_once_and_names_what_waits() -> None:
@@ -22,12 +22,12 @@ def test_without_retention_it_moves_at_once_and_names_what_waits() -> None:
 
 
 def test_with_retention_a_place_is_released_when_its_time_has_come() -> None:
-    claim = PurgeCheckpoint("life", "here").advanced("1", (), 0, HOUR_MS)
-    assert claim == PurgeCheckpoint("life", "here", None, (), "1", 0)
-    assert claim.advanced("2", (), HOUR_MS - 1, HOUR_MS) is claim
-    claim = claim.advanced("3", (), HOUR_MS, HOUR_MS)
-    assert claim == PurgeCheckpoint("life", "here", "1", (), "3", HOUR_MS)
-    assert claim.advanced("4", (), 0, HOUR_MS).later_at_ms == 0, (
+    checkpoint = PurgeCheckpoint("life", "here").advanced("1", (), 0, HOUR_MS)
+    assert checkpoint == PurgeCheckpoint("life", "here", None, (), "1", 0)
+    assert checkpoint.advanced("2", (), HOUR_MS - 1, HOUR_MS) is checkpoint
+    checkpoint = checkpoint.advanced("3", (), HOUR_MS, HOUR_MS)
+    assert checkpoint == PurgeCheckpoint("life", "here", "1", (), "3", HOUR_MS)
+    assert checkpoint.advanced("4", (), 0, HOUR_MS).later_at_ms == 0, (
         "a clock set back keeps nothing back"
     )
 

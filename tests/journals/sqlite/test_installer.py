@@ -122,7 +122,7 @@ def test_a_key_that_takes_different_ids_for_equal_is_warned_of(foreign: SqliteSu
     )
     foreign.installer().install(None)
     [found] = foreign.installer().inspect().findings
-    assert (found.severity, "collation NOCASE takes ids for equal" in found.what) == (
+    assert (found.severity, "collation NOCASE treats different ids as equal" in found.what) == (
         "warning",
         True,
     )

@@ -74,7 +74,7 @@ def test_numbers_that_begin_anew_below_the_cursor_stop_the_relay(
     ours.run("DELETE FROM bridge_events")
     ours.run("DELETE FROM sqlite_sequence")
     ours.commit(("q", 1), ("q", 2), ("q", 3))
-    with pytest.raises(OperatorError, match="numbered up to 3, the cursor stands behind 10"):
+    with pytest.raises(OperatorError, match="ids go up to 3, but the cursor is after id 10"):
         reading.restart() if restart else reading.page()
 
 

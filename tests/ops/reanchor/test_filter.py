@@ -61,7 +61,7 @@ def _sent(
 ) -> list[tuple[str, str, bool]]:
     """Return the topic, event and late marker of each record that passes the filter."""
     found = []
-    for encoded in row_filter.sift(_encode(rows)):
+    for encoded in row_filter.filter_rows(_encode(rows)):
         for record in encoded.records:
             headers = dict(record.headers)
             found.append((record.topic, headers["ce_id"], "bridge_late" in headers))

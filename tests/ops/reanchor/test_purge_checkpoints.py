@@ -74,7 +74,7 @@ def test_a_cursor_that_needs_purged_rows_is_refused_until_it_is_reanchored(
     subject, reading = forgotten
     committed = _without_brokers(monkeypatch, reading.cursor)
     command = reanchorer.Reanchorer(configured(subject), NAME)
-    with pytest.raises(OperatorError, match="holds no claim"):
+    with pytest.raises(OperatorError, match="holds no purge checkpoint"):
         reading.restart()
     command.run()
     journal = subject.journal()
@@ -88,6 +88,6 @@ def test_same_history_also_refuses_purged_rows(
 ) -> None:
     subject, reading = forgotten
     _without_brokers(monkeypatch, reading.cursor)
-    with pytest.raises(OperatorError, match="holds no claim"):
+    with pytest.raises(OperatorError, match="holds no purge checkpoint"):
         same_history.SameHistoryReanchorer(configured(subject), NAME)
     subject.close()

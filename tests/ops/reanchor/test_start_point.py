@@ -121,7 +121,7 @@ def test_after_start_now_a_database_from_before_that_moment_is_refused(
         return compared.findings.count(Difference.MISSING)
 
     # An earlier comparison proves nothing.
-    for pid, why in (("b", "numbered up to 3"), ("c", "none of its events")):
+    for pid, why in (("b", "ids go up to 3"), ("c", "none of its events")):
         if early:
             with pytest.raises(OperatorError, match=f"restored from a state before.*{why}"):
                 compare()

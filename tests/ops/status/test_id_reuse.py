@@ -71,7 +71,7 @@ def test_events_below_the_cursor_are_not_lost(
     _expect_named(bare_shop, "the cursor stands behind 5")
     write("s", 6)
     _expect_named(bare_shop, "belongs to event")
-    assert "were handed out again" in bare_shop.relay(code=6)
+    assert "were reused" in bare_shop.relay(code=6)
     reanchored = bare_shop.bridge("cursors", "reanchor", "--yes")
     assert reanchored.code == 0, reanchored
     write("r", 1)

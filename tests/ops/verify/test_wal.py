@@ -37,7 +37,7 @@ def test_rows_are_classified_by_the_wal_after_the_cursor(foreign_shop: Shop) -> 
         return states(PostgresWalSource(shop.url, table, cursor(position, origin)))
 
     assert found(BEGINNING) == [P, P, P, P, P]
-    assert found(BEGINNING.behind((1700000000001, "a", 1))) == [E, P, P, P, P]
+    assert found(BEGINNING.after_row((1700000000001, "a", 1))) == [E, P, P, P, P]
     assert found(published) == [E, E, E, P, P]
     assert found(published, begun) == [B, B, E, P, P]
     at: Cursor = cursor(published, BEGINNING)

@@ -307,7 +307,7 @@ def test_a_shard_whose_thread_is_frozen_ends_the_process(scene: _Scene) -> None:
     wait_until(left_as_time_passes)
     error = scene.end()
     assert isinstance(error, UnavailableError)
-    assert "shard 0 got nothing done for" in error.what
+    assert "shard 0 made no progress for" in error.what
 
 
 def test_a_shard_whose_journal_is_out_of_reach_is_left_to_others_if_there_are_any(

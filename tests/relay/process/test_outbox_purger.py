@@ -33,16 +33,16 @@ class _Outbox:
         self.go_on = threading.Event()
         self.go_on.set()
 
-    def claim(self) -> PurgeCheckpoint | None:
+    def checkpoint(self) -> PurgeCheckpoint | None:
         self.claims += 1
         if self.failing:
             raise UnavailableError("the database is away")
         return PurgeCheckpoint("life", "system") if self.batches else None
 
     def release(
-        self, claim: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity]
+        self, checkpoint: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity]
     ) -> None:
-        assert (claim, parked) == (PurgeCheckpoint("life", "system"), [])
+        assert (checkpoint, parked) == (PurgeCheckpoint("life", "system"), [])
         self.released.append(cursor)
 
     def purge(self) -> bool:

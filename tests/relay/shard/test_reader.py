@@ -23,7 +23,7 @@ from bridge.relay.shard.ports import ParkedStore
 from bridge.relay.shard.reader import ShardReader
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard.topic_catalog import TopicCatalog
-from tests.core.relay.relay_desk import committed
+from tests.core.relay.harness import committed
 
 _LETTERS, _PARKED = "shop--orders--dlq", "shop--orders--parked"
 _NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}")

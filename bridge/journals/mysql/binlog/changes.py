@@ -74,7 +74,7 @@ class Interpreter:
 
     def __init__(self, table: tuple[str, str], decoder: RowDecoder) -> None:
         self._decoder = decoder
-        self._shown = ".".join(table)
+        self._display_name = ".".join(table)
         self._table = table
         self._standalone = False  # the transaction is one statement, without a commit event
         self._inserted = False
@@ -137,7 +137,7 @@ class Interpreter:
             self._standalone = False
         if why := unlogged_change(text, schema, self._table):
             raise UnreadableError(
-                f"journal {self._shown} {why}",
+                f"journal {self._display_name} {why}",
                 "check that `table` names the journal, run `bridge init`, then `bridge cursors "
                 "reanchor`: it publishes the missing events",
                 code="log-unreadable",
@@ -174,7 +174,8 @@ class Interpreter:
 
     def _unreadable(self, why: str) -> BridgeError:
         return UnreadableError(
-            f"journal {self._shown}: the binary log does not show which rows were committed: {why}",
+            f"journal {self._display_name}: the binary log does not show which rows were "
+            f"committed: {why}",
             "remove the cause, run `bridge init`, which sets a new start position, "
             "then `bridge cursors reanchor`: it publishes the missing events; or use `ordering: "
             "gaps`",

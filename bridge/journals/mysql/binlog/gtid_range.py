@@ -46,7 +46,7 @@ def end_now(session: MysqlSession) -> GtidState:
     return _extent(session)[0]
 
 
-def end_after(session: MysqlSession, shown: str, taken: GtidState) -> GtidState:
+def end_after(session: MysqlSession, display_name: str, taken: GtidState) -> GtidState:
     """Do as `end_now`, and check that the log continues exactly after the GTIDs in `taken`.
 
     MySQL itself would serve a reader that has another server's transactions which it lacks, and
@@ -59,7 +59,7 @@ def end_after(session: MysqlSession, shown: str, taken: GtidState) -> GtidState:
     if logged.covers(taken) and taken.covers(purged):
         return logged
     has = f"no longer has {purged}" if logged.covers(taken) else f"goes up to [{logged}]"
-    raise GoneError(f"journal {shown}: the binary log {has}, the cursor is after {taken}")
+    raise GoneError(f"journal {display_name}: the binary log {has}, the cursor is after {taken}")
 
 
 def end_at_snapshot(session: MysqlSession) -> GtidState:
@@ -71,8 +71,11 @@ def end_at_snapshot(session: MysqlSession) -> GtidState:
     if not session.is_mariadb:
         _await_commits(session)
         return end_now(session)
-    shown = {name.lower(): value for name, value in session.rows(load("binlog", "snapshot"))}
-    file, place = shown["binlog_snapshot_file"], int(shown["binlog_snapshot_position"])
+    display_name = {name.lower(): value for name, value in session.rows(load("binlog", "snapshot"))}
+    file, place = (
+        display_name["binlog_snapshot_file"],
+        int(display_name["binlog_snapshot_position"]),
+    )
     gtids = session.value(load("binlog", "gtids_at"), {"file": file, "place": place})
     if gtids is None:
         raise SetupError(

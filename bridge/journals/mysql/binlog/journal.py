@@ -65,7 +65,7 @@ class BinlogJournal:
         table: must name its reader.
         start: where to start without a cursor: ``beginning``, or ``now`` for when `init` ran.
         token: creates witnesses; only tests replace it.
-        claims: whether to register its backfill as a relay does; see
+        writes_checkpoint: whether to register its backfill as a relay does; see
             `bridge.journals.registry.open_journal`.
     """
 
@@ -79,7 +79,7 @@ class BinlogJournal:
         start: str = "beginning",
         shard: int = 0,
         token: Callable[[], str] = new_token,
-        claims: bool = True,
+        writes_checkpoint: bool = True,
     ) -> None:
         self._reader = reader
         self._url = url
@@ -87,7 +87,7 @@ class BinlogJournal:
         self._limits = limits
         self._start = start
         self._shard = shard
-        self._claims = claims
+        self._writes_checkpoint = writes_checkpoint
         self._state = MysqlState(reader, table.table, token)
         self._witness = Witness(self._state, token, shard)
         self._open: _Open | None = None
@@ -181,7 +181,7 @@ class BinlogJournal:
         """Check that everything after the position can still be read."""
         if isinstance(position, BinlogPosition):
             return live.log.begin(position, live.began)
-        if isinstance(position, BackfillPosition) and self._claims:
+        if isinstance(position, BackfillPosition) and self._writes_checkpoint:
             require_same_start(live.session, self._reader, self._shard, position, live.began)
             live.log.check(BinlogPosition(live.began))
             live.log.close()  # the server would drop a reader that idles during the backfill
@@ -198,7 +198,7 @@ class BinlogJournal:
         rows, more = live.backfill.read(position, self._limits)
         if rows:
             make_durable(live.session, self._reader)
-        end: Position = position.behind(rows[-1].place) if more else BinlogPosition(live.began)
+        end: Position = position.after_row(rows[-1].place) if more else BinlogPosition(live.began)
         return Page(rows, position, end, drained=False)
 
     def _live(self) -> _Open:

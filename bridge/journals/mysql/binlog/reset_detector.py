@@ -38,7 +38,7 @@ def note_event(session: MysqlSession, reader: tuple[str, str], place: BinlogOffs
         write_state(session, reader, {NOTED_EVENT: json.dumps(noted)})
 
 
-def require_same_log(session: MysqlSession, reader: tuple[str, str], shown: str) -> None:
+def require_same_log(session: MysqlSession, reader: tuple[str, str], display_name: str) -> None:
     """Raise `OperatorError` unless the recorded event is still there, or was purged normally."""
     noted = read_state(session, *reader).get(NOTED_EVENT)
     if noted is None:
@@ -53,7 +53,7 @@ def require_same_log(session: MysqlSession, reader: tuple[str, str], shown: str)
     elif all(_number(one) > _number(file) for one in files):
         return
     raise OperatorError(
-        f"journal {shown}: the binary log is another one: {event} is not in {file} at {place}",
+        f"journal {display_name}: the binary log was replaced: {event} is not in {file} at {place}",
         f"it was reset; run `bridge init`, which sets a new start position; {REANCHOR}",
         code="log-lost",
     )

@@ -47,21 +47,21 @@ class RowDecoder:
 
     Args:
         layout: of the table.
-        shown: the journal's name in messages.
+        display_name: the journal's name in messages.
         charsets: of the server, by the id of a collation.
     """
 
     def __init__(
         self,
         layout: str,
-        shown: str,
+        display_name: str,
         limits: EventLimits,
         charsets: Mapping[int, str],
         *,
         is_mariadb: bool,
     ) -> None:
         self._names = READ_COLUMNS[layout]
-        self._shown = shown
+        self._display_name = display_name
         self._limits = limits
         self._small = min(limits.payload_bytes, limits.metadata_bytes)
         self._charsets = charsets
@@ -82,7 +82,7 @@ class RowDecoder:
             return [self._row(values) for values in self._values(event, description)]
         except (ValueError, LookupError, zlib.error) as e:
             raise UnreadableError(
-                f"journal {self._shown}: a row in the binary log cannot be read: {e}",
+                f"journal {self._display_name}: a row in the binary log cannot be read: {e}",
                 "correct the table or the setting, run `bridge init`, which sets a new start "
                 "position, then `bridge cursors reanchor`; or use `ordering: gaps`",
                 code="log-unreadable",

@@ -64,9 +64,9 @@ def renew_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlSt
         _set_start(session, url, table, sql)
 
 
-def _was_reset(session: MysqlSession, reader: tuple[str, str], shown: str) -> bool:
+def _was_reset(session: MysqlSession, reader: tuple[str, str], display_name: str) -> bool:
     try:
-        require_same_log(session, reader, shown)
+        require_same_log(session, reader, display_name)
     except OperatorError:
         return True
     return False

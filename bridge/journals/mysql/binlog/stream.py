@@ -67,7 +67,7 @@ class BinlogStream:
         is_mariadb: bool,
     ) -> None:
         self._url = url
-        self._shown = ".".join(table)
+        self._display_name = ".".join(table)
         self._connections: list[Any] = []
         self._interpreter = Interpreter(table, decoder)
         library = BinLogStreamReader(
@@ -98,7 +98,9 @@ class BinlogStream:
 
     def interrupt(self) -> None:
         """Kill the session in which another thread waits for the log."""
-        with connect(self._url, f"interrupting the reading for journal {self._shown}") as other:
+        with connect(
+            self._url, f"interrupting the reading for journal {self._display_name}"
+        ) as other:
             other.rows(f"KILL {self._connections[0].thread_id()}")
 
     def close(self) -> None:
@@ -124,11 +126,13 @@ class BinlogStream:
             raise self._lost("the server has ended the session")
 
     def _lost(self, why: str) -> UnavailableError:
-        return outage(f"MySQL: reading the binary log for journal {self._shown}: {why}")
+        return outage(f"MySQL: reading the binary log for journal {self._display_name}: {why}")
 
     def _error(self, error: Any) -> BridgeError:
         code = error.args[0] if error.args else None
-        what = f"MySQL: reading the binary log for journal {self._shown}: {redact(str(error))}"
+        what = (
+            f"MySQL: reading the binary log for journal {self._display_name}: {redact(str(error))}"
+        )
         if code == _GONE:
             return GoneError(what)
         if code in _ACCESS_DENIED:

@@ -47,7 +47,7 @@ class MysqlBackfill:
 
         rows, more = self._rows.page(statement, {"after": number}, limits, make)
         if rows:
-            self._at, self._number = position.behind(rows[-1].place), number
+            self._at, self._number = position.after_row(rows[-1].place), number
         return rows, more
 
     def _sort(self, position: BackfillPosition) -> None:
@@ -60,7 +60,7 @@ class MysqlBackfill:
         if position.after is not None:
             place = _KEYSETS[position.by_entity]
             count_before = self._statements.get(
-                "backfill", "behind", order=f"({order})", place=f"({place})"
+                "backfill", "count_before", order=f"({order})", place=f"({place})"
             )
             params = {f"after_{i}": part for i, part in enumerate(position.after)}
             self._number = int(self._session.value(count_before, params))

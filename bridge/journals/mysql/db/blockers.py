@@ -19,7 +19,7 @@ def blockers(session: MysqlSession) -> Sequence[Blocker] | None:
         return None
     found = session.rows(load("catalog", "blockers"))
     prepared = ", ".join(
-        _shown(row[3]) for row in session.rows(load("open_transactions", "prepared"))
+        _quoted(row[3]) for row in session.rows(load("open_transactions", "prepared"))
     )
     return [
         Blocker(
@@ -35,5 +35,5 @@ def blockers(session: MysqlSession) -> Sequence[Blocker] | None:
     ]
 
 
-def _shown(transaction_id: bytes | str) -> str:
+def _quoted(transaction_id: bytes | str) -> str:
     return transaction_id if isinstance(transaction_id, str) else transaction_id.decode("latin-1")

@@ -68,21 +68,21 @@ class MysqlState:
     """The rows of one relay, (app, journal). Released positions are ids with their gaps.
 
     Attributes:
-        shown: the journal's table, under whose name the database's identifier is stored.
+        display_name: the journal's table, under whose name the database's identifier is stored.
         token: creates that identifier.
     """
 
     relay: tuple[str, str]
-    shown: str
+    display_name: str
     token: Callable[[], str] = new_token
 
     def identity(self, session: MysqlSession, expected: JournalIdentity | None) -> JournalIdentity:
-        about = read_state(session, "", self.shown)
+        about = read_state(session, "", self.display_name)
         if _SYSTEM not in about:
-            write_state(session, ("", self.shown), {_SYSTEM: self.token()}, once=True)
-            about = read_state(session, "", self.shown)
+            write_state(session, ("", self.display_name), {_SYSTEM: self.token()}, once=True)
+            about = read_state(session, "", self.display_name)
         if expected is not None:
-            require_uninterrupted(self.shown, expected.system, about)
+            require_uninterrupted(self.display_name, expected.system, about)
         return JournalIdentity(about[_SYSTEM], timeline(session), None)
 
     def read(self, session: MysqlSession) -> dict[str, str]:
@@ -92,14 +92,14 @@ class MysqlState:
         with session.transaction():
             # Serialize relays on an existing row: locking it takes no gap lock, which could block
             # another relay's insert.
-            session.rows(load("state", "lock"), {"journal": self.shown})
+            session.rows(load("state", "lock"), {"journal": self.display_name})
             write_state(session, self.relay, change(self.read(session)))
 
     @contextmanager
     def locked(self, session: MysqlSession) -> Iterator[None]:
         with session.transaction():
             # The first statement, so that all later ones see what the previous holder committed.
-            write_state(session, ("", self.shown), {_PURGING: ""}, once=True)
+            write_state(session, ("", self.display_name), {_PURGING: ""}, once=True)
             yield
 
     def own_checkpoint(self, session: MysqlSession) -> str | None:

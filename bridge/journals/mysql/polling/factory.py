@@ -33,7 +33,7 @@ def reader(target: Target, options: ReaderOptions) -> JournalReader:
         limits=options.limits,
         start=target.journal.start,
         shard=options.shard.number,
-        claims=options.claims,
+        writes_checkpoint=options.writes_checkpoint,
     )
 
 

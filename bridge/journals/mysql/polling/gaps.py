@@ -58,7 +58,7 @@ class MysqlDatabase:
         relay: (app, journal).
         limits: decide which payloads are fetched separately.
         token: creates witnesses; only tests replace it.
-        claims: see `bridge.journals.registry.open_journal`.
+        writes_checkpoint: see `bridge.journals.registry.open_journal`.
     """
 
     def __init__(
@@ -69,23 +69,23 @@ class MysqlDatabase:
         limits: PageLimits,
         token: Callable[[], str] = new_token,
         shard: int = 0,
-        claims: bool = True,
+        writes_checkpoint: bool = True,
     ) -> None:
-        self.shown = table.table
+        self.display_name = table.table
         self._relay = relay
         self._url = url
         self._table = table
         self._limits = limits
         self._state = MysqlState(relay, table.table, token)
         self._witness = Witness(self._state, token, shard)
-        claims = claims and table.install == "outbox"
-        self._checkpoints = Checkpoints(self._state, token) if claims else None
+        writes_checkpoint = writes_checkpoint and table.install == "outbox"
+        self._checkpoints = Checkpoints(self._state, token) if writes_checkpoint else None
         self._open: _Open | None = None
         self._system = ""
         self._last_row: SentinelEvent | None = None
 
     def connect(self) -> None:
-        session = connect(self._url, f"journal {self.shown}")
+        session = connect(self._url, f"journal {self.display_name}")
         try:
             self._open = self._prepare(session)
         except BaseException:
@@ -229,10 +229,10 @@ class MysqlDatabase:
         """Raise if the table was recreated since the last page, and its ids restarted."""
         if self._last_row is not None:
             for found in self.events_with([self._last_row[0]]):
-                require_same_event(self.shown, self._last_row, found)
+                require_same_event(self.display_name, self._last_row, found)
         self._last_row = (*row.place, *row[:2])
 
     def _live(self) -> _Open:
         if self._open is None:
-            raise not_connected(self.shown)
+            raise not_connected(self.display_name)
         return self._open

@@ -109,12 +109,14 @@ class MysqlHealth:
             case None:
                 return self._rows_after(sql, BackfillPosition(by_entity=True))
             case BackfillPosition(by_entity, after):
-                behind = "TRUE" if after is None else _AFTER_ENTITY if by_entity else _AFTER_TIME
+                unpublished = (
+                    "TRUE" if after is None else _AFTER_ENTITY if by_entity else _AFTER_TIME
+                )
                 params = {f"after_{i}": part for i, part in enumerate(after or ())}
                 file = "health" if self._table.reader is None else "binlog"
-                return sql.get(file, "behind_backfill", behind=sql.fill(behind)), params
+                return sql.get(file, "lag_backfill", unpublished=sql.fill(unpublished)), params
             case GapsPosition(highest, missing):
                 params = {"above": highest, "missing": json.dumps(missing.ranges)}
-                return sql.get("health", "behind_id"), params
+                return sql.get("health", "lag_id"), params
             case _:
                 raise wrong_ordering(self._table.table, position)

@@ -24,10 +24,12 @@ def open_mysql(
     limits: PageLimits,
     start: str = "beginning",
     shard: int = 0,
-    claims: bool = True,
+    writes_checkpoint: bool = True,
 ) -> JournalReader:
     """Return the reader, not yet connected; see `MysqlDatabase` and `GapsJournal`."""
-    database = MysqlDatabase(relay, url, table, limits, shard=shard, claims=claims)
+    database = MysqlDatabase(
+        relay, url, table, limits, shard=shard, writes_checkpoint=writes_checkpoint
+    )
     if table.install is None:
         return GapsJournal(database, limits, start)
     return _OutboxJournal(database, limits, start)
@@ -58,7 +60,7 @@ class _OutboxJournal:
         rows, more = self._database.read_backfill(position, self._limits)
         if rows:
             self._database.make_durable()
-        end: Position = position.behind(rows[-1].place) if more else GapsPosition(0)
+        end: Position = position.after_row(rows[-1].place) if more else GapsPosition(0)
         return Page(rows, position, end, drained=False)
 
     def read_entity(

@@ -40,7 +40,7 @@ class MysqlStep:
     may_fail: bool = False
 
     @property
-    def shown(self) -> str:
+    def sql(self) -> str:
         """The statement as it can be pasted into a client."""
         return self.text.replace("%%", "%")
 

@@ -47,7 +47,7 @@ class MysqlInstaller:
             change = TriggerChange(session, self._table, ddl)
             locked = [ddl.lock(), *change.steps(), _UNLOCK] if change.needs_lock else change.steps()
             steps = [*change.preparation(), *ddl.tables(), *locked, *ddl.grants(relay_role)]
-            return [step.shown for step in steps]
+            return [step.sql for step in steps]
 
     def install(self, relay_role: str | None) -> None:
         with self._connection() as (session, ddl):
@@ -68,11 +68,9 @@ class MysqlInstaller:
         """`bridge_state` is dropped only if it is empty afterwards."""
         with self._connection() as (_, ddl):
             kept = "" if drop_events or not self._table.is_own else " -- only if it is empty"
-            before = [step.shown for step in ddl.revocation(relay_role)]
-            tables = [step.shown for step in ddl.removal()]
-            after = [
-                step.shown for step in (*ddl.delete_relay_state(self._relay), ddl.drop_state())
-            ]
+            before = [step.sql for step in ddl.revocation(relay_role)]
+            tables = [step.sql for step in ddl.removal()]
+            after = [step.sql for step in (*ddl.delete_relay_state(self._relay), ddl.drop_state())]
             if self._table.reader is not None:
                 before += ddl.drop_backfill_list()
             return [*before, *tables[:-1], *(text + kept for text in tables[-1:]), *after]

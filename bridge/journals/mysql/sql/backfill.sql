@@ -33,7 +33,7 @@ SELECT journal.moment AS time, {exact_id} AS exact_pid, journal.sequence_nr AS n
        journal.row_key AS found_by, journal.row_nr AS found_by_nr
 FROM {journal} AS journal WHERE {is_backfill} ORDER BY {order}
 
--- name: behind
+-- name: count_before
 -- Counts the sorted backfill rows at or before a sort key.
 SELECT COALESCE(MAX(number), 0) FROM bridge_backfill WHERE {order} <= {place}
 

@@ -73,10 +73,10 @@ SELECT NOT EXISTS (SELECT 1 FROM bridge_before)
 -- name: drop_before
 DROP TABLE IF EXISTS bridge_before
 
--- name: behind_backfill
+-- name: lag_backfill
 SELECT COUNT(*), MIN(time), MAX(time) FROM (
   SELECT journal.{time} AS time FROM {journal} AS journal
-  WHERE {is_backfill} AND {behind} LIMIT %(limit)s) AS waiting
+  WHERE {is_backfill} AND {unpublished} LIMIT %(limit)s) AS waiting
 
 -- name: create_listed
 CREATE TEMPORARY TABLE bridge_listed (

@@ -1,6 +1,6 @@
 -- Queries of `bridge status` and `bridge check`. They are independent of the relay's queries.
 
--- name: behind_id
+-- name: lag_id
 SELECT COUNT(*), MIN(time), MAX(time) FROM (
   (SELECT {time} AS time FROM {read_table} WHERE ordering > %(above)s LIMIT %(limit)s)
   UNION ALL
@@ -11,10 +11,10 @@ SELECT COUNT(*), MIN(time), MAX(time) FROM (
    ON ordering BETWEEN missing.first_id AND missing.last_id LIMIT %(limit)s)
   LIMIT %(limit)s) AS waiting
 
--- name: behind_backfill
+-- name: lag_backfill
 SELECT COUNT(*), MIN(time), MAX(time) FROM (
   (SELECT journal.{time} AS time FROM {journal} AS journal
-   WHERE {is_backfill} AND {behind} LIMIT %(limit)s)
+   WHERE {is_backfill} AND {unpublished} LIMIT %(limit)s)
   UNION ALL
   (SELECT `timestamp` FROM {read_table} WHERE ordering > 0 LIMIT %(limit)s)
   LIMIT %(limit)s) AS waiting

@@ -54,7 +54,9 @@ def allocation(conn: Connection[TupleRow], table: JournalTable, sequence: int) -
         found = cursor.execute(statement, {"sequence": sequence}).fetchone()
     if found is None:
         raise UnavailableError(
-            f"sequence of {table.shown} is gone", "run `bridge init`", code="database-unavailable"
+            f"sequence of {table.display_name} is gone",
+            "run `bridge init`",
+            code="database-unavailable",
         )
     return found
 

@@ -71,7 +71,7 @@ class PostgresPageReader:
             return rows, None
         last = self._buffer[used - 1][_SORT_KEY:]
         del self._buffer[:used]
-        self._at = position.behind(last)
+        self._at = position.after_row(last)
         return rows, last
 
     def _open(self, position: Bounded) -> None:
@@ -87,7 +87,7 @@ class PostgresPageReader:
         if self._cursor is not None and time.monotonic() > self._cursor_until:
             self._close_cursor()
         if self._cursor is None:
-            self._open_cursor(self._queries.page(position.behind(self._buffer[-1][_SORT_KEY:])))
+            self._open_cursor(self._queries.page(position.after_row(self._buffer[-1][_SORT_KEY:])))
         self._buffer += self._fetch_block()
 
     def _open_cursor(self, query: Query) -> None:
@@ -130,5 +130,5 @@ def read_backfill(
     rows, last = pages.read(position)
     if rows:
         barrier.wait_for_current(conn)
-    end: Position = then if last is None else position.behind(last)
+    end: Position = then if last is None else position.after_row(last)
     return Page(rows, position, end, drained=False)

@@ -174,7 +174,7 @@ class ReadQueries:
         params = {**_snapshots(position), "limit": limit}
         queries = [Query(compose(_FILE, "recent", **self._names), params)]
         if position.after is not None:
-            text = compose(_FILE, "window_behind", **self._names)
+            text = compose(_FILE, "window_resumed", **self._names)
             queries.insert(0, Query(text, {**params, **_sort_key(position.after)}))
         return queries
 

@@ -27,7 +27,7 @@ class PostgresState:
 
     def __init__(self, relay: tuple[str, str], table: JournalTable) -> None:
         self.relay = relay
-        self.shown = table.shown
+        self.display_name = table.display_name
         self._schema = table.schema
 
     def identity(self, conn: _Conn, _: JournalIdentity | None) -> JournalIdentity:

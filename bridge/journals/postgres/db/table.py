@@ -149,7 +149,7 @@ class JournalTable:
         return f"{self.read_table}_{self.id_column}_seq"
 
     @property
-    def shown(self) -> str:
+    def display_name(self) -> str:
         """The journal's name in messages."""
         return f"{self.schema}.{self.table}"
 

@@ -112,7 +112,7 @@ def logged_source(table: JournalTable, raw: str) -> sql.Composable:
 def marked_source(table: JournalTable) -> sql.Composable:
     """Return the journal including its non-event rows, which the column `mark` identifies."""
     if table.shape is None or table.shape.skip is None:
-        raise ValueError(f"{table.shown} has no such rows")
+        raise ValueError(f"{table.display_name} has no such rows")
     name, mark = _quoted(table.schema, table.table), {"mark": table.shape.skip[0]}
     return sql.SQL(_source(table, replace(table.shape, skip=None), name, mark))
 
@@ -211,7 +211,7 @@ def _patterns() -> str:
 
 def _third_party(table: JournalTable) -> Layout:
     if table.shape is None:
-        raise ValueError(f"{table.shown} is not a third-party table")
+        raise ValueError(f"{table.display_name} is not a third-party table")
     return table.shape
 
 

@@ -51,7 +51,7 @@ class CatalogWatch:
             self._inspect()
             if self._read_origin() != self._origin:
                 raise OperatorError(
-                    f"journal {self._table.shown} was swapped, or rows got past its trigger",
+                    f"journal {self._table.display_name} was swapped, or rows got past its trigger",
                     "stop the relays, run `bridge init` and then `bridge cursors reanchor`, which "
                     "publishes what the topics lack",
                     code="database-changed",
@@ -101,7 +101,7 @@ class CatalogWatch:
 
     def _unsettled(self) -> UnavailableError:
         return UnavailableError(
-            f"journal {self._table.shown} is being altered",
+            f"journal {self._table.display_name} is being altered",
             "reading resumes when the change has ended",
             code="database-unavailable",
         )

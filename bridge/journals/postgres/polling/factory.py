@@ -54,7 +54,7 @@ def reader(target: Target, options: ReaderOptions) -> JournalReader:
         start=target.journal.start,
         shard=options.shard.number,
         standbys=target.journal.standbys,
-        claims=options.claims,
+        writes_checkpoint=options.writes_checkpoint,
     )
 
 

@@ -50,7 +50,7 @@ class PostgresGaps:
         token: Callable[[], str] = new_token,
         shard: int = 0,
     ) -> None:
-        self.shown = table.shown
+        self.display_name = table.display_name
         self._url = url
         self._table = table
         self._label = f"bridge relay {app}/{name}"
@@ -67,13 +67,13 @@ class PostgresGaps:
         self._conn = conn = connect(self._url, self._label)
         self._queries = self._queries.on(conn)
         self._barrier.reset()
-        with database_errors(f"opening journal {self.shown}"):
+        with database_errors(f"opening journal {self.display_name}"):
             self._watch = CatalogWatch(conn, self._table)
             sequence = relation(conn, self._table.schema, self._table.sequence)
             self._sequence = sequence.oid if sequence else 0
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
-        with database_errors(f"opening journal {self.shown}"):
+        with database_errors(f"opening journal {self.display_name}"):
             return self._witness.establish(self._live(), cursor.identity if cursor else None)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
@@ -81,11 +81,11 @@ class PostgresGaps:
             return self._witness.renew(self._live(), committed)
 
     def note(self) -> str | None:
-        with database_errors(f"reading journal {self.shown}"):
+        with database_errors(f"reading journal {self.display_name}"):
             return self._state.get(self._live(), SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
-        with database_errors(f"reading journal {self.shown}"):
+        with database_errors(f"reading journal {self.display_name}"):
             self._state.put(self._live(), SENTINEL_KEY, note)
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
@@ -136,7 +136,7 @@ class PostgresGaps:
         return [RowKey(pid, seq) for id_, pid, seq in reversed(found) if id_ not in left_out]
 
     def make_durable(self) -> None:
-        with database_errors(f"reading journal {self.shown}"):
+        with database_errors(f"reading journal {self.display_name}"):
             self._barrier.wait_for_current(self._live())
 
     def take_fence(self) -> SequenceHorizon | None:
@@ -156,12 +156,12 @@ class PostgresGaps:
     def _rows(self, query: Query, limits: PageLimits) -> tuple[list[JournalRow], bool]:
         conn = self._live()
         if self._watch is None:
-            raise not_connected(self.shown)
-        with database_errors(f"reading journal {self.shown}"):
+            raise not_connected(self.display_name)
+        with database_errors(f"reading journal {self.display_name}"):
             return self._watch.guarded(lambda: read_rows(conn, self._queries, limits, query))
 
     def _allocation(self) -> Allocation:
-        with database_errors(f"reading journal {self.shown}"):
+        with database_errors(f"reading journal {self.display_name}"):
             return allocation(self._live(), self._table, self._sequence)
 
     def _query(self, name: str, **params: object) -> list[TupleRow]:
@@ -172,7 +172,7 @@ class PostgresGaps:
             table=with_parameters(read_source(table)),
             ordering=sql.Identifier(table.ordering_column),
         )
-        with database_errors(f"reading journal {self.shown}"):
+        with database_errors(f"reading journal {self.display_name}"):
             return (
                 self._live()
                 .execute(statement.encode(), {**params, "sequence": self._sequence})
@@ -181,5 +181,5 @@ class PostgresGaps:
 
     def _live(self) -> Connection[TupleRow]:
         if self._conn is None or self._conn.closed:
-            raise not_connected(self.shown)
+            raise not_connected(self.display_name)
         return self._conn

@@ -155,7 +155,7 @@ class PostgresHealth:
             case GapsPosition() if self._table.by_id:
                 return self._unpublished_ids(position)
             case _:
-                raise wrong_ordering(self._table.shown, position)
+                raise wrong_ordering(self._table.display_name, position)
 
     def _every_row(self, position: BackfillPosition | None) -> _Fragment:
         """Select the backfill after the position, and all later rows unless they are in the WAL."""
@@ -204,7 +204,10 @@ class PostgresHealth:
             self._conn = connect(self._url, "bridge status")
             # For each transaction, not for the session: a pooler shares that with the application.
             self._conn.read_only = True
-        with database_errors(f"querying journal {self._table.shown}"), self._conn.transaction():
+        with (
+            database_errors(f"querying journal {self._table.display_name}"),
+            self._conn.transaction(),
+        ):
             yield self._conn
 
 

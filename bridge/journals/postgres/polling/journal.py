@@ -47,7 +47,7 @@ class PostgresJournal:
         start: ``beginning`` or ``now``: where to start without a cursor.
         standbys: how many standbys must have flushed a row before it is returned.
         token: creates witnesses; only tests replace it.
-        claims: see `bridge.journals.registry.open_journal`.
+        writes_checkpoint: see `bridge.journals.registry.open_journal`.
     """
 
     def __init__(
@@ -62,7 +62,7 @@ class PostgresJournal:
         standbys: int = 0,
         token: Callable[[], str] = new_token,
         shard: int = 0,
-        claims: bool = True,
+        writes_checkpoint: bool = True,
     ) -> None:
         self._url = url
         self._table = table
@@ -71,7 +71,7 @@ class PostgresJournal:
         self._label = f"bridge relay {app}/{name}"
         self._state = PostgresState((app, name), table)
         self._witness = Witness(self._state, token, shard)
-        self._checkpoints = Checkpoints(self._state, token) if claims else None
+        self._checkpoints = Checkpoints(self._state, token) if writes_checkpoint else None
         self._barrier = DurabilityBarrier(standbys)
         self._queries = ReadQueries(table, limits)
         self._conn: Connection[TupleRow] | None = None
@@ -86,7 +86,7 @@ class PostgresJournal:
         self.close()
         self._conn = conn = connect(self._url, self._label)
         self._catch_up = catch_up = connect(self._url, f"{self._label} catch-up")
-        with database_errors(f"opening journal {self._table.shown}"):
+        with database_errors(f"opening journal {self._table.display_name}"):
             identity = self._witness.establish(conn, cursor.identity if cursor else None)
             self._watch = CatalogWatch(conn, self._table)
             self._queries = self._queries.on(conn)
@@ -103,7 +103,7 @@ class PostgresJournal:
 
     def read(self, position: Position, *, settle: bool) -> Page:
         conn, pages, watch = self._live()
-        with database_errors(f"reading journal {self._table.shown}"):
+        with database_errors(f"reading journal {self._table.display_name}"):
             match position:
                 case BackfillPosition():
                     then = WindowPosition(GENESIS)
@@ -113,13 +113,13 @@ class PostgresJournal:
                 case WindowPosition():
                     return self._read_window(position, settle)
                 case _:
-                    raise wrong_ordering(self._table.shown, position)
+                    raise wrong_ordering(self._table.display_name, position)
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
         conn, _, watch = self._live()
-        with database_errors(f"reading journal {self._table.shown}"):
+        with database_errors(f"reading journal {self._table.display_name}"):
             query = self._queries.entity(persistence_id, first, last)
             return watch.guarded(lambda: read_rows(conn, self._queries, self._limits, query))
 
@@ -140,7 +140,7 @@ class PostgresJournal:
     def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
         shape = self._table.shape
         if shape and not shape.sequence_nr and (rows := rows_without_number(conn, self._table)):
-            _log.warning("purged_rows_left_out", table=self._table.shown, rows=rows)
+            _log.warning("purged_rows_left_out", table=self._table.display_name, rows=rows)
 
     def _first_position(self, conn: Connection[TupleRow]) -> Position:
         if self._start == "now":
@@ -174,7 +174,7 @@ class PostgresJournal:
         rows, last = watch.guarded(lambda: pages.read(window))
         if rows or settle:
             self._barrier.wait_for(conn, self._window_lsn)
-        end = WindowPosition(window.new or window.old) if last is None else window.behind(last)
+        end = WindowPosition(window.new or window.old) if last is None else window.after_row(last)
         own = self._own_window is not None and self._own_window.new == window.new
         found = self._duplicates.without(rows) if self._duplicates else rows
         return Page(found, window, end, drained=own and last is None)
@@ -188,8 +188,8 @@ class PostgresJournal:
             return None
         if not snapshot.follows(position.old):
             raise OperatorError(
-                f"journal {self._table.shown}: the server's snapshot {snapshot} is older than the "
-                f"cursor's {position.old}",
+                f"journal {self._table.display_name}: the server's snapshot {snapshot} is older "
+                f"than the cursor's {position.old}",
                 f"the database was restored or replaced; {REANCHOR}",
                 code="database-changed",
             )
@@ -208,5 +208,5 @@ class PostgresJournal:
 
     def _live(self) -> tuple[Connection[TupleRow], PostgresPageReader, CatalogWatch]:
         if self._conn is None or self._pages is None or self._watch is None or self._conn.closed:
-            raise not_connected(self._table.shown)
+            raise not_connected(self._table.display_name)
         return self._conn, self._pages, self._watch

@@ -126,7 +126,7 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
 
     @contextmanager
     def _session(self) -> Iterator[Connection[TupleRow]]:
-        with database_errors(f"purging the outbox of journal {self._table.shown}"):
+        with database_errors(f"purging the outbox of journal {self._table.display_name}"):
             if self._conn is None:
                 self._conn = connect(self._url, self._label)
             yield self._conn

@@ -82,7 +82,7 @@ class PostgresSource:
             row = self._conn.execute(compose(_FILE, "is_standby").encode()).fetchone()
             if row is None or row[0]:
                 raise SetupError(
-                    f"journal {table.shown}: the server is a standby, which may lag behind",
+                    f"journal {table.display_name}: the server is a standby, which may lag behind",
                     "give the URL of the primary",
                     code="database-not-primary",
                 )
@@ -143,7 +143,7 @@ class PostgresSource:
         self._conn.execute("SELECT")
 
     def _errors(self) -> Any:
-        return database_errors(f"verifying journal {self._table.shown}")
+        return database_errors(f"verifying journal {self._table.display_name}")
 
     def _rows(
         self, stored: sql.Composable = _ALL, since: sql.Composable = _ALL
@@ -333,4 +333,4 @@ def _require_fitting(position: Position, table: JournalTable) -> None:
     elif table.reader is not None:
         fitting = WalPosition
     if not isinstance(position, BackfillPosition | fitting):
-        raise wrong_ordering(table.shown, position)
+        raise wrong_ordering(table.display_name, position)

@@ -35,22 +35,22 @@ _ENABLED = {"D": "disabled", "O": "bypassed by replica sessions", "R": "fired by
 
 
 def check_relation(
-    conn: Connection, shown: str, found: CatalogRelation, wanted: Sequence[str]
+    conn: Connection, display_name: str, found: CatalogRelation, wanted: Sequence[str]
 ) -> Iterator[Finding]:
     """Check the current role's privileges on a table, row level security, and logging."""
     lacking = catalog.missing_privileges(conn, found.oid, wanted)
     if lacking:
         yield error(
-            f"role {conn.info.user} lacks {', '.join(lacking)} on {shown}",
+            f"role {conn.info.user} lacks {', '.join(lacking)} on {display_name}",
             "run `bridge init` with this role as the relay's role",
         )
     if found.rows_hidden:
         yield error(
-            f"row level security on {shown} filters what role {conn.info.user} sees",
+            f"row level security on {display_name} filters what role {conn.info.user} sees",
             "give the role BYPASSRLS, or a relay role that owns the table",
         )
     if found.persistence != "p":
-        yield error(f"{shown} is not logged: a crash empties it", "ALTER TABLE … SET LOGGED")
+        yield error(f"{display_name} is not logged: a crash empties it", "ALTER TABLE … SET LOGGED")
 
 
 def check_column_sources(
@@ -62,20 +62,24 @@ def check_column_sources(
     for column in columns:
         if column.name not in {table.txid_column, table.ordering_column}:
             continue
-        shown = f"column {column.name} of {table.schema}.{table.read_table}"
+        display_name = f"column {column.name} of {table.schema}.{table.read_table}"
         if column.generated or column.identity:
-            yield error(f"{shown} is a generated or identity column", f"drop it and {_AGAIN}")
+            yield error(
+                f"{display_name} is a generated or identity column", f"drop it and {_AGAIN}"
+            )
         elif table.shape is None:
-            yield from _check_default(table, column, shown)
+            yield from _check_default(table, column, display_name)
     if table.shape is None:
         yield from _check_order_is_last(table, columns)
 
 
-def _check_default(table: JournalTable, column: PostgresColumn, shown: str) -> Iterator[Finding]:
+def _check_default(
+    table: JournalTable, column: PostgresColumn, display_name: str
+) -> Iterator[Finding]:
     source = "pg_current_xact_id()" if column.name == table.txid_column else table.sequence
     if source not in (column.default or ""):
         yield error(
-            f"{shown} has the default {column.default}, expected {source}",
+            f"{display_name} has the default {column.default}, expected {source}",
             "restore the default of the layout",
         )
 
@@ -86,7 +90,8 @@ def _check_order_is_last(
     with_default = [column.name for column in columns if column.default is not None]
     if with_default[-2:] != [table.txid_column, table.ordering_column]:
         yield error(
-            f"defaults of {table.shown} are evaluated in the order {', '.join(with_default)}",
+            f"defaults of {table.display_name} are evaluated in the order "
+            f"{', '.join(with_default)}",
             "txid and ordering must be the last columns that have a default, in this order",
         )
 
@@ -128,31 +133,31 @@ def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> 
             continue
         if table.shape is None:
             yield error(
-                f"BEFORE trigger {trigger.name} on {table.shown} runs after the defaults",
+                f"BEFORE trigger {trigger.name} on {table.display_name} runs after the defaults",
                 "drop it: a row that it depends on could get a smaller ordering",
             )
         elif trigger.name.encode() > ours:
             yield error(
-                f"BEFORE trigger {trigger.name} on {table.shown} fires after ours",
+                f"BEFORE trigger {trigger.name} on {table.display_name} fires after ours",
                 "rename it so that it sorts before, or use install outbox",
             )
 
 
 def check_sequence(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Check that the sequence rises with each insert, in any session."""
-    shown = f"sequence {table.schema}.{table.sequence}"
+    display_name = f"sequence {table.schema}.{table.sequence}"
     found = catalog.sequence(conn, table)
     if found is None:
         named = "the id's own sequence has to have this name"
-        yield error(f"{shown} is missing", _AGAIN if table.is_changed else named)
+        yield error(f"{display_name} is missing", _AGAIN if table.is_changed else named)
         return
     if found.cache != 1:
         yield error(
-            f"{shown} has CACHE {found.cache}: sessions reserve values in advance",
+            f"{display_name} has CACHE {found.cache}: sessions reserve values in advance",
             "ALTER SEQUENCE … CACHE 1 and let the writers reconnect",
         )
     if found.increment < 1 or found.cycle:
-        yield error(f"{shown} does not only rise", "ALTER SEQUENCE … INCREMENT 1 NO CYCLE")
+        yield error(f"{display_name} does not only rise", "ALTER SEQUENCE … INCREMENT 1 NO CYCLE")
 
 
 def check_allocation(conn: Connection, table: JournalTable) -> Iterator[Finding]:
@@ -163,12 +168,13 @@ def check_allocation(conn: Connection, table: JournalTable) -> Iterator[Finding]
     found = allocation(conn, table, sequence.oid)
     if found.below_one:
         yield error(
-            f"{table.shown} has ids below 1 or NULL, which ordering gaps does not read",
+            f"{table.display_name} has ids below 1 or NULL, which ordering gaps does not read",
             "use ordering snapshot, or give these rows other ids",
         )
     if found.elsewhere:
         yield warning(
-            f"the newest rows of {table.shown} have ids that are not the next ones of its sequence",
+            f"the newest rows of {table.display_name} have ids that are not the next ones of its "
+            "sequence",
             "applications reserve them in advance (hi/lo allocation), so a gap never "
             "expires; leave the ids to the database, or use ordering snapshot",
         )
@@ -192,25 +198,25 @@ def check_indexes(conn: Connection, table: JournalTable, oid: int) -> Iterator[F
         if any(index.valid for index in fitting):
             continue
         state = f"INVALID ({fitting[0].name})" if fitting else "missing"
-        shown = f"{table.schema}.{table.read_table} ({', '.join(columns)})"
-        yield error(f"{'unique ' if unique else ''}index on {shown} is {state}", _AGAIN)
+        display_name = f"{table.schema}.{table.read_table} ({', '.join(columns)})"
+        yield error(f"{'unique ' if unique else ''}index on {display_name} is {state}", _AGAIN)
 
 
 def check_purge(
     conn: Connection, table: JournalTable, outbox: CatalogRelation
 ) -> Iterator[Finding]:
     """Check the privileges for purging the outbox; the relay also works without them."""
-    shown = f"{table.schema}.{PURGED_TABLE}"
+    display_name = f"{table.schema}.{PURGED_TABLE}"
     purged = catalog.relation(conn, table.schema, PURGED_TABLE)
     if purged is None:
-        yield error(f"table {shown} does not exist", _AGAIN)
+        yield error(f"table {display_name} does not exist", _AGAIN)
         return
-    yield from check_relation(conn, shown, purged, ["SELECT"])
+    yield from check_relation(conn, display_name, purged, ["SELECT"])
     lacking = {
         f"{table.schema}.{table.read_table}": catalog.missing_privileges(
             conn, outbox.oid, ["DELETE"]
         ),
-        shown: catalog.missing_privileges(conn, purged.oid, ["INSERT", "UPDATE"]),
+        display_name: catalog.missing_privileges(conn, purged.oid, ["INSERT", "UPDATE"]),
     }
     for name, privileges in lacking.items():
         if privileges:
@@ -243,7 +249,7 @@ def check_copy(table: JournalTable) -> Iterator[Finding]:
     """Warn of the statements that the added columns break."""
     if table.install == "columns":
         yield warning(
-            f"COPY {table.shown} FROM without a column list fails, and so does a prepared "
+            f"COPY {table.display_name} FROM without a column list fails, and so does a prepared "
             "statement with SELECT * from before `bridge init`: the table has two more columns",
             "name the columns, and let the application reconnect; or use install outbox",
         )

@@ -44,9 +44,9 @@ def check_merged_ids(
     citext = any(column.name in ids and column.type == "citext" for column in columns)
     if row is not None or citext:
         yield warning(
-            f"{table.shown}: {f'collation {row[0]}' if row else 'type citext'} treats ids as equal "
-            "that differ in case or accents only: to the application they are one entity, to "
-            "bridge they are two",
+            f"{table.display_name}: {f'collation {row[0]}' if row else 'type citext'} treats ids "
+            "as equal that differ in case or accents only: to the application they are one entity, "
+            "to bridge they are two",
             "let the application use ids that differ otherwise",
         )
 
@@ -69,13 +69,14 @@ def check_lossy_columns(
         losses.append((shape.payload, "jsonb", loss, "json or text"))
     if table.by_id and not all(c.not_null for c in columns if c.name == shape.id):
         yield warning(
-            f"column {shape.id} of {table.shown} may be NULL: such a row would never be read",
+            f"column {shape.id} of {table.display_name} may be NULL: such a row would never be "
+            "read",
             "ALTER TABLE … SET NOT NULL, or use install outbox",
         )
     for column, kind, loss, better in losses:
         if column is not None and types.get(column) == kind:
             yield warning(
-                f"column {column} of {table.shown} has type {kind}: {loss}",
+                f"column {column} of {table.display_name} has type {kind}: {loss}",
                 f"use {better} if consumers depend on that",
             )
 
@@ -106,7 +107,7 @@ def check_key(conn: Connection, table: JournalTable, journal: CatalogRelation) -
         if table.install == "outbox":
             fate = f"parked, or {fate} once the first is purged"
         yield warning(
-            f"{table.shown} has no unique index on ({key}): of two events with one such key "
+            f"{table.display_name} has no unique index on ({key}): of two events with one such key "
             f"the second would be {fate}",
             KEY_HINT,
         )
@@ -127,9 +128,9 @@ def check_compaction(
     if evidence is not None:
         if table.install == "columns":
             copy = "use install outbox, which keeps a copy until it is published"
-            yield compacted(table.shown, evidence, copy)
+            yield compacted(table.display_name, evidence, copy)
         else:
-            yield compacted(table.shown, evidence)
+            yield compacted(table.display_name, evidence)
 
 
 def _truncated_entity(conn: Connection, table: JournalTable) -> str | None:

@@ -60,7 +60,7 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     is_installed = not state
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None:
-        yield error(f"table {table.shown} does not exist", _INIT)
+        yield error(f"table {table.display_name} does not exist", _INIT)
         return
     problems = list(_check_journal(conn, table, journal))
     yield from problems
@@ -114,10 +114,10 @@ def _check_record(conn: Connection, table: JournalTable) -> Iterator[Finding]:
             )
     own = records.get(table.table)
     if own is None:
-        yield error(f"nothing was installed for {table.shown}", _INIT)
+        yield error(f"nothing was installed for {table.display_name}", _INIT)
     elif (own["layout"], own["install"]) != (table.layout, table.install):
         yield error(
-            f"{table.shown} was installed as {own['layout']}, install {own['install']}",
+            f"{table.display_name} was installed as {own['layout']}, install {own['install']}",
             "name that in the configuration, or uninstall it first",
         )
 
@@ -126,12 +126,12 @@ def _check_journal(
     conn: Connection, table: JournalTable, journal: CatalogRelation
 ) -> Iterator[Finding]:
     if journal.kind not in {"r", "p"}:
-        yield error(f"{table.shown} is not a table", "name the table that is written to")
+        yield error(f"{table.display_name} is not a table", "name the table that is written to")
         return
-    yield from check_relation(conn, table.shown, journal, ["SELECT"])
+    yield from check_relation(conn, table.display_name, journal, ["SELECT"])
     for problem in wrong_columns(table, catalog.columns(conn, journal.oid)):
         yield error(
-            f"{table.shown}: {problem}",
+            f"{table.display_name}: {problem}",
             "check `table` and `layout`; after a migration adjust `columns` and run `bridge init`",
         )
     yield from _check_tag_table(conn, table)
@@ -145,12 +145,12 @@ def _check_journal(
 def _check_tag_table(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     if table.shape is None or not isinstance(table.shape.tags, TagTable):
         return
-    shown = f"{table.schema}.{table.shape.tags.table}"
+    display_name = f"{table.schema}.{table.shape.tags.table}"
     found = catalog.relation(conn, table.schema, table.shape.tags.table)
     if found is None:
-        yield error(f"table {shown} does not exist", "check `schema` and `layout`")
+        yield error(f"table {display_name} does not exist", "check `schema` and `layout`")
     else:
-        yield from check_relation(conn, shown, found, ["SELECT"])
+        yield from check_relation(conn, display_name, found, ["SELECT"])
 
 
 def _check_partitions(
@@ -159,34 +159,35 @@ def _check_partitions(
     """Reject foreign-table partitions: they cannot have row triggers, so rows would bypass ours."""
     for member in members[1:]:
         found = catalog.relation(conn, member.schema, member.name)
-        shown = f"{member.schema}.{member.name}"
+        display_name = f"{member.schema}.{member.name}"
         if found is not None and found.kind == "f":
             yield error(
-                f"partition {shown} of {table.shown} is a foreign table",
+                f"partition {display_name} of {table.display_name} is a foreign table",
                 "its transactions are not this server's; detach it",
             )
         elif found is not None and found.kind == "r" and found.persistence != "p":
             yield warning(
-                f"partition {shown} of {table.shown} is not logged: a crash empties it",
+                f"partition {display_name} of {table.display_name} is not logged: a crash empties "
+                "it",
                 "ALTER TABLE … SET LOGGED",
             )
 
 
 def _check_read_table(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    shown = f"{table.schema}.{table.read_table}"
+    display_name = f"{table.schema}.{table.read_table}"
     found = catalog.relation(conn, table.schema, table.read_table)
     if found is None:
-        yield error(f"table {shown} does not exist", _INIT)
+        yield error(f"table {display_name} does not exist", _INIT)
         return
     if table.install == "outbox":
-        yield from check_relation(conn, shown, found, ["SELECT"])
+        yield from check_relation(conn, display_name, found, ["SELECT"])
         yield from check_purge(conn, table, found)
     columns = catalog.columns(conn, found.oid)
     known = set(wrong_columns(table, columns)) if table.install != "outbox" else set()
     problems = wrong_read_columns(table, columns)
     for problem in problems:
         if problem not in known:
-            yield error(f"{shown}: {problem}", _INIT)
+            yield error(f"{display_name}: {problem}", _INIT)
     if (
         table.is_changed
         and not table.by_id

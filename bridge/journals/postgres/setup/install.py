@@ -123,7 +123,7 @@ def _execute(
         execute(conn, table, steps, retry)
     except errors.InsufficientPrivilege as error:
         raise SetupError(
-            f"role {conn.info.user} lacks a privilege on {table.shown}: "
+            f"role {conn.info.user} lacks a privilege on {table.display_name}: "
             f"{error.diag.message_primary}",
             "run this as the owner of the journal",
             code="database-privilege",
@@ -134,7 +134,7 @@ def _execute(
         if error.sqlstate != _HOLDS_ROWS:
             raise
         raise SetupError(
-            f"{table.shown} holds rows; it was not dropped",
+            f"{table.display_name} holds rows; it was not dropped",
             "add --drop-events if the events may be dropped",
             code="events-present",
         ) from error
@@ -155,7 +155,7 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
         if table.shape is None:
             return _Survey(damage=_damage(conn, table, []))
         raise SetupError(
-            f"table {table.shown} does not exist",
+            f"table {table.display_name} does not exist",
             "let the application create it",
             code="journal-unfit",
         )
@@ -164,7 +164,7 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
     problems = wrong_columns(table, columns)
     if problems:
         raise SetupError(
-            f"{table.shown} is not a journal of layout {table.layout}: {problems[0]}",
+            f"{table.display_name} is not a journal of layout {table.layout}: {problems[0]}",
             code="journal-unfit",
         )
     _require_few_unnumbered(conn, table)
@@ -208,15 +208,17 @@ def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
         hint = "those that the table still holds are copied now"
     else:
         hint = "without `columns.event_id` they cannot be found: write them again"
-    yield warning(f"rows may have been written to {table.shown} that no relay has seen", hint)
+    yield warning(
+        f"rows may have been written to {table.display_name} that no relay has seen", hint
+    )
 
 
 def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
     statement = compose("state", "repeated_key", journal=stored_source(table))
     if found := conn.execute(statement.encode()).fetchone():
         raise SetupError(
-            f"{table.shown} holds several events {shortened(repr(found[0]))}/{found[1]}, of which "
-            "only one would be published",
+            f"{table.display_name} holds several events {shortened(repr(found[0]))}/{found[1]}, of "
+            "which only one would be published",
             KEY_HINT,
             code="install-conflict",
         )
@@ -228,7 +230,7 @@ def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]
     statement = compose("state", "entity_with_several_rows", journal=stored_source(table))
     if found := conn.execute(statement.encode()).fetchone():
         yield warning(
-            f"{table.shown} holds several events of {shortened(repr(found[0]))}: they are "
+            f"{table.display_name} holds several events of {shortened(repr(found[0]))}: they are "
             "published in the order of their transaction ids, which an UPDATE changes",
             "if the application updates these rows, name a rising column: `columns: {id: …}`",
         )
@@ -282,13 +284,14 @@ def _require_alone(conn: Connection, table: JournalTable) -> None:
 def _require_usable(table: JournalTable, journal: catalog.CatalogRelation) -> None:
     if journal.kind not in {"r", "p"}:
         raise SetupError(
-            f"{table.shown} is not a table",
+            f"{table.display_name} is not a table",
             "name the table that is written to",
             code="journal-unfit",
         )
     if table.install is not None and not journal.owned:
         raise SetupError(
-            f"{table.shown} belongs to role {journal.owner}, and only its owner can prepare it",
+            f"{table.display_name} belongs to role {journal.owner}, and only its owner can prepare "
+            "it",
             "run this as the owner of the table, or as a member of that role",
             code="database-privilege",
         )
@@ -307,8 +310,8 @@ def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
     row = conn.execute(statement.encode()).fetchone()
     if row is not None and row[0]:
         raise SetupError(
-            f"{table.shown} holds more than {MAX_UNNUMBERED} events without sequence numbers, "
-            "which would have to be copied while its writers wait",
+            f"{table.display_name} holds more than {MAX_UNNUMBERED} events without sequence "
+            "numbers, which would have to be copied while its writers wait",
             "delete those that another relay has published already",
             code="install-conflict",
         )
@@ -319,7 +322,7 @@ def _require_last_trigger(conn: Connection, table: JournalTable, members: list[R
     for trigger in catalog.triggers(conn, [member.oid for member in members]):
         if trigger.before_insert_row and trigger.name.encode() > ours.encode():
             raise SetupError(
-                f"BEFORE trigger {trigger.name} on {table.shown} would fire after {ours}",
+                f"BEFORE trigger {trigger.name} on {table.display_name} would fire after {ours}",
                 "rename it, or use install outbox",
                 code="install-conflict",
             )

@@ -61,7 +61,7 @@ def drift(conn: Connection, table: JournalTable) -> list[Drift]:
         return [*_interrupted(table, state), *_format_1(conn, table)]
     record = json.loads(state["format"])
     if record["version"] > FORMAT:
-        what = f"{table.shown} was installed in format {record['version']} by a newer bridge"
+        what = f"{table.display_name} was installed in format {record['version']} by a newer bridge"
         return [Drift(Damage.STALE, error(what, "upgrade this bridge"))]
     return [
         *_replaced(table, record["objects"], now),
@@ -72,22 +72,22 @@ def drift(conn: Connection, table: JournalTable) -> list[Drift]:
 
 def _interrupted(table: JournalTable, state: dict[str, str]) -> Iterator[Drift]:
     if "repair" in state:
-        what = f"`bridge init` has not finished repairing the installation of {table.shown}"
+        what = f"`bridge init` has not finished repairing the installation of {table.display_name}"
         yield Drift(Damage[state["repair"]], error(what, "wait for it, or run it again"))
 
 
 def _replaced(table: JournalTable, then: dict[str, Any], now: dict[str, Any]) -> Iterator[Drift]:
     if then["functions"] != now["functions"]:
-        what = f"the trigger function of {table.shown} is not the one that `bridge init` created"
+        what = f"the trigger function of {table.display_name} has changed since `bridge init`"
         yield Drift(Damage.MISSED, error(what, _RECOVER))
     if then["origin"] != now["origin"]:
-        what = f"{table.shown} was restored or upgraded: a swapped table would go unnoticed"
+        what = f"{table.display_name} was restored or upgraded: a swapped table would go unnoticed"
         yield Drift(Damage.NONE, warning(what, "run `bridge init`"))
     elif then["table"] != now["table"]:
-        what = f"{table.shown} is another table than at `bridge init`: it was swapped or recreated"
+        what = f"{table.display_name} was swapped or recreated after `bridge init`"
         yield Drift(Damage.SWAPPED, error(what, _RECOVER))
     elif _has_touched_trigger(then["triggers"] or {}, now):
-        what = f"a trigger on {table.shown} was disabled or recreated since `bridge init`"
+        what = f"a trigger on {table.display_name} was disabled or recreated since `bridge init`"
         yield Drift(Damage.MISSED, error(what, _RECOVER))
 
 
@@ -103,7 +103,7 @@ def _stale(table: JournalTable, record: dict[str, Any], now: dict[str, Any]) -> 
     if keys := _differing(json.loads(record["mapping"]), _mapping(table)):
         yield _other_configuration(table, keys)
     elif columns := _differing(record["objects"]["types"] or {}, now["types"] or {}):
-        what = f"column {columns} of {table.shown} was added, dropped or retyped under its trigger"
+        what = f"column {columns} of {table.display_name} was added, dropped or retyped"
         yield Drift(Damage.STALE, error(what, _REPLACE))
 
 
@@ -112,7 +112,7 @@ def _differing(one: dict[str, object], other: dict[str, object]) -> str:
 
 
 def _other_configuration(table: JournalTable, keys: str) -> Drift:
-    what = f"the trigger on {table.shown} was created for other `columns`: {keys}"
+    what = f"the trigger on {table.display_name} was created for other `columns`: {keys}"
     return Drift(Damage.STALE, error(what, _REPLACE))
 
 
@@ -120,7 +120,7 @@ def _format_1(conn: Connection, table: JournalTable) -> Iterator[Drift]:
     risk = "a swapped table goes unnoticed while no relay runs"
     if table.install == "outbox":
         risk = "its trigger fails inserts with unusual values and leaves out binary Marten events"
-    what = f"{table.shown} was installed in format 1: {risk}"
+    what = f"{table.display_name} was installed in format 1: {risk}"
     yield Drift(
         Damage.NONE, warning(what, "run `bridge init`; writers and relays can keep running")
     )

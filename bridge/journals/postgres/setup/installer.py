@@ -69,7 +69,7 @@ class PostgresInstaller:
     def _connection(self, timeout_s: float | None = None) -> Iterator[Connection[TupleRow]]:
         conn = connect(self._url, "bridge install", timeout_s=timeout_s)
         try:
-            with database_errors(f"journal {self._table.shown}"):
+            with database_errors(f"journal {self._table.display_name}"):
                 yield conn
         finally:
             conn.close()

@@ -125,7 +125,7 @@ def _holders(conn: Connection, statement: str, oids: list[int]) -> list[_Holder]
 def _lock_timeout(table: JournalTable, retry: LockRetry, blockers: list[_Holder]) -> SetupError:
     named = "; ".join(str(holder) for holder in blockers[:_MAX_NAMED]) or "sessions that have ended"
     return SetupError(
-        f"no lock on {table.shown} within {retry.limit_s:g} s; blocked by {named}",
+        f"no lock on {table.display_name} within {retry.limit_s:g} s; blocked by {named}",
         "end that transaction or try again when it has ended; nothing was left half done except "
         "an INVALID index, which the next attempt replaces",
         code="transaction-blocks",

@@ -84,7 +84,7 @@ ORDER BY {ordering}, persistence_id, sequence_nr
 -- name: window_keyset
 AND ({ordering}, persistence_id, sequence_nr) > (%(after_0)s, %(after_1)s, %(after_2)s)
 
--- name: window_behind
+-- name: window_resumed
 -- Already published events of the current window, newest first.
 SELECT persistence_id::text, sequence_nr FROM {table} AS source
 WHERE ({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))

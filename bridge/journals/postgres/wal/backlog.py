@@ -32,13 +32,13 @@ def pending_rows(
         OperatorError: some of that WAL is no longer available.
     """
     with (
-        database_errors(f"reading the write-ahead log for journal {table.shown}"),
+        database_errors(f"reading the write-ahead log for journal {table.display_name}"),
         closing(connect(url, label)) as conn,
     ):
         names, slot = require_slot(conn, table)
         start = position if isinstance(position, WalPosition) else WalPosition(slot.began)
         now = slot_status(conn, names)
-        require_retained(table.shown, slot, now, start)
+        require_retained(table.display_name, slot, now, start)
         barrier = DurabilityBarrier(0)
         barrier.wait_for_current(conn)
         until = slot_status(conn, names).flushed

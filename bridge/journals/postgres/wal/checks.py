@@ -30,14 +30,16 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Check the server, and then the slot."""
     names = WalNames(table, slot_name(conn, table))
     yield from check_server(conn, names)
-    if found := tables_of(conn, names).problem(table.shown):
+    if found := tables_of(conn, names).problem(table.display_name):
         yield found
     slot = recorded(conn, names)
     if slot is None:
-        yield error(f"no replication slot was created for {table.shown}", "run `bridge init`")
+        yield error(
+            f"no replication slot was created for {table.display_name}", "run `bridge init`"
+        )
     elif (why := damage(slot, slot_status(conn, names))) is not None:
         hint = "run `bridge init`, which creates a new slot, then `bridge cursors reanchor`"
-        yield error(f"{table.shown}: {why}", hint)
+        yield error(f"{table.display_name}: {why}", hint)
     else:
         yield from _check_compaction(conn, table, names)
 
@@ -48,8 +50,8 @@ def _check_compaction(conn: Connection, table: JournalTable, names: WalNames) ->
     row = conn.execute(statement.encode()).fetchone()
     if row is not None:
         yield warning(
-            f"{table.shown} was compacted before `bridge init` (entity {row[0]!r} started with "
-            f"event {row[1]}): the events deleted by then are not published",
+            f"{table.display_name} was compacted before `bridge init` (entity {row[0]!r} started "
+            f"with event {row[1]}): the events deleted by then are not published",
             "ignore this if no consumer needs them: events that are deleted later are still "
             "published, from the WAL",
         )

@@ -157,8 +157,8 @@ class Decoder:
         statement = self._names.statement("is_published", oid=sql.Literal(relation.oid))
         if not self._conn.execute(statement.encode()).fetchall():
             raise OperatorError(
-                f"journal {self._table.shown}: its publication {self._names.slot} was changed, "
-                "and sends rows of another table",
+                f"journal {self._table.display_name}: its publication {self._names.slot} was "
+                "changed, and sends rows of another table",
                 "drop the publication, then run `bridge init` and `bridge cursors reanchor`",
                 code="log-lost",
             )

@@ -26,7 +26,7 @@ def reader(target: Target, options: ReaderOptions) -> JournalReader:
         start=target.journal.start,
         shard=options.shard.number,
         standbys=target.journal.standbys,
-        renews=options.claims,
+        renews=options.writes_checkpoint,
     )
 
 

@@ -51,7 +51,7 @@ class WalInstaller:
         """Keep an intact slot, and recreate any other."""
         with self._connection() as (conn, names):
             self._require_replication(conn)
-            unfit = tables_of(conn, names).problem(self._table.shown)
+            unfit = tables_of(conn, names).problem(self._table.display_name)
             for found in (*check_server(conn, names), unfit):
                 if found is not None and found.severity == "error":
                     raise SetupError(found.what, found.hint, code="journal-unfit")
@@ -107,7 +107,7 @@ class WalInstaller:
     def _connection(self) -> Iterator[tuple[Connection[TupleRow], WalNames]]:
         conn = connect(self._url, "bridge install")
         try:
-            with database_errors(f"journal {self._table.shown}"):
+            with database_errors(f"journal {self._table.display_name}"):
                 yield conn, WalNames(self._table, slot_name(conn, self._table))
         finally:
             conn.close()

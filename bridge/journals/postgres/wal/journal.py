@@ -93,7 +93,7 @@ class WalJournal:
     def attach(self, cursor: Cursor | None) -> Attached:
         self.close()
         conn, catch_up = self._connect(""), self._connect(" catch-up")
-        with database_errors(f"opening journal {self._table.shown}"):
+        with database_errors(f"opening journal {self._table.display_name}"):
             try:
                 identity = self._witness.establish(conn, cursor.identity if cursor else None)
             except OperatorError:
@@ -121,7 +121,7 @@ class WalJournal:
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
         """`settle` needs no work: the server sends only durable WAL."""
         session = self._live()
-        with database_errors(f"reading journal {self._table.shown}"):
+        with database_errors(f"reading journal {self._table.display_name}"):
             match position:
                 case BackfillPosition():
                     then = WalPosition(session.slot.began)
@@ -129,7 +129,7 @@ class WalJournal:
                 case WalPosition():
                     page = self._read_log(session, position)
                 case _:
-                    raise wrong_ordering(self._table.shown, position)
+                    raise wrong_ordering(self._table.display_name, position)
             self._require_complete(session, position, moves=page.end != position)
             return page
 
@@ -137,7 +137,7 @@ class WalJournal:
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
         session = self._live()
-        with database_errors(f"reading journal {self._table.shown}"):
+        with database_errors(f"reading journal {self._table.display_name}"):
             query = self._queries.entity(persistence_id, first, last)
             return read_rows(session.conn, self._queries, self._limits, query)
 
@@ -160,7 +160,7 @@ class WalJournal:
 
     def _require_intact_slot(self, conn: Connection[TupleRow]) -> None:
         names, slot = require_slot(conn, self._table)
-        require_undamaged(self._table.shown, slot, slot_status(conn, names))
+        require_undamaged(self._table.display_name, slot, slot_status(conn, names))
 
     def _connect(self, purpose: str) -> Connection[TupleRow]:
         conn = connect(self._url, self._label + purpose, unfiltered=True)
@@ -205,7 +205,7 @@ class WalJournal:
 
     def _begin(self, session: "_Session", position: Position) -> list[RowKey]:
         now = slot_status(session.conn, session.names)
-        require_retained(self._table.shown, session.slot, now, position)
+        require_retained(self._table.display_name, session.slot, now, position)
         if not isinstance(position, WalPosition):
             return []
         session.at = position
@@ -239,7 +239,7 @@ class WalJournal:
             session.watch.check()
         now = slot_status(session.conn, session.names)
         if self._renews or isinstance(position, WalPosition):
-            require_retained(self._table.shown, session.slot, now, position)
+            require_retained(self._table.display_name, session.slot, now, position)
         due = session.kept_alive + now.idle_limit_s * _KEEP_ALIVE_SHARE
         if now.idle_limit_s and self._renews and time.monotonic() > due:
             keep_alive(session.conn, session.names)
@@ -247,7 +247,7 @@ class WalJournal:
 
     def _live(self) -> "_Session":
         if self._session is None or self._session.conn.closed:
-            raise not_connected(self._table.shown)
+            raise not_connected(self._table.display_name)
         return self._session
 
 

@@ -28,16 +28,17 @@ class Tables(NamedTuple):
     generated: str | None
     version: str
 
-    def problem(self, shown: str) -> Finding | None:
+    def problem(self, display_name: str) -> Finding | None:
         """Return why the WAL cannot deliver all events of these tables; None if it can."""
         if self.generated is not None:
             return error(
-                f"{shown}: column {self.generated} is generated, and the write-ahead log lacks it",
+                f"{display_name}: column {self.generated} is generated, and the write-ahead log "
+                "lacks it",
                 "read the columns that it is computed from, or use `install: outbox`",
             )
         if self.unlogged is not None:
             return error(
-                f"{shown}: rows of {self.unlogged} are not in the write-ahead log",
+                f"{display_name}: rows of {self.unlogged} are not in the write-ahead log",
                 "ALTER TABLE … SET LOGGED, or detach it; if it holds events, also drop the "
                 "replication slot, and run `bridge init` and `bridge cursors reanchor`",
             )
@@ -75,7 +76,7 @@ class TableWatch:
 
     def __init__(self, conn: Connection[Any], table: JournalTable, names: WalNames) -> None:
         self._conn = conn
-        self._shown = table.shown
+        self._display_name = table.display_name
         self._names = names
         self._checked: str | None = None
 
@@ -87,9 +88,9 @@ class TableWatch:
         """
         tables = tables_of(self._conn, self._names)
         if not tables.exists:
-            what = f"table {self._shown} does not exist"
+            what = f"table {self._display_name} does not exist"
             raise SetupError(what, "rename it back", code="journal-unfit")
-        if tables.generated and (found := tables.problem(self._shown)):
+        if tables.generated and (found := tables.problem(self._display_name)):
             raise SetupError(found.what, found.hint, code="journal-unfit")
         if tables.unlogged:
             self._note(

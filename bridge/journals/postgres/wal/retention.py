@@ -52,7 +52,7 @@ class WalRetention:
         self._conn: Connection[TupleRow] | None = None
         self._published = 0
 
-    def claim(self) -> PurgeCheckpoint | None:
+    def checkpoint(self) -> PurgeCheckpoint | None:
         """Return a dummy: the slot itself is the checkpoint, and each advance is checked."""
         names, now = self._query_slot()
         if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
@@ -87,7 +87,7 @@ class WalRetention:
         with self._errors():
             names, slot = require_slot(self._live(), self._table)
             now = slot_status(self._live(), names)
-        require_retained(self._table.shown, slot, now, WalPosition(now.confirmed or 0))
+        require_retained(self._table.display_name, slot, now, WalPosition(now.confirmed or 0))
         return names, now
 
     def _live(self) -> Connection[TupleRow]:
@@ -96,4 +96,4 @@ class WalRetention:
         return self._conn
 
     def _errors(self) -> AbstractContextManager[None]:
-        return database_errors(f"moving the replication slot of journal {self._table.shown}")
+        return database_errors(f"moving the replication slot of journal {self._table.display_name}")

@@ -193,7 +193,7 @@ class WalRowConverter:
 
     def _unreadable(self, problem: str) -> OperatorError:
         return OperatorError(
-            f"journal {self._table.shown}: {problem}",
+            f"journal {self._table.display_name}: {problem}",
             "make `columns` name them as they were until these rows are published; or drop the "
             f"replication slot {self._slot}, then run `bridge init` and `bridge cursors reanchor`",
             code="log-unreadable",

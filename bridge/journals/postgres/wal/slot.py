@@ -152,7 +152,7 @@ def read_columns(table: JournalTable) -> tuple[str, ...]:
 def reader_of(table: JournalTable) -> tuple[str, str]:
     """Return the (app, journal) that reads this table from the WAL."""
     if table.reader is None:
-        raise ValueError(f"{table.shown} is not read from the log")
+        raise ValueError(f"{table.display_name} is not read from the log")
     return table.reader
 
 
@@ -216,19 +216,20 @@ def damage(slot: Slot, now: SlotStatus) -> str | None:
     return now.lost and f"rows may have got past the write-ahead log: {now.lost}"
 
 
-def require_undamaged(shown: str, slot: Slot, now: SlotStatus) -> None:
+def require_undamaged(display_name: str, slot: Slot, now: SlotStatus) -> None:
     """Raise `OperatorError` if `damage` finds a problem."""
     if (why := damage(slot, now)) is not None:
-        raise OperatorError(f"journal {shown}: {why}", _RECREATE, code="log-lost")
+        raise OperatorError(f"journal {display_name}: {why}", _RECREATE, code="log-lost")
 
 
-def require_retained(shown: str, slot: Slot, now: SlotStatus, position: Position) -> None:
+def require_retained(display_name: str, slot: Slot, now: SlotStatus, position: Position) -> None:
     """Raise `OperatorError` unless all WAL after a position can be read."""
-    require_undamaged(shown, slot, now)
+    require_undamaged(display_name, slot, now)
     if (now.confirmed or 0) > _needed(slot, position):
         raise OperatorError(
-            f"journal {shown}: its replication slot begins at {lsn_text(now.confirmed or 0)}, "
-            f"after the cursor's {position}: it was recreated, or advanced by another client",
+            f"journal {display_name}: its replication slot begins at "
+            f"{lsn_text(now.confirmed or 0)}, after the cursor's {position}: it was recreated, or "
+            "advanced by another client",
             _RECREATE,
             code="log-lost",
         )
@@ -244,7 +245,7 @@ def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalNames, 
     slot = recorded(conn, names)
     if slot is None:
         raise SetupError(
-            f"journal {table.shown} has no replication slot yet",
+            f"journal {table.display_name} has no replication slot yet",
             "run `bridge init`",
             code="journal-unfit",
         )

@@ -67,7 +67,7 @@ class SqlitePageReader:
 
         rows, more = self._page("backfill_page", {"after": number}, make)
         self._backfill_number = number
-        self._backfill_at = position.behind(rows[-1].place) if rows else position
+        self._backfill_at = position.after_row(rows[-1].place) if rows else position
         return rows, more
 
     def _page(
@@ -107,5 +107,5 @@ class SqlitePageReader:
         if position.after is not None:
             params = place_params(position.after)
             place = ", ".join(f":{name}" for name in params)
-            statement = self._sql("read", "backfill_behind", order=order, place=place)
+            statement = self._sql("read", "backfill_count_before", order=order, place=place)
             self._backfill_number = self._conn.execute(statement, params).fetchone()[0]

@@ -43,27 +43,27 @@ class SqliteState:
     """The rows of one relay, (app, journal). Released positions are row ids.
 
     Attributes:
-        shown: the journal's table, under whose name the file's identifier is stored.
+        display_name: the journal's table, under whose name the file's identifier is stored.
         token: creates that identifier.
     """
 
     relay: tuple[str, str]
-    shown: str
+    display_name: str
     token: Callable[[], str] = new_token
 
     def identity(
         self, conn: sqlite3.Connection, expected: JournalIdentity | None
     ) -> JournalIdentity:
-        if _SYSTEM not in read_state(conn, "", self.shown):
+        if _SYSTEM not in read_state(conn, "", self.display_name):
             with immediate(conn):
-                write_state(conn, ("", self.shown), {_SYSTEM: self.token()}, once=True)
+                write_state(conn, ("", self.display_name), {_SYSTEM: self.token()}, once=True)
         if expected is not None:
             self.require_uninterrupted(conn, expected.system)
-        return JournalIdentity(read_state(conn, "", self.shown)[_SYSTEM], 0, None)
+        return JournalIdentity(read_state(conn, "", self.display_name)[_SYSTEM], 0, None)
 
     def require_uninterrupted(self, conn: sqlite3.Connection, system: str) -> None:
         """Raise `OperatorError` if the trigger may have missed rows since the id was `system`."""
-        require_uninterrupted(self.shown, system, read_state(conn, "", self.shown))
+        require_uninterrupted(self.display_name, system, read_state(conn, "", self.display_name))
 
     def read(self, conn: sqlite3.Connection) -> dict[str, str]:
         return read_state(conn, *self.relay)

@@ -37,7 +37,7 @@ class SqliteJournal:
         start: ``beginning`` or ``now``: where to start without a cursor.
         token: creates witnesses and the file's id; only tests replace it.
         flush: makes the files at a path durable; only tests replace it.
-        claims: see `bridge.journals.registry.open_journal`.
+        writes_checkpoint: see `bridge.journals.registry.open_journal`.
     """
 
     def __init__(
@@ -52,7 +52,7 @@ class SqliteJournal:
         token: Callable[[], str] = new_token,
         shard: int = 0,
         flush: Callable[[str], None] = flush_files,
-        claims: bool = True,
+        writes_checkpoint: bool = True,
     ) -> None:
         self._relay = (app, name)
         self._url = url
@@ -61,8 +61,8 @@ class SqliteJournal:
         self._start = start
         self._state = SqliteState((app, name), table.table, token)
         self._witness = Witness(self._state, token, shard)
-        claims = claims and table.install == "outbox"
-        self._checkpoints = Checkpoints(self._state, token) if claims else None
+        writes_checkpoint = writes_checkpoint and table.install == "outbox"
+        self._checkpoints = Checkpoints(self._state, token) if writes_checkpoint else None
         self._flush = flush
         self._conn: sqlite3.Connection | None = None
         self._pages: SqlitePageReader | None = None
@@ -177,7 +177,7 @@ class SqliteJournal:
         rows, more = pages.read(position)
         if rows:
             self._make_durable()
-        end: Position = position.behind(rows[-1].place) if more else SequencePosition(0)
+        end: Position = position.after_row(rows[-1].place) if more else SequencePosition(0)
         return Page(rows, position, end, drained=False)
 
     def _read_rows(
@@ -193,7 +193,7 @@ class SqliteJournal:
             return Page((), position, position, drained=True)
         id_reuse.check()
         self._make_durable()
-        return Page(rows, position, position.behind(rows[-1].place), drained=not more)
+        return Page(rows, position, position.after_row(rows[-1].place), drained=not more)
 
     def _require_not_reset(self, conn: sqlite3.Connection, position: SequencePosition) -> None:
         """Refuse ids that have restarted: they would be below the cursor, and never be read."""

@@ -33,7 +33,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
         policy: PurgePolicy,
     ) -> None:
         self._url = url
-        self._shown = table.table
+        self._display_name = table.table
         self._page = table.sql("outbox", "page")
         state = SqliteState((app, name), table.table)
         super().__init__(Witness(state), state, policy)
@@ -78,7 +78,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
 
     @contextmanager
     def _session(self) -> Iterator[sqlite3.Connection]:
-        with database_errors(f"purging the outbox of journal {self._shown}"):
+        with database_errors(f"purging the outbox of journal {self._display_name}"):
             if self._conn is None:
                 self._file = file_id(self._path)
                 self._conn = self._connected()

@@ -106,13 +106,13 @@ class SqliteSource:
         max_payload_bytes: int | None = None,
     ) -> None:
         self.has_outbox = table.install is not None
-        self._shown = f"{file} {table.table}"
+        self._display_name = f"{file} {table.table}"
         self._table = table
         self._meta = f"{table.table}_meta"
         self._read_tags = tag_reader(table.shape)
         self._cursor = cursor
         for position in (cursor.position, cursor.origin) if cursor else ():
-            _require_fitting(position, self._shown)
+            _require_fitting(position, self._display_name)
         with self._errors():
             uri = f"{file.absolute().as_uri()}?mode=ro"
             self._db = sqlite3.connect(uri, uri=True, isolation_level=None)
@@ -205,7 +205,7 @@ class SqliteSource:
 
     @contextmanager
     def _errors(self) -> Iterator[None]:
-        doing = f"SQLite: verifying journal {self._shown}"
+        doing = f"SQLite: verifying journal {self._display_name}"
         try:
             yield
         except sqlite3.OperationalError as e:
@@ -215,7 +215,7 @@ class SqliteSource:
                     "run `bridge init`, or correct table and layout",
                     code="journal-unfit",
                 ) from e
-            raise sqlite_error(e, f"verifying journal {self._shown}") from e
+            raise sqlite_error(e, f"verifying journal {self._display_name}") from e
         except sqlite3.DatabaseError as e:
             raise SetupError(
                 f"{doing}: {e}", "check that the url names the journal's file", code="journal-unfit"
@@ -246,6 +246,6 @@ def _key(persistence_id: str) -> bytes:
     return persistence_id.encode("utf-8", "surrogatepass")
 
 
-def _require_fitting(position: Position, shown: str) -> None:
+def _require_fitting(position: Position, display_name: str) -> None:
     if isinstance(position, WindowPosition | GapsPosition):
-        raise wrong_ordering(shown, position)
+        raise wrong_ordering(display_name, position)

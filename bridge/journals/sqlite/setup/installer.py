@@ -73,7 +73,7 @@ class SqliteInstaller:
             f"DELETE FROM {STATE_TABLE} WHERE app = {literal(app)} AND journal = {literal(journal)}"
             for app, journal in self._owners()
         ]
-        forgets += [self._sql("forget_claims")] if self._table.install else []
+        forgets += [self._sql("delete_checkpoints")] if self._table.install else []
         return [*statements, last + kept, *forgets, self._sql("drop_state")]
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
@@ -180,7 +180,7 @@ class SqliteInstaller:
             forget = named_statements("bridge.journals.sqlite", "state")["forget"]
             conn.execute(forget, {"app": app, "journal": journal})
         if self._table.install is not None:
-            conn.execute(self._sql("forget_claims"))
+            conn.execute(self._sql("delete_checkpoints"))
         if conn.execute(f"SELECT count(*) FROM {STATE_TABLE}").fetchone()[0] == 0:
             conn.execute(self._sql("drop_state"))
 

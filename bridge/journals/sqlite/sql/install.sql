@@ -60,7 +60,7 @@ DROP TABLE IF EXISTS {read_table}
 -- name: drop_purged
 DROP TABLE IF EXISTS bridge_purged
 
--- name: forget_claims
+-- name: delete_checkpoints
 DELETE FROM bridge_state WHERE key = 'outbox'
 
 -- name: drop_state

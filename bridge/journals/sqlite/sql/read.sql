@@ -106,7 +106,7 @@ INSERT INTO temp.bridge_backfill (time, id_bytes, nr, pid, {raw_key})
 SELECT moment AS time, {key_bytes} AS id_bytes, sequence_nr AS nr, persistence_id, {raw_key}
 FROM {journal} AS journal WHERE {has_no_copy} ORDER BY {order}
 
--- name: backfill_behind
+-- name: backfill_count_before
 -- Counts the sorted backfill rows at or before a sort key.
 SELECT coalesce(max(number), 0) FROM temp.bridge_backfill WHERE ({order}) <= ({place})
 

@@ -295,9 +295,9 @@ def test_a_log_that_was_reset_is_found_out_though_it_has_grown_again(
     with _client(journal) as client:
         for nr in range(1, before.taken.size + 3):
             client.execute(_INSERT, ("p", nr))
-    with pytest.raises(OperatorError, match="another one"):
+    with pytest.raises(OperatorError, match="was replaced"):
         Reading(journal)  # who has no cursor must not wipe out the trace
-    with pytest.raises(OperatorError, match="another one"):
+    with pytest.raises(OperatorError, match="was replaced"):
         reading.restart()
     journal.installer().install(None)
     with pytest.raises(OperatorError, match="reanchor"):

@@ -222,7 +222,7 @@ def test_ids_that_begin_anew_stop_the_relay(shop: Shop) -> None:
     assert shop.numbers() == [1, 2, 3]
     shop.run("TRUNCATE bridge_events RESTART IDENTITY")
     shop.run(f"ALTER SEQUENCE {SEQUENCE} RESTART")
-    with pytest.raises(OperatorError, match="go up to 0, the cursor stands behind 3"):
+    with pytest.raises(OperatorError, match="go up to 0, but the cursor is after id 3"):
         shop.numbers(reads=20)
 
 
@@ -233,7 +233,7 @@ def test_a_sequence_that_is_set_back_below_rows_that_stay_stops_the_relay(shop: 
     shop.run("DELETE FROM bridge_events WHERE ordering < 5")
     shop.run(f"SELECT setval('{SEQUENCE}', 1)")
     insert(shop.writer(), 6, 7)
-    with pytest.raises(OperatorError, match="ids go on behind 3, and had come to 5"):
+    with pytest.raises(OperatorError, match="ids continue after 3, but had reached 5"):
         shop.numbers(reads=20)
 
 

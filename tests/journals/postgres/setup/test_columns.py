@@ -94,4 +94,4 @@ def test_a_compacted_journal_is_told_by_its_rows_too(foreign: ForeignJournal) ->
         foreign.append(owner, "p", nr)
     foreign.run(owner, "DELETE FROM {journal} WHERE sequence_nr < 3")
     compacted, _ = inspect(owner, foreign.table("columns")).findings
-    assert "entity 'p' begins with event 3" in compacted.what
+    assert "entity 'p' starts with event 3" in compacted.what

@@ -217,7 +217,7 @@ def test_ids_that_differ_in_case_stay_apart(
     assert sorted(keys(rows)) == sorted(events)
     assert all(row.payload == row.persistence_id.encode() * 2_000 for row in rows)
     assert keys(reading.journal.read_entity("u-a", 2, 2)[0]) == [("u-a", 2)]
-    assert "takes ids for equal" in app.findings("warning")
+    assert "treats ids as equal" in app.findings("warning")
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ def test_an_idle_relay_uses_its_slot_and_a_stopped_one_is_told_why_it_is_lost() 
         warnings = shop.installer().inspect().warnings
         assert any("idle_replication_slot_timeout is 1s" in found.what for found in warnings)
         reading, retention = Reading(shop), shop.retention()
-        for use in (reading.poll, reading.poll, retention.claim):
+        for use in (reading.poll, reading.poll, retention.checkpoint):
             before = shop.run(_IDLE_SINCE)
             wait_until(lambda use=use, b=before: (use(), shop.run(_IDLE_SINCE) > b)[1], 60, "a use")
         reading.journal.close()

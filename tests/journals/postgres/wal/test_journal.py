@@ -65,7 +65,7 @@ class Shop(PostgresSubject):
     def release(self, cursor: Cursor) -> None:
         """Move the slot to a committed cursor."""
         retention = self.retention()
-        retention.claim()
+        retention.checkpoint()
         retention.release(PurgeCheckpoint("", ""), cursor, [])
         retention.purge()
 
@@ -102,7 +102,7 @@ def test_a_slot_that_somebody_made_anew_has_a_hole_before_it(shop: Shop) -> None
     shop.fill("p", 2, 2)
     shop.run("SELECT pg_create_logical_replication_slot(%s, 'pgoutput')", name)
     shop.fill("p", 3, 3)
-    with pytest.raises(OperatorError, match="made anew or moved by somebody else"):
+    with pytest.raises(OperatorError, match="recreated, or advanced by another client"):
         reading.restart()
 
 
@@ -156,7 +156,7 @@ def test_only_what_was_compacted_before_the_slot_was_made_is_warned_about(shop: 
     shop.drop_slot()
     shop.installer().install(None)
     [found] = warned()
-    assert "entity 'p' began with event 4" in found
+    assert "entity 'p' started with event 4" in found
 
 
 def test_renamed_columns_and_tables_stop_the_relay(shop: Shop) -> None:
@@ -213,7 +213,7 @@ def test_the_slot_follows_committed_cursors_and_holds_back_no_more(shop: Shop) -
     reading.restart()
     late = reading.twin()
     late.keep(before.position)
-    with pytest.raises(OperatorError, match="behind the cursor"):
+    with pytest.raises(OperatorError, match="after the cursor"):
         late.restart()
 
 
