@@ -2,6 +2,7 @@
 
 import json
 import sys
+from contextlib import closing
 from typing import TextIO
 
 import click
@@ -185,16 +186,13 @@ def reanchor(
             kept.run()
             click.echo(_DONE)
         return
-    reanchorer = Reanchorer(state.config, name, by_number=by_number, report=report)
-    try:
+    with closing(Reanchorer(state.config, name, by_number=by_number, report=report)) as reanchorer:
         click.echo(f"journal {name}")
         for line in reanchorer.findings.lines():
             click.echo(f"  {line}")
         if _confirm(dry_run=dry_run, yes=yes):
             reanchorer.run()
             click.echo(_DONE)
-    finally:
-        reanchorer.close()
 
 
 def _confirm(*, dry_run: bool, yes: bool) -> bool:

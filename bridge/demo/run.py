@@ -3,7 +3,7 @@
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -112,11 +112,8 @@ def _created(database: DemoDatabase) -> Iterator[None]:
 
 
 def _everything(database: DemoDatabase) -> list[Deposit]:
-    session = database.connect()
-    try:
+    with closing(database.connect()) as session:
         return session.everything()
-    finally:
-        session.close()
 
 
 class _Run:

@@ -4,6 +4,7 @@ import bisect
 import threading
 import time
 from collections.abc import Collection, Iterable
+from contextlib import closing
 from dataclasses import dataclass
 
 from bridge.core.model.rows import RowKey
@@ -72,15 +73,12 @@ class TimestampReader:
         return self._moves[index - 1][1] if index else 0
 
     def _read(self) -> None:
-        session = self._database.connect()
-        try:
+        with closing(self._database.connect()) as session:
             last = False
             while not last:
                 last = self._written.is_set()  # all earlier commits are visible now
                 self._take(session.after(self._cursor))
                 self._written.wait(POLL_S)
-        finally:
-            session.close()
 
     def _take(self, found: list[Deposit]) -> None:
         if not found:

@@ -5,6 +5,7 @@ import json
 import random
 import threading
 import time
+from contextlib import closing
 from dataclasses import dataclass
 
 from bridge.core.model.rows import RowKey
@@ -65,8 +66,7 @@ class Writers:
     def _write(self, writer: int) -> None:
         accounts = [account(n) for n in range(writer, ACCOUNTS, WRITERS)]
         last = dict.fromkeys(accounts, 0)
-        session = self._database.connect()
-        try:
+        with closing(self._database.connect()) as session:
             while (number := next(self._numbers)) <= self._events and not self._is_over():
                 pid = random.choice(accounts)
                 key = RowKey(pid, last[pid] + 1)
@@ -80,8 +80,6 @@ class Writers:
                 )
                 last[pid] += 1
                 self.committed.append(CommittedEvent(key, at_ms, time.time_ns() // 1_000_000))
-        finally:
-            session.close()
 
     def _is_over(self) -> bool:
         return self._stop.is_set() or time.monotonic() > self._deadline

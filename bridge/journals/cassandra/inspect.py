@@ -7,7 +7,7 @@ from cassandra.cluster import Session
 from bridge.errors import shortened
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
-from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
+from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 from bridge.writer.cassandra_driver import bound
 
 __all__ = ["has_table", "inspect", "wrong_columns"]

@@ -1,7 +1,8 @@
 """The `Installer` for Cassandra."""
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from functools import partial
 
 from cassandra.cluster import Session
 
@@ -10,11 +11,19 @@ from bridge.journals.cassandra.inspect import has_table, inspect, wrong_columns
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
 from bridge.journals.ports.findings import Inspection
+from bridge.journals.ports.journal import Installer
+from bridge.journals.shared.messages import holds_events, refuse_role
 
 __all__ = ["CassandraInstaller"]
 
+_refuse_role = partial(
+    refuse_role,
+    database="Cassandra",
+    instead="grant SELECT on the keyspace and MODIFY on bridge_state",
+)
 
-class CassandraInstaller:
+
+class CassandraInstaller(Installer):
     """Creates bridge's tables for the relay (app, journal); the keyspace must already exist."""
 
     def __init__(self, relay: tuple[str, str], url: str, table: CassandraTable) -> None:
@@ -47,11 +56,7 @@ class CassandraInstaller:
                 session, self._table, self._table.table
             )
             if own and not drop_events and session.execute(self._any_event()).one():
-                raise SetupError(
-                    f"{self._table.table} holds events; it was not dropped",
-                    "add --drop-events if the events may be dropped",
-                    code="events-present",
-                )
+                raise holds_events(self._table.table)
         for statement in self._drops(drop_events=True):
             self._change(statement)
         with self._session() as session:
@@ -65,10 +70,6 @@ class CassandraInstaller:
     def inspect(self) -> Inspection:
         with self._session() as session:
             return inspect(session, self._table)
-
-    def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """Return 0: there is no trigger to bypass."""
-        return 0
 
     def _statements(self) -> list[str]:
         own = ["make_events", "make_index"] if self._table.layout == "bridge" else []
@@ -106,18 +107,8 @@ class CassandraInstaller:
 
     @contextmanager
     def _session(self) -> Iterator[Session]:
-        cluster = CassandraSession(self._url)
-        try:
-            with cassandra_errors(f"journal {self._relay[1]}"):
-                yield cluster.connect()
-        finally:
-            cluster.close()
-
-
-def _refuse_role(relay_role: str | None) -> None:
-    if relay_role is not None:
-        raise SetupError(
-            "bridge does not grant permissions in Cassandra",
-            "leave the role out, and grant it SELECT on the keyspace and MODIFY on bridge_state",
-            code="unsupported",
-        )
+        with (
+            closing(CassandraSession(self._url)) as cluster,
+            cassandra_errors(f"journal {self._relay[1]}"),
+        ):
+            yield cluster.connect()

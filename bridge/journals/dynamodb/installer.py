@@ -1,10 +1,9 @@
 """The `Installer` for DynamoDB."""
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from typing import Any
 
-from bridge.errors import SetupError
 from bridge.journals.dynamodb.session import Clients
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.journals.dynamodb.table_changes import (
@@ -17,7 +16,8 @@ from bridge.journals.dynamodb.table_changes import (
 )
 from bridge.journals.dynamodb.table_description import TableDescription, describe, find, wrong_keys
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
-from bridge.journals.shared.deletion_warnings import compacted
+from bridge.journals.ports.journal import Installer
+from bridge.journals.shared.messages import compacted, holds_events, refuse_role
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb_items import HEADS_INDEX
 
@@ -26,7 +26,7 @@ __all__ = ["DynamodbInstaller"]
 _SAMPLED = 1_000
 
 
-class DynamodbInstaller:
+class DynamodbInstaller(Installer):
     """Creates the table of layout `bridge`, or enables the stream of a third-party table."""
 
     def __init__(self, url: str, table: DynamodbTable) -> None:
@@ -52,11 +52,7 @@ class DynamodbInstaller:
             changes = self._removals(client)
             own = changes and self._table.layout == "bridge"
             if own and not drop_events and self._has_events(client):
-                raise SetupError(
-                    f"{self._table.name} holds events; it was not dropped",
-                    "add --drop-events if the events may be dropped",
-                    code="events-present",
-                )
+                raise holds_events(self._table.name)
             self._send(client, changes)
 
     def inspect(self) -> Inspection:
@@ -66,10 +62,6 @@ class DynamodbInstaller:
             if found is None or inspection.errors or self._table.layout != "actor-ts":
                 return inspection
             return Inspection((*inspection.findings, *self._compaction(client, found)))
-
-    def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """Return 0: there is no trigger to bypass."""
-        return 0
 
     def _additions(self, client: Any) -> list[Change]:
         if self._table.layout == "bridge" and find(client, self._table) is None:
@@ -136,15 +128,6 @@ class DynamodbInstaller:
 
     @contextmanager
     def _client(self, relay_role: str | None) -> Iterator[Any]:
-        if relay_role is not None:
-            raise SetupError(
-                "bridge does not grant permissions in DynamoDB",
-                "leave out --relay-role, and grant access in an IAM policy instead",
-                code="unsupported",
-            )
-        clients = Clients(self._url)
-        try:
-            with dynamodb_errors(f"table {self._table.name}"):
-                yield clients.tables
-        finally:
-            clients.close()
+        refuse_role(relay_role, "DynamoDB", "grant access in an IAM policy")
+        with closing(Clients(self._url)) as clients, dynamodb_errors(f"table {self._table.name}"):
+            yield clients.tables

@@ -26,8 +26,8 @@ from bridge.errors import OperatorError
 from bridge.journals.gaps.database import GapsDatabase, TransactionHorizon
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.shared.id_reuse import IdReuseDetector
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.witness import REANCHOR
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["GapsJournal"]
 

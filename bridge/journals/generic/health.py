@@ -1,30 +1,28 @@
 """The health queries of a journal, in portable SQL."""
 
 from collections.abc import Sequence
-from itertools import chain, islice
 
 from sqlalchemy import func, select
 from sqlalchemy.sql.elements import ColumnElement
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import GapsPosition, Position
-from bridge.errors import OperatorError
 from bridge.journals.generic.pages import lookups
 from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.state import GenericState
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_text, size_of, unparsed
-from bridge.journals.ports.health import Lag
-from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.ports.health import JournalHealth, Lag
+from bridge.journals.shared.messages import wrong_ordering
+from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.journals.shared.witness import Witness
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["GenericHealth"]
 
 _MAX_TAG_BYTES = 65_536
 
 
-class GenericHealth:
+class GenericHealth(JournalHealth):
     """A `JournalHealth` for `bridge_events`, over its own connection."""
 
     def __init__(self, app: str, name: str, url: str, tables: BridgeTables) -> None:
@@ -38,14 +36,7 @@ class GenericHealth:
             connection.execute(select(1))
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        try:
-            self._witness.establish(self._connected(), named)
-        except OperatorError as e:
-            return e.what
-        return None
-
-    def purge_problem(self, position: Position) -> str | None:  # noqa: ARG002
-        return None
+        return self._witness.problem(self._connected(), named)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         if position is None:
@@ -61,16 +52,6 @@ class GenericHealth:
                 times += [time for time in found[1:] if isinstance(time, int)]
         return Lag(rows, rows >= limit, min(times, default=None), max(times, default=None))
 
-    def blockers(self) -> None:
-        """Return None: this backend cannot see other transactions."""
-        return
-
-    def outbox(self, limit: int) -> None:  # noqa: ARG002
-        return
-
-    def kept_log(self) -> None:
-        return
-
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         events = self._tables.events.c
         dialect = self._connected().dialect
@@ -78,8 +59,7 @@ class GenericHealth:
         newest = newest.where(size_of(events.tags, dialect) <= _MAX_TAG_BYTES)
         with self._connected().transaction() as connection:
             lists = connection.execute(newest.limit(row_limit)).scalars().all()
-        found = chain.from_iterable(readable_tags(None, as_text(one)) for one in lists)
-        return sorted(islice(dict.fromkeys(found), tag_limit))
+        return distinct_tags(None, map(as_text, lists), tag_limit)
 
     def close(self) -> None:
         if self._session is not None:

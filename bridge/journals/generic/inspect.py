@@ -12,7 +12,7 @@ from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.generic.values import as_text, unparsed
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
-from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
+from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 
 __all__ = ["inspect_journal"]
 

@@ -1,22 +1,30 @@
 """The generic `Installer`: it creates bridge's own tables, and nothing else."""
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from functools import partial
 
 from sqlalchemy import Connection, delete, func, insert, select
 from sqlalchemy.schema import CreateTable, DropTable
 
-from bridge.errors import SetupError
 from bridge.journals.generic.inspect import inspect_journal
 from bridge.journals.generic.session import GenericSession
 from bridge.journals.generic.state import GenericState
 from bridge.journals.generic.tables import BridgeTables
 from bridge.journals.ports.findings import Inspection
+from bridge.journals.ports.journal import Installer
+from bridge.journals.shared.messages import holds_events, refuse_role
 
 __all__ = ["GenericInstaller"]
 
+_refuse_role = partial(
+    refuse_role,
+    database="this database",
+    instead="grant SELECT on bridge_events, and SELECT, INSERT and UPDATE on bridge_state",
+)
 
-class GenericInstaller:
+
+class GenericInstaller(Installer):
     def __init__(self, app: str, name: str, url: str, tables: BridgeTables) -> None:
         self._relay = (app, name)
         self._url = url
@@ -57,11 +65,7 @@ class GenericInstaller:
                     not drop_events
                     and connection.execute(select(events.c.ordering).limit(1)).first()
                 ):
-                    raise SetupError(
-                        f"{events.fullname} holds rows; it was not dropped",
-                        "add --drop-events if the events may be dropped",
-                        code="events-present",
-                    )
+                    raise holds_events(events.fullname)
                 events.drop(connection)
             if self._tables.counter is not None:
                 self._tables.counter.drop(connection, checkfirst=True)
@@ -76,10 +80,6 @@ class GenericInstaller:
         with self._session() as session:
             return inspect_journal(session, self._tables)
 
-    def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """Return 0: there is no trigger to bypass."""
-        return 0
-
     def _begin_counting(self, connection: Connection) -> None:
         counter = self._tables.counter
         if counter is None or connection.execute(select(counter.c.id)).first():
@@ -90,17 +90,5 @@ class GenericInstaller:
     @contextmanager
     def _session(self) -> Iterator[GenericSession]:
         session = GenericSession(self._url, f"journal {self._tables.events.fullname}")
-        try:
+        with closing(session):
             yield session
-        finally:
-            session.close()
-
-
-def _refuse_role(relay_role: str | None) -> None:
-    if relay_role is not None:
-        raise SetupError(
-            "bridge does not know how this database grants privileges",
-            "leave the role out, and grant it SELECT on bridge_events, and SELECT, INSERT and "
-            "UPDATE on bridge_state",
-            code="unsupported",
-        )

@@ -1,48 +1,20 @@
 """The `wal` and `binlog` orderings on an in-memory database."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
-from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.gtids import Gtid, GtidState
-from bridge.core.model.paging import cut_page
 from bridge.core.model.positions import BinlogPosition, Position, SortKey, WalPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
-from bridge.drivers.failures import not_connected
-from bridge.errors import OperatorError
-from bridge.journals.memory.database import MemoryDatabase
-from bridge.journals.memory.identity import MemoryIdentity
-from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
-from bridge.journals.shared.witness import new_token
+from bridge.journals.memory.reader import MemoryReader
+from bridge.journals.ports.journal import RECENT_EVENTS
 
 __all__ = ["MemoryBinlogJournal", "MemoryWalJournal"]
 
 
-class MemoryWalJournal:
-    """A `JournalReader` for which a transaction's LSN is its index in the log.
-
-    Args:
-        start: ``beginning`` or ``now``: where to start without a cursor.
-        token: creates witnesses.
-    """
-
-    def __init__(
-        self,
-        *,
-        app: str,
-        name: str,
-        database: MemoryDatabase,
-        limits: PageLimits,
-        start: str = "beginning",
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
-    ) -> None:
-        self._name = name
-        self._database = database
-        self._limits = limits
-        self._start = start
-        self._identity = MemoryIdentity((app, name), database, token, shard)
-        self._life: int | None = None
+class MemoryWalJournal(MemoryReader):
+    """Reads the log of commits; a transaction's LSN is its index in the log."""
 
     def attach(self, cursor: Cursor | None) -> Attached:
         self._life = self._database.lives
@@ -62,30 +34,11 @@ class MemoryWalJournal:
             self._require_attached()
             here = self._require_position(position)
             unread = [row for row in self._rows() if not here.took(row.place)]
-            rows, more = cut_page(unread, self._limits)
+            rows, more = self._cut(unread)
             end = self._after(len(self._database.durable()))
             return Page(
                 rows, here, here.after_row(rows[-1].place) if more else end, drained=not more
             )
-
-    def read_entity(
-        self, persistence_id: str, first: int, last: int
-    ) -> tuple[list[JournalRow], bool]:
-        with self._database.lock:
-            self._require_attached()
-            rows = [s.row for s in self._database.rows() if s.row.persistence_id == persistence_id]
-            found = [row for row in rows if first <= row.sequence_nr <= last]
-            return cut_page(sorted(found, key=lambda row: row.sequence_nr), self._limits)
-
-    def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        self._require_attached()
-        return self._identity.renew(committed)
-
-    def interrupt(self) -> None:
-        """Do nothing: no call blocks."""
-
-    def close(self) -> None:
-        self._life = None
 
     def _rows(self) -> Iterator[JournalRow]:
         """Yield the durable rows in commit order, each with its sort key."""
@@ -103,16 +56,8 @@ class MemoryWalJournal:
     def _require_position(self, position: Position) -> WalPosition | BinlogPosition:
         kind = type(self._after(0))
         if not isinstance(position, kind):
-            raise OperatorError(
-                f"journal {self._name} in memory cannot resume from {position}",
-                "the cursor was written for another journal",
-                code="ordering-changed",
-            )
+            raise self._wrong_position(position)
         return position
-
-    def _require_attached(self) -> None:
-        if self._life != self._database.lives:
-            raise not_connected(self._name)
 
 
 class MemoryBinlogJournal(MemoryWalJournal):

@@ -8,7 +8,7 @@ from pymongo.database import Database
 from bridge.journals.mongodb.collection import MongodbCollection
 from bridge.journals.mongodb.indexes import is_indexed
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
-from bridge.journals.shared.deletion_warnings import compacted
+from bridge.journals.shared.messages import compacted
 
 __all__ = ["inspect", "layout_problem"]
 

@@ -2,7 +2,8 @@
 
 import json
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from functools import partial
 from typing import Any
 
 from pymongo.database import Database
@@ -14,13 +15,19 @@ from bridge.journals.mongodb.indexes import is_indexed
 from bridge.journals.mongodb.inspect import inspect, layout_problem
 from bridge.journals.mongodb.state import STATE
 from bridge.journals.ports.findings import Inspection
+from bridge.journals.ports.journal import Installer
+from bridge.journals.shared.messages import holds_events, refuse_role
 
 __all__ = ["MongodbInstaller"]
 
 _TIME_INDEX = "bridge_by_time"
 
+_refuse_role = partial(
+    refuse_role, database="MongoDB", instead="grant readWrite on the journal's database"
+)
 
-class MongodbInstaller:
+
+class MongodbInstaller(Installer):
     """Creates the indexes for the relay (app, journal); collections are created implicitly."""
 
     def __init__(self, relay: tuple[str, str], url: str, collection: MongodbCollection) -> None:
@@ -66,11 +73,7 @@ class MongodbInstaller:
                 if _TIME_INDEX in events.index_information():
                     events.drop_index(_TIME_INDEX)
             elif not drop_events and events.find_one() is not None:
-                raise SetupError(
-                    f"{self._collection.name} holds events; it was not dropped",
-                    "add --drop-events if the events may be dropped",
-                    code="events-present",
-                )
+                raise holds_events(self._collection.name)
             else:
                 events.drop()
             database[STATE].delete_one({"_id": "/".join(self._relay)})
@@ -80,10 +83,6 @@ class MongodbInstaller:
     def inspect(self) -> Inspection:
         with self._database() as database:
             return inspect(database, self._collection)
-
-    def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """Return 0: there is no trigger to bypass."""
-        return 0
 
     def _missing(self, database: Database[dict[str, Any]]) -> dict[str, list[tuple[str, int]]]:
         """Return the keys of the indexes to create, by name."""
@@ -102,18 +101,8 @@ class MongodbInstaller:
 
     @contextmanager
     def _database(self) -> Iterator[Database[dict[str, Any]]]:
-        client = MongodbClient(self._url)
-        try:
-            with mongodb_errors(f"journal {self._relay[1]}"):
-                yield client.database()
-        finally:
-            client.close()
-
-
-def _refuse_role(relay_role: str | None) -> None:
-    if relay_role is not None:
-        raise SetupError(
-            "bridge does not grant privileges in MongoDB",
-            "leave the role out, and grant it readWrite on the journal's database",
-            code="unsupported",
-        )
+        with (
+            closing(MongodbClient(self._url)) as client,
+            mongodb_errors(f"journal {self._relay[1]}"),
+        ):
+            yield client.database()

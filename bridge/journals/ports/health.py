@@ -94,8 +94,9 @@ class JournalHealth(Protocol):
     def identity_problem(self, named: JournalIdentity) -> str | None:
         """Return why the database does not have a cursor's identity; None if it has."""
 
-    def purge_problem(self, position: Position) -> str | None:
+    def purge_problem(self, position: Position) -> str | None:  # noqa: ARG002
         """Return why outbox rows after a position may have been purged; None if none was."""
+        return None
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         """Count the committed rows after `position` (None: from the start), up to `limit`."""
@@ -103,14 +104,17 @@ class JournalHealth(Protocol):
     def blockers(self) -> Sequence[Blocker] | None:
         """Return the open transactions that have written events, oldest first.
 
-        Returns None if the user lacks the privilege to see other sessions' transactions.
+        Returns None if the backend or the user cannot see other sessions' transactions.
         """
+        return None
 
-    def outbox(self, limit: int) -> OutboxSize | None:
+    def outbox(self, limit: int) -> OutboxSize | None:  # noqa: ARG002
         """Measure the outbox, counting at most `limit` rows; None if there is no outbox."""
+        return None
 
     def kept_log(self) -> RetainedLog | None:
         """Measure the retained WAL; None if the journal is not read from it."""
+        return None
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         """Return up to `tag_limit` distinct tags of up to `row_limit` rows, the newest included."""

@@ -80,5 +80,6 @@ class Installer(Protocol):
     def inspect(self) -> Inspection:
         """Return the errors and risks in the database's set-up."""
 
-    def bypassed(self, limit: int) -> int:
-        """Count the rows that were inserted past the installed trigger, up to `limit`."""
+    def bypassed(self, limit: int) -> int:  # noqa: ARG002
+        """Count the rows that bypassed the installed trigger, up to `limit`; 0 without one."""
+        return 0

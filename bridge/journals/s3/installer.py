@@ -10,9 +10,11 @@ import structlog
 
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Inspection, error
+from bridge.journals.ports.journal import Installer
 from bridge.journals.s3.lifecycle import Lifecycle
 from bridge.journals.s3.probe import PROBES, probe
 from bridge.journals.s3.session import S3Session
+from bridge.journals.shared.messages import holds_events, refuse_role
 from bridge.writer.aws_errors import s3_errors
 from bridge.writer.s3_keys import EVENTS, INDEX, MANIFEST, STATE
 from bridge.writer.s3_objects import FORMAT, LISTED_MAX, JournalObjects
@@ -24,7 +26,7 @@ _FOLDERS = (EVENTS, INDEX, STATE)
 _log = structlog.get_logger("bridge.s3")
 
 
-class S3Installer:
+class S3Installer(Installer):
     """Creates a journal under a prefix; the bucket itself is neither created nor removed."""
 
     def __init__(self, url: str) -> None:
@@ -68,11 +70,7 @@ class S3Installer:
             if drop_events:
                 _empty(objects, EVENTS)
             elif any(objects.keys(EVENTS, at_once=1)):
-                raise SetupError(
-                    f"{objects.url()} holds events; nothing was deleted",
-                    "add --drop-events if the events may be dropped",
-                    code="events-present",
-                )
+                raise holds_events(objects.url())
             _empty(objects, INDEX)
             _empty(objects, STATE)
             rules = Lifecycle(objects)
@@ -88,18 +86,9 @@ class S3Installer:
         except SetupError as e:
             return Inspection((error(e.what, e.hint or ""),))
 
-    def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """Return 0: there is no trigger to bypass."""
-        return 0
-
     @contextmanager
     def _objects(self, relay_role: str | None) -> Iterator[JournalObjects]:
-        if relay_role is not None:
-            raise SetupError(
-                "bridge does not grant permissions in object storage",
-                "leave out --relay-role, and grant access in an IAM policy instead",
-                code="unsupported",
-            )
+        refuse_role(relay_role, "object storage", "grant access in an IAM policy")
         session = S3Session(self._url)
         with closing(session), s3_errors(session.objects.url(), "try again"):
             yield session.objects

@@ -9,10 +9,11 @@ Conversion never raises: a value that no event can hold gives an `UnreadableRow`
 """
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from decimal import Decimal
 from functools import lru_cache, partial
+from itertools import islice
 from typing import Any
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
@@ -24,9 +25,9 @@ __all__ = [
     "RAW_PREFIX",
     "RawRow",
     "RowMaker",
+    "distinct_tags",
     "joined_tags",
     "manifest",
-    "readable_tags",
     "row_maker",
     "usable_id",
 ]
@@ -177,12 +178,13 @@ def joined_tags(shape: Layout | None) -> bool:
     return shape is not None and isinstance(shape.tags, TagColumn) and shape.tags.format == "commas"
 
 
-def readable_tags(shape: Layout | None, text: str) -> list[str]:
-    """Parse a tags column; an invalid one gives no tags, and the relay reports it."""
-    try:
-        return list(_tag_parser(shape)(text))
-    except _BAD_VALUE:
-        return []
+def distinct_tags(shape: Layout | None, texts: Iterable[str | None], limit: int) -> list[str]:
+    """Return up to `limit` tags of tags columns, sorted. Invalid columns are skipped."""
+    parse, found = _tag_parser(shape), dict[str, None]()
+    for text in filter(None, texts):
+        with suppress(*_BAD_VALUE):
+            found |= dict.fromkeys(parse(text))
+    return sorted(islice(found, limit))
 
 
 def _tag_parser(shape: Layout | None) -> Callable[[str], _Tags]:

@@ -49,6 +49,14 @@ class Witness(Generic[Conn]):
         require_same(self.table.relay, expected, found, _witnesses(self.table.read(conn)))
         return expected
 
+    def problem(self, conn: Conn, expected: JournalIdentity) -> str | None:
+        """Return why the database does not match the cursor's identity; None if it does."""
+        try:
+            self.establish(conn, expected)
+        except OperatorError as e:
+            return e.what
+        return None
+
     def renew(self, conn: Conn, committed: JournalIdentity) -> JournalIdentity:
         """Write a new witness and return the identity with it; `committed` stays valid.
 

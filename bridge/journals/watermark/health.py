@@ -13,7 +13,7 @@ from bridge.core.watermark.requests import EventRange
 from bridge.core.watermark.unpublished import unpublished_up_to
 from bridge.errors import OperatorError
 from bridge.journals.ports.heads import HeadsView
-from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
+from bridge.journals.ports.health import Blocker, JournalHealth, Lag
 from bridge.journals.watermark.store import StoreWithFeed, UnorderedStore
 
 __all__ = ["SampledStore", "UnorderedHealth"]
@@ -28,7 +28,7 @@ class SampledStore(UnorderedStore, Protocol):
         """Yield the tags of at most `row_limit` events."""
 
 
-class UnorderedHealth:
+class UnorderedHealth(JournalHealth):
     """A `JournalHealth` over its own store connection and the published heads of all shards."""
 
     def __init__(self, store: SampledStore, heads: HeadsView) -> None:
@@ -47,9 +47,6 @@ class UnorderedHealth:
             return e.what
         return None
 
-    def purge_problem(self, position: Position) -> str | None:  # noqa: ARG002
-        return None
-
     def lag(self, position: Position | None, limit: int) -> Lag:
         """Compare every entity with its published head; a million take some tens of seconds."""
         store = self._connect()
@@ -63,12 +60,6 @@ class UnorderedHealth:
     def blockers(self) -> Sequence[Blocker]:
         self._connect().now_ms()
         return []
-
-    def outbox(self, limit: int) -> OutboxSize | None:  # noqa: ARG002
-        return None
-
-    def kept_log(self) -> RetainedLog | None:
-        return None
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         found = chain.from_iterable(self._connect().sample_tags(row_limit))

@@ -27,7 +27,7 @@ from bridge.core.watermark.requests import (
 )
 from bridge.drivers.failures import not_connected
 from bridge.journals.ports.heads import HeadsView
-from bridge.journals.shared.wrong_ordering import wrong_ordering
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.watermark.alarms import Alarms
 from bridge.journals.watermark.store import ChangeFeed, StoreWithFeed, UnorderedStore
 

@@ -1,7 +1,7 @@
 """Reads one partition of a state topic up to its high watermark."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from typing import NamedTuple
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
@@ -77,11 +77,8 @@ class StatePartition:
 
         That function raises UnavailableError if a transaction stays open for too long.
         """
-        consumer = create_client(Consumer, self._settings.reader())
-        try:
+        with closing(create_client(Consumer, self._settings.reader())) as consumer:
             yield lambda start, end: self._committed(consumer, start, end)
-        finally:
-            consumer.close()
 
     def _committed(self, consumer: Consumer, start: int, end: int) -> Iterator[LogRecord]:
         consumer.assign([TopicPartition(*self._tp, start)])

@@ -1,6 +1,7 @@
 """Commit a shard's cursor from a command, fencing the shard's relay."""
 
 from collections.abc import Callable, Sequence
+from contextlib import closing
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
@@ -32,8 +33,7 @@ def commit_fenced(
     Raises:
         BridgeError: the outcome of the commit is unknown.
     """
-    publisher = publisher_of(config, journal, shard, brokers)
-    try:
+    with closing(publisher_of(config, journal, shard, brokers)) as publisher:
         _require(publisher.open(BATCH_BYTES))
         store = cursor_store(config, journal, shard, brokers.settings)
         guard = StaleReadGuard(KafkaTails(brokers.settings))
@@ -42,8 +42,6 @@ def commit_fenced(
         _require(publisher.begin())
         _require(publisher.send(records))
         _require(publisher.commit(encode_cursor(cursor), (), guard.check))
-    finally:
-        publisher.close()
 
 
 def _require(failure: Failed | None) -> None:

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing
 from typing import TextIO
 
 import structlog
@@ -138,19 +139,16 @@ class TopicDiff:
         relay = self._config.relay
         limits = relay.page_limits
         journal = open_journal(self._config, self._journal, limits, writes_checkpoint=False)
-        try:
+        with closing(journal):
             position = journal.attach(start).position
             for row in all_rows(journal, position, lambda: time.sleep(STALL_PAUSE_S)):
                 missing = self.row_filter.missing(row)
                 if missing.topics and not self.row_filter.is_parked(row):
                     self.findings.add_missing(row, missing)
-        finally:
-            journal.close()
 
     def _find_lost(self) -> None:
         names, after = topic_names(self._config, self._journal), None
-        source = open_source(self._config, self._journal, None)
-        try:
+        with closing(open_source(self._config, self._journal, None)) as source:
             while entities := self._index.unexplained(after):
                 rows = (
                     (row.persistence_id, topic, row.sequence_nr)
@@ -160,7 +158,5 @@ class TopicDiff:
                 purged = source.purged(entities, with_rows=False)
                 self._index.explain(rows, purged, source.kept_from(entities))
                 after = entities[-1]
-        finally:
-            source.close()
         for record in self._index.lost():
             self.findings.add_lost(record)

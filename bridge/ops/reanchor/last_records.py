@@ -1,5 +1,7 @@
 """Check that the database still has the last published events, which a failover may lose."""
 
+from contextlib import closing
+
 from bridge.config import Config
 from bridge.envelope.digest import RowDigests
 from bridge.envelope.parked_codec import ParkedLedger
@@ -56,15 +58,12 @@ def _require_not_lost(
     config: Config, name: str, absent: dict[tuple[bytes, int], TopicRecord]
 ) -> None:
     """Require that events which the reader no longer returns were purged or deleted, not lost."""
-    source = open_source(config, name, None)
-    try:
+    with closing(open_source(config, name, None)) as source:
         entities = sorted({pid for pid, _ in absent})
         for row in source.rows_of(entities):
             absent.pop((row.persistence_id, row.sequence_nr), None)
         purged = list(source.purged(entities, with_rows=False)) if absent else []
         kept = dict(source.kept_from(entities))
-    finally:
-        source.close()
     for (pid, number), record in absent.items():
         known = any(one == pid and first <= number <= last for one, first, last in purged)
         if number >= kept.get(pid, 0) and not known:

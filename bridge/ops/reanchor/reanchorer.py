@@ -1,6 +1,7 @@
 """Execute the re-anchoring steps that `bridge.core.relay.reanchoring` defines."""
 
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from typing import TextIO
@@ -123,19 +124,13 @@ class Reanchorer:
 
     def _fresh_identity(self, shard: int) -> JournalIdentity:
         """Return the identity with a new witness, which older copies of the database lack."""
-        journal = self._open(shard, writes_checkpoint=False)
-        try:
+        with closing(self._open(shard, writes_checkpoint=False)) as journal:
             return journal.renew_witness(journal.attach(self._start_cursor).identity)
-        finally:
-            journal.close()
 
     def _reset_purge_checkpoint(self) -> None:
         """Reset the outbox's purge checkpoint. Call it once no cursor needs purged rows."""
-        journal = self._open(writes_checkpoint=True)
-        try:
+        with closing(self._open(writes_checkpoint=True)) as journal:
             journal.attach(None)
-        finally:
-            journal.close()
 
     def _open(self, shard: int = 0, *, writes_checkpoint: bool) -> JournalReader:
         return open_journal(

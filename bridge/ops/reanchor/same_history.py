@@ -1,5 +1,6 @@
 """`reanchor --same-history`: keep the cursors' positions and adopt a new database identity."""
 
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
@@ -67,8 +68,7 @@ class SameHistoryReanchorer:
     def _checked(self) -> JournalIdentity:
         """Return the new identity, after checking every cursor against the database."""
         found = self._found_identity()
-        journal = self._open(0)
-        try:
+        with closing(self._open(0)) as journal:
             for cursor in self._cursors:
                 if cursor.resharding is not None:
                     raise unfinished(self._journal, cursor.resharding)
@@ -77,23 +77,15 @@ class SameHistoryReanchorer:
                 journal.read(cursor.position, settle=False)
             require_last_records(self._config, self._journal, self._brokers, journal)
             return found
-        finally:
-            journal.close()
 
     def _found_identity(self) -> JournalIdentity:
-        journal = self._open(0, writes_checkpoint=False)
-        try:
+        with closing(self._open(0, writes_checkpoint=False)) as journal:
             return journal.attach(None).identity
-        finally:
-            journal.close()
 
     def _fresh_identity(self, cursor: Cursor) -> JournalIdentity:
         """Return the identity with a new witness: the old database may still be running."""
-        journal = self._open(cursor.shard)
-        try:
+        with closing(self._open(cursor.shard)) as journal:
             return journal.renew_witness(journal.attach(_renamed(cursor, self._identity)).identity)
-        finally:
-            journal.close()
 
     def _open(self, shard: int, *, writes_checkpoint: bool = True) -> JournalReader:
         return open_journal(

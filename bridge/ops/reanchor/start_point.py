@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
 from typing import Protocol
 
@@ -105,10 +106,8 @@ def _topic_ids(cursors: Sequence[Cursor], topics: _Topics) -> Mapping[str, str]:
 
 def _attached(config: Config, journal: str) -> Attached:
     reader = open_journal(config, journal, PageLimits(1, 1), writes_checkpoint=False)
-    try:
+    with closing(reader):
         return reader.attach(None)
-    finally:
-        reader.close()
 
 
 def _may_predate(
@@ -126,8 +125,7 @@ def _may_predate(
     slowest = furthest_behind(cursors)
     if slowest is None:
         return False
-    health = open_health(config, journal)
-    try:
+    with closing(open_health(config, journal)) as health:
         if all(cursor.resharding is None for cursor in cursors):  # else an earlier run checked
             # Records commit together with the cursors, so an unchanged topic holds everything
             # before them. A restored or recreated topic may lack anything.
@@ -140,5 +138,3 @@ def _may_predate(
                     code="reanchor-refused",
                 )
         return health.identity_problem(slowest.identity) is not None
-    finally:
-        health.close()

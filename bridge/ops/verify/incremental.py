@@ -13,6 +13,7 @@ decides. A false positive costs a read of the entity's partitions, so these rule
 """
 
 from collections.abc import Iterable, Iterator
+from contextlib import closing
 
 from cachetools import LRUCache
 
@@ -147,7 +148,7 @@ class IncrementalCheck:
             spill.add_found(self._carried_over(captured))
             spill.add_found(self._in_order(records, candidates))
             source = open_source(config, self._journal, captured.cursor, contents=contents)
-            try:
+            with closing(source):
                 last = self._last or captured
                 names = topic_names(config, self._journal)
                 rows = source.rows_since(last.cursor)
@@ -157,8 +158,6 @@ class IncrementalCheck:
                         candidates.add(finding.entry.persistence_id)
                     elif finding.kind in _COUNTED and self._last is not None:
                         report.add(finding.kind, comparison.example(finding))
-            finally:
-                source.close()
 
     def _carried_over(self, captured: CapturedOffsets) -> Iterator[FoundRecord]:
         """Return the carried-over records, except those of topics that were deleted since."""

@@ -19,6 +19,7 @@ all their rows are compared and their partitions are read from the start.
 
 import random
 from collections.abc import Iterator
+from contextlib import closing
 from functools import partial
 from itertools import chain
 
@@ -97,7 +98,7 @@ def compare(
         records = read_records(brokers.settings, spans, wants, progress, parts=contents)
         spill.add_found(comparison.found(records))
         source = open_source(config, report.journal, captured.cursor, contents=contents)
-        try:
+        with closing(source):
             total = captured.taken // max(selection.buckets, 1)
             rows = with_progress(
                 selected_rows(source, selection), progress, "reading the journal", total
@@ -109,8 +110,6 @@ def compare(
                 corrected = source.has_outbox and _is_corrected(finding, dead_letters, spill)
                 kind = FindingKind.CORRECTED if corrected else finding.kind
                 report.add(kind, comparison.example(finding))
-        finally:
-            source.close()
 
 
 def _is_corrected(finding: VerifyFinding, dead_letters: DeadLetters, spill: Spill) -> bool:

@@ -54,7 +54,7 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
             yield error(f"{name} is {settings[name]}: {why}", f"set it to {needed}{how}")
     if settings["log_bin"] != "ON" or settings.get("gtid_mode", "ON") != "ON":
         return
-    grants = " ".join(text for (text,) in session.rows(load("binlog", "rights")) if _GLOBAL in text)
+    grants = " ".join(text for (text,) in session.rows(load("binlog", "grants")) if _GLOBAL in text)
     lacking = [
         name
         for name in log_privileges(session)

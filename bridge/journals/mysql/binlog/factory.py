@@ -3,12 +3,11 @@
 from bridge.journals.mysql.binlog.health import BinlogHealth
 from bridge.journals.mysql.binlog.journal import BinlogJournal
 from bridge.journals.mysql.binlog.verify import BinlogSource
-from bridge.journals.mysql.polling.factory import table_of
-from bridge.journals.mysql.setup.installer import MysqlInstaller
+from bridge.journals.mysql.polling.factory import installer, table_of
 from bridge.journals.ports.backend import ReaderOptions, Target, VerifyOptions
 from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.health import JournalHealth
-from bridge.journals.ports.journal import Installer, JournalReader
+from bridge.journals.ports.journal import JournalReader
 from bridge.journals.ports.verify import VerifySource
 
 __all__ = ["health", "installer", "outbox", "reader", "verify_source"]
@@ -24,10 +23,6 @@ def reader(target: Target, options: ReaderOptions) -> JournalReader:
         shard=options.shard.number,
         writes_checkpoint=options.writes_checkpoint,
     )
-
-
-def installer(target: Target) -> Installer:
-    return MysqlInstaller(target.app, target.name, target.url, table_of(target))
 
 
 def health(target: Target, _: HeadsView) -> JournalHealth:

@@ -17,9 +17,8 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import BridgeError, SetupError
 from bridge.journals.mysql.binlog.checks import check_log
-from bridge.journals.mysql.binlog.connect import open_log
 from bridge.journals.mysql.binlog.gtid_range import end_after
-from bridge.journals.mysql.binlog.reader import LogReader
+from bridge.journals.mysql.binlog.reader import LogReader, open_log
 from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
 from bridge.journals.mysql.binlog.rows import UnreadableError
 from bridge.journals.mysql.binlog.start import (
@@ -36,8 +35,8 @@ from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.witness import Witness, new_token
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["BinlogJournal"]
 

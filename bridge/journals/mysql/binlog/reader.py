@@ -3,16 +3,24 @@
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
+from contextlib import closing
+from functools import partial
 from typing import NamedTuple
 
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BinlogPosition, progress_key
 from bridge.core.model.rows import JournalRow, RowKey
-from bridge.errors import BridgeError, OperatorError
+from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.mysql.binlog.gtid_range import end_after
+from bridge.journals.mysql.binlog.rows import RowDecoder
+from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.mysql.binlog.transactions import Step, Transactions
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 
-__all__ = ["LogPage", "LogReader"]
+__all__ = ["LogPage", "LogReader", "open_log", "pending_rows"]
 
 READ_S = 0.5
 """How long to wait for rows while the log holds only other tables' transactions."""
@@ -22,6 +30,8 @@ RECENT_TRANSACTIONS = 2_000
 
 RECENT_READ_S = 2.0
 """Time limit for that."""
+
+_BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
 
 
 class LogPage(NamedTuple):
@@ -128,3 +138,38 @@ class LogReader:
         else:
             self._end = end
         return list(passed)
+
+
+def open_log(session: MysqlSession, url: str, table: MysqlTable, limits: PageLimits) -> LogReader:
+    """Return a reader that has not started; it uses `session` for queries while it lives."""
+    found = session.rows(load("binlog", "stored_name"), {"table": table.table})
+    if not found:
+        raise SetupError(
+            f"table {table.table} does not exist",
+            "run `bridge init`, or correct `table`",
+            code="journal-unfit",
+        )
+    [(database, name)], is_mariadb = found, session.is_mariadb
+    charsets: dict[int, str] = dict(session.rows(load("binlog", "collations")))
+    decoder = RowDecoder(table.layout, table.table, limits.event, charsets, is_mariadb=is_mariadb)
+
+    def open_stream(state: GtidState) -> BinlogStream:
+        return BinlogStream(url, (database, name), state, decoder, is_mariadb=is_mariadb)
+
+    transactions = Transactions(open_stream, table.row_maker, limits)
+    return LogReader(transactions, limits, partial(end_after, session, table.table))
+
+
+def pending_rows(
+    session: MysqlSession, url: str, table: MysqlTable, position: BinlogPosition, until: GtidState
+) -> Iterator[JournalRow]:
+    """Yield the rows of all transactions after `position`, up to the GTID set `until`.
+
+    Raises:
+        GoneError: some of them are no longer in the binary log.
+    """
+    with closing(open_log(session, url, table, _BLOCK)) as log:
+        reached = position.taken.covers(until)
+        while not reached:
+            rows, position, reached = log.read(position, until)
+            yield from rows

@@ -11,9 +11,8 @@ from itertools import islice
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
 from bridge.errors import OperatorError, SetupError
-from bridge.journals.mysql.binlog.backlog import pending_rows
-from bridge.journals.mysql.binlog.connect import open_log
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot, end_now
+from bridge.journals.mysql.binlog.reader import open_log, pending_rows
 from bridge.journals.mysql.binlog.reset_detector import NOTED_EVENT, require_same_log
 from bridge.journals.mysql.db.column_sql import stored_id
 from bridge.journals.mysql.db.session import MysqlSession, connect

@@ -73,7 +73,7 @@ def unlogged_change(statement: str, schema: str, table: tuple[str, str]) -> str 
     """
     renames = list(_renames(statement, schema))
     if table in (old for old, _ in renames) and table not in (new for _, new in renames):
-        return "was renamed: what is written under its other name is not read"
+        return "was renamed: rows written under its other name are not read"
     copies = re.compile(rf"_+{re.escape(table[1])}_(?:new|gho)")
     for old, new in renames:
         if new == table and old != table and not copies.fullmatch(old[1]):

@@ -13,8 +13,8 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, progress_key
 from bridge.errors import OperatorError
-from bridge.journals.mysql.binlog.backlog import pending_rows
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot
+from bridge.journals.mysql.binlog.reader import pending_rows
 from bridge.journals.mysql.binlog.start import start_position
 from bridge.journals.mysql.db.column_sql import stored_id
 from bridge.journals.mysql.db.statements import load

@@ -2,12 +2,10 @@
 
 import json
 from collections.abc import Sequence
-from itertools import chain, islice
 from typing import Any
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
-from bridge.errors import OperatorError
 from bridge.journals.mysql.db.blockers import blockers
 from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
 from bridge.journals.mysql.db.server import exact_collation
@@ -15,11 +13,11 @@ from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
+from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize
 from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
-from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.messages import wrong_ordering
+from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.journals.shared.witness import Witness
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["MysqlHealth"]
 
@@ -29,7 +27,7 @@ _AFTER_TIME = (
 _AFTER_ENTITY = "({exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s)"
 
 
-class MysqlHealth:
+class MysqlHealth(JournalHealth):
     """A `JournalHealth` over its own connection to the primary."""
 
     def __init__(self, app: str, name: str, url: str, table: MysqlTable) -> None:
@@ -45,11 +43,7 @@ class MysqlHealth:
         self._connected().value("SELECT 1")
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
-        try:
-            self._witness.establish(self._connected(), named)
-        except OperatorError as e:
-            return e.what
-        return None
+        return self._witness.problem(self._connected(), named)
 
     def purge_problem(self, position: Position) -> str | None:
         if self._table.install is None:
@@ -76,19 +70,13 @@ class MysqlHealth:
         readers = session.rows(sql.get("health", "outbox_readers"), {"key": CHECKPOINT_KEY})
         return OutboxSize(rows, rows >= limit, None, tuple(name for (name,) in readers))
 
-    def kept_log(self) -> RetainedLog | None:
-        return None
-
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         session = self._connected()
         has_ids = self._table.is_own or self._table.reader is None
         name = "tag_lists" if has_ids else "some_tag_lists"
         statement = reading_statements(session, self._table).get("health", name)
         lists = session.rows(statement, {"rows": row_limit})
-        shape = self._table.shape
-        texts = filter(None, (decoded(data) for (data,) in lists))
-        found = chain.from_iterable(readable_tags(shape, text) for text in texts)
-        return sorted(islice(dict.fromkeys(found), tag_limit))
+        return distinct_tags(self._table.shape, (decoded(data) for (data,) in lists), tag_limit)
 
     def close(self) -> None:
         if self._session is not None:

@@ -23,9 +23,9 @@ from bridge.journals.ports.verify import (
     state_by_id,
     text_of,
 )
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
 from bridge.journals.shared.verify_tags import tag_reader
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["BLOCK_ROWS", "MysqlSource", "state_in_backfill"]
 

@@ -29,7 +29,7 @@ from bridge.journals.mysql.db.table import (
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import check_keys
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
-from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
+from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 
 __all__ = ["inspect", "require_fit"]
 

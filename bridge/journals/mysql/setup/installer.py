@@ -22,7 +22,9 @@ from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_ow
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import record_keys
 from bridge.journals.ports.findings import Inspection, duplicate_key
+from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
+from bridge.journals.shared.messages import holds_events
 from bridge.journals.shared.witness import new_token
 
 __all__ = ["MysqlInstaller"]
@@ -34,7 +36,7 @@ _INSTALLED_TIME = "installed_time"
 _UNLOCK = MysqlStep(load("install", "unlock"))
 
 
-class MysqlInstaller:
+class MysqlInstaller(Installer):
     def __init__(self, app: str, name: str, url: str, table: MysqlTable) -> None:
         self._relay = (app, name)
         self._url = url
@@ -149,11 +151,7 @@ class MysqlInstaller:
         if not table.is_own or engine_of(session, table.table) is None:
             return
         if session.value(ddl.statements.get("install", "has_rows")):
-            raise SetupError(
-                f"{table.table} holds rows; it was not dropped",
-                "add --drop-events if the events may be dropped",
-                code="events-present",
-            )
+            raise holds_events(table.table)
 
     @contextmanager
     def _connection(self) -> Iterator[tuple[MysqlSession, Ddl]]:

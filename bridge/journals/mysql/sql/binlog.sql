@@ -32,7 +32,7 @@ SHOW BINARY LOGS
 -- Returns the event at a file offset. Fails if no event starts there.
 SHOW BINLOG EVENTS IN %(file)s FROM {place} LIMIT 1
 
--- name: rights
+-- name: grants
 -- Includes the grants of the session's role.
 SHOW GRANTS
 

@@ -33,7 +33,7 @@ class PostgresState:
     def identity(self, conn: _Conn, _: JournalIdentity | None) -> JournalIdentity:
         if conn.execute("SELECT pg_is_in_recovery()").fetchone() == (True,):
             raise SetupError(
-                "the server is a standby, which cannot tell open transactions from ended ones",
+                "the server is a standby, which does not know the open transactions",
                 "point the journal's url at the writable primary",
                 code="database-not-primary",
             )

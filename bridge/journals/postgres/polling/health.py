@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from itertools import chain, islice
 from typing import Any
 
 from psycopg import Connection, sql
@@ -10,8 +9,7 @@ from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position, WindowPosition
-from bridge.errors import OperatorError
-from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
+from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize
 from bridge.journals.postgres.db.catalog import relation_oids
 from bridge.journals.postgres.db.read_queries import backfill_condition
 from bridge.journals.postgres.db.session import connect, database_errors
@@ -25,9 +23,9 @@ from bridge.journals.postgres.db.table_expressions import (
     with_parameters,
 )
 from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
-from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.messages import wrong_ordering
+from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.journals.shared.witness import Witness
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["PostgresHealth"]
 
@@ -36,7 +34,7 @@ _MAX_TAG_BYTES = 32_768  # longer lists are left out of the sample, which bounds
 _Fragment = tuple[str, dict[str, Any]]
 
 
-class PostgresHealth:
+class PostgresHealth(JournalHealth):
     """A `JournalHealth` over its own read-only session on the writable primary."""
 
     def __init__(self, app: str, name: str, url: str, table: JournalTable) -> None:
@@ -62,11 +60,7 @@ class PostgresHealth:
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
         with self._session() as conn:
-            try:
-                self._witness.establish(conn, named)
-            except OperatorError as e:
-                return e.what
-            return None
+            return self._witness.problem(conn, named)
 
     def purge_problem(self, position: Position) -> str | None:
         if self._table.install != "outbox":
@@ -106,9 +100,6 @@ class PostgresHealth:
         rows, size, readers = found or (0, 0, [])
         return OutboxSize(rows, rows >= limit, size, tuple(readers))
 
-    def kept_log(self) -> RetainedLog | None:
-        return None
-
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         own = self._table.shape is None
         tag_list = sql.SQL("array_to_json(tags)::text" if own else "tags")
@@ -129,9 +120,7 @@ class PostgresHealth:
         with self._session() as conn:
             params = {"rows": row_limit, "max_bytes": _MAX_TAG_BYTES}
             lists = conn.execute(statement.encode(), params).fetchall()
-        shape = self._table.shape
-        found = chain.from_iterable(readable_tags(shape, text) for (text,) in lists if text)
-        return sorted(islice(dict.fromkeys(found), tag_limit))
+        return distinct_tags(self._table.shape, (text for (text,) in lists), tag_limit)
 
     def close(self) -> None:
         if self._conn is not None:

@@ -32,8 +32,8 @@ from bridge.journals.postgres.polling.purged_events import PostgresPurgedEvents
 from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
 from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.witness import REANCHOR, Witness, new_token
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["PostgresJournal"]
 

@@ -39,9 +39,9 @@ from bridge.journals.postgres.db.table_expressions import (
     read_source,
     stored_source,
 )
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
 from bridge.journals.shared.verify_tags import tag_reader
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["PostgresSource"]
 

@@ -12,7 +12,7 @@ from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import usable_id
 from bridge.journals.postgres.setup.required_columns import wrong_columns
-from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
+from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 from bridge.layouts import Layout
 
 __all__ = [

@@ -25,6 +25,7 @@ from bridge.journals.postgres.setup.required_columns import has_formatted_header
 from bridge.journals.postgres.setup.steps import InstallStep
 from bridge.journals.postgres.setup.triggers import TableTraits
 from bridge.journals.shared.lock_retry import LockRetry
+from bridge.journals.shared.messages import holds_events
 
 __all__ = ["MIN_SERVER_VERSION", "install", "installed", "plan_for", "uninstall"]
 
@@ -133,11 +134,7 @@ def _execute(
     except psycopg.Error as error:
         if error.sqlstate != _HOLDS_ROWS:
             raise
-        raise SetupError(
-            f"{table.display_name} holds rows; it was not dropped",
-            "add --drop-events if the events may be dropped",
-            code="events-present",
-        ) from error
+        raise holds_events(table.display_name) from error
 
 
 def _require_autocommit(conn: Connection) -> None:

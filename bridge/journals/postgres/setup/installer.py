@@ -3,12 +3,13 @@
 import random
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
 from bridge.journals.ports.findings import Inspection
+from bridge.journals.ports.journal import Installer
 from bridge.journals.postgres.db.session import connect, database_errors
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup import ddl, install
@@ -25,7 +26,7 @@ _INDEX_BUILD_TIMEOUT_S = 24 * 3600
 """The server is silent while it indexes a large journal."""
 
 
-class PostgresInstaller:
+class PostgresInstaller(Installer):
     def __init__(self, app: str, name: str, url: str, table: JournalTable) -> None:
         self._relay = (app, name)
         self._url = url
@@ -67,9 +68,8 @@ class PostgresInstaller:
 
     @contextmanager
     def _connection(self, timeout_s: float | None = None) -> Iterator[Connection[TupleRow]]:
-        conn = connect(self._url, "bridge install", timeout_s=timeout_s)
-        try:
-            with database_errors(f"journal {self._table.display_name}"):
-                yield conn
-        finally:
-            conn.close()
+        with (
+            closing(connect(self._url, "bridge install", timeout_s=timeout_s)) as conn,
+            database_errors(f"journal {self._table.display_name}"),
+        ):
+            yield conn

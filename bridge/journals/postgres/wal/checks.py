@@ -9,7 +9,7 @@ from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.publication_watch import tables_of
 from bridge.journals.postgres.wal.slot import WalNames, damage, recorded, slot_name, slot_status
-from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES
+from bridge.journals.shared.messages import SAMPLED_ENTITIES
 
 __all__ = ["check_log", "check_server"]
 

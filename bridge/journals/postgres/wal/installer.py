@@ -6,13 +6,14 @@ It adds nothing to a third-party table: it creates a publication, a slot and bri
 import random
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Inspection
+from bridge.journals.ports.journal import Installer
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.session import connect, database_errors, is_pooled
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
@@ -33,7 +34,7 @@ from bridge.journals.shared.lock_retry import random_pause
 __all__ = ["WalInstaller"]
 
 
-class WalInstaller:
+class WalInstaller(Installer):
     """Installs for the reader that `table` names."""
 
     def __init__(self, url: str, table: JournalTable) -> None:
@@ -94,10 +95,6 @@ class WalInstaller:
             self._require_replication(conn)
             return inspect(conn, self._table)
 
-    def bypassed(self, limit: int) -> int:  # noqa: ARG002
-        """Return 0: there is no trigger to bypass."""
-        return 0
-
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
         """Raise `SetupError` if a pooler does not pass replication connections through."""
         if is_pooled(conn):
@@ -105,12 +102,11 @@ class WalInstaller:
 
     @contextmanager
     def _connection(self) -> Iterator[tuple[Connection[TupleRow], WalNames]]:
-        conn = connect(self._url, "bridge install")
-        try:
-            with database_errors(f"journal {self._table.display_name}"):
-                yield conn, WalNames(self._table, slot_name(conn, self._table))
-        finally:
-            conn.close()
+        with (
+            closing(connect(self._url, "bridge install")) as conn,
+            database_errors(f"journal {self._table.display_name}"),
+        ):
+            yield conn, WalNames(self._table, slot_name(conn, self._table))
 
 
 def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:

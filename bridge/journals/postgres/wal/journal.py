@@ -42,8 +42,8 @@ from bridge.journals.postgres.wal.slot import (
 )
 from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.witness import Witness, new_token
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 
 __all__ = ["WalJournal"]
 

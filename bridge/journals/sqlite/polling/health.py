@@ -3,17 +3,15 @@
 import sqlite3
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from itertools import chain, islice
 from typing import Any
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, Position, SequencePosition
-from bridge.errors import OperatorError
-from bridge.journals.ports.health import Blocker, Lag, OutboxSize, RetainedLog
+from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize
 from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
-from bridge.journals.shared.row_mapper import readable_tags
+from bridge.journals.shared.messages import wrong_ordering
+from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.journals.shared.witness import Witness
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 from bridge.journals.sqlite.db.lookups import place_params
 from bridge.journals.sqlite.db.session import connect, database_errors
 from bridge.journals.sqlite.db.state import SqliteState
@@ -24,7 +22,7 @@ __all__ = ["SqliteHealth"]
 _FILE = "health"
 
 
-class SqliteHealth:
+class SqliteHealth(JournalHealth):
     """A `JournalHealth` over its own read-only connection."""
 
     def __init__(self, app: str, name: str, url: str, table: SqliteTable) -> None:
@@ -41,11 +39,7 @@ class SqliteHealth:
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
         with self._session() as conn:
-            try:
-                self._witness.establish(conn, named)
-            except OperatorError as e:
-                return e.what
-            return None
+            return self._witness.problem(conn, named)
 
     def purge_problem(self, position: Position) -> str | None:
         if self._table.install != "outbox":
@@ -73,15 +67,10 @@ class SqliteHealth:
             found = conn.execute(self._table.sql(_FILE, "outbox_readers"), {"key": CHECKPOINT_KEY})
             return OutboxSize(rows[0], rows[0] >= limit, None, tuple(name for (name,) in found))
 
-    def kept_log(self) -> RetainedLog | None:
-        return None
-
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         with self._session() as conn:
             lists = conn.execute(self._table.sql(_FILE, "tag_lists"), {"rows": row_limit})
-            shape = self._table.shape
-            found = chain.from_iterable(readable_tags(shape, text) for (text,) in lists if text)
-            return sorted(islice(dict.fromkeys(found), tag_limit))
+            return distinct_tags(self._table.shape, (text for (text,) in lists), tag_limit)
 
     def close(self) -> None:
         if self._conn is not None:

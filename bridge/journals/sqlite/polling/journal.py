@@ -16,8 +16,8 @@ from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.id_reuse import IdReuseDetector
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.witness import REANCHOR, Witness, new_token
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 from bridge.journals.sqlite.db.durability import flush_files
 from bridge.journals.sqlite.db.pages import SqlitePageReader
 from bridge.journals.sqlite.db.session import connect, database_errors, file_id, immediate, path_of

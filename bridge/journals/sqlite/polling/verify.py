@@ -17,9 +17,9 @@ from bridge.core.model.positions import (
 )
 from bridge.errors import SetupError
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event, text_of
+from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
 from bridge.journals.shared.verify_tags import tag_reader
-from bridge.journals.shared.wrong_ordering import wrong_ordering
 from bridge.journals.sqlite.db.functions import add_functions
 from bridge.journals.sqlite.db.required_columns import has_text_ids, without_rowid
 from bridge.journals.sqlite.db.session import sqlite_error

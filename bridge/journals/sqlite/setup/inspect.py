@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from bridge.errors import shortened
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
-from bridge.journals.shared.deletion_warnings import SAMPLED_ENTITIES, compacted
+from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.sqlite.db.column_sql import key_columns
 from bridge.journals.sqlite.db.required_columns import (

@@ -3,10 +3,13 @@
 import json
 import sqlite3
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from functools import partial
 
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Inspection, duplicate_key
+from bridge.journals.ports.journal import Installer
+from bridge.journals.shared.messages import holds_events, refuse_role
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.witness import new_token
 from bridge.journals.sqlite.db.column_sql import literal
@@ -35,8 +38,12 @@ LOCK_LIMIT_S = 60.0
 
 _INSTALLED_ROWID = "installed_rowid"
 
+_refuse_role = partial(
+    refuse_role, database="SQLite", instead="it has no roles, and file permissions control access"
+)
 
-class SqliteInstaller:
+
+class SqliteInstaller(Installer):
     """Refuses a `relay_role`, because SQLite has no roles."""
 
     def __init__(self, app: str, name: str, url: str, table: SqliteTable) -> None:
@@ -169,11 +176,7 @@ class SqliteInstaller:
         if table.install is not None or not table_exists(conn, table.table):
             return
         if conn.execute(self._sql("has_rows")).fetchone()[0]:
-            raise SetupError(
-                f"{table.table} holds rows; it was not dropped",
-                "add --drop-events if the events may be dropped",
-                code="events-present",
-            )
+            raise holds_events(table.table)
 
     def _forget(self, conn: sqlite3.Connection) -> None:
         for app, journal in self._owners():
@@ -189,18 +192,8 @@ class SqliteInstaller:
 
     @contextmanager
     def _connection(self) -> Iterator[sqlite3.Connection]:
-        conn = connect(self._url, LOCK_LIMIT_S)
-        try:
-            with database_errors(f"journal {self._table.table}"):
-                yield conn
-        finally:
-            conn.close()
-
-
-def _refuse_role(relay_role: str | None) -> None:
-    if relay_role is not None:
-        raise SetupError(
-            "SQLite has no roles",
-            "leave the role out; file permissions control access",
-            code="unsupported",
-        )
+        with (
+            closing(connect(self._url, LOCK_LIMIT_S)) as conn,
+            database_errors(f"journal {self._table.table}"),
+        ):
+            yield conn

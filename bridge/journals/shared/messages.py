@@ -1,0 +1,65 @@
+"""Errors and warnings that every backend reports in the same words."""
+
+from bridge.core.model.positions import (
+    BinlogPosition,
+    GapsPosition,
+    Position,
+    SequencePosition,
+    WalPosition,
+    WatermarkPosition,
+)
+from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.findings import Finding, warning
+
+__all__ = ["SAMPLED_ENTITIES", "compacted", "holds_events", "refuse_role", "wrong_ordering"]
+
+
+SAMPLED_ENTITIES = 100
+"""Entities that are sampled for a missing first event."""
+
+
+_HINT = "delete only published events: `bridge status` shows how far the relay is"
+
+
+def wrong_ordering(display_name: str, position: Position) -> OperatorError:
+    """Return the error for a journal that cannot resume from this kind of position."""
+    match position:
+        case SequencePosition():
+            ordering = "sequence"
+        case GapsPosition():
+            ordering = "gaps"
+        case WalPosition():
+            ordering = "wal"
+        case BinlogPosition():
+            ordering = "binlog"
+        case WatermarkPosition():
+            ordering = "watermark"
+        case _:
+            ordering = "snapshot"
+    return OperatorError(
+        f"the cursor of journal {display_name} was written with ordering `{ordering}`",
+        "the journal's url or ordering was changed; change it back",
+        code="ordering-changed",
+    )
+
+
+def refuse_role(relay_role: str | None, database: str, instead: str) -> None:
+    """Raise if a relay role was given for a database in which bridge cannot grant privileges."""
+    if relay_role is not None:
+        what = f"bridge does not grant privileges in {database}"
+        raise SetupError(what, f"leave out --relay-role; {instead}", code="unsupported")
+
+
+def holds_events(name: str) -> SetupError:
+    """Return the error for uninstalling a journal that is not empty."""
+    hint = "add --drop-events if the events may be dropped"
+    return SetupError(f"{name} holds events; it was not dropped", hint, code="events-present")
+
+
+def compacted(display_name: str, evidence: str, hint: str = _HINT) -> Finding:
+    """Return the warning; `evidence` says what shows that events were deleted."""
+    return warning(
+        f"{display_name} is compacted ({evidence}): an event that is deleted before it was relayed "
+        "is lost undetected",
+        hint,
+    )
