@@ -1,4 +1,4 @@
-"""What an administrator does to topics, rightly or wrongly."""
+"""Topic and ACL administration for tests, including destructive changes."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -28,7 +28,7 @@ _TIMEOUT_S = 20.0
 
 @dataclass(frozen=True)
 class Right:
-    """What may be done to a thing of a name."""
+    """An ACL operation on a named resource."""
 
     kind: ResourceType
     name: str
@@ -36,19 +36,19 @@ class Right:
 
 
 class Administrator:
-    """An administrator of one cluster."""
+    """An admin client for one cluster."""
 
     def __init__(self, bootstrap_servers: str) -> None:
         self._servers = bootstrap_servers
         self._admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
 
     def create_topic(self, name: str, config: Mapping[str, str], partitions: int = 1) -> None:
-        """Make a topic; returns when it is there."""
+        """Create a topic and wait until it exists."""
         topics = KafkaTopics(KafkaSettings(self._servers, {}), TopicDefaults(partitions, 1))
         topics.create([name], partitions, config)
 
     def delete_topic(self, name: str) -> None:
-        """Delete a topic; returns when the broker has heard of it, which is after the answer."""
+        """Delete a topic and wait for the broker's metadata, which lags the response."""
         deleted = self._id_of(name)
         self._admin.delete_topics([name], operation_timeout=_TIMEOUT_S)[name].result(_TIMEOUT_S)
         wait_until(lambda: self._id_of(name) != deleted, 60, f"topic {name} is gone")
@@ -58,13 +58,13 @@ class Administrator:
         return None if request.exception(_TIMEOUT_S) else str(request.result().topic_id)
 
     def empty_topic(self, name: str) -> None:
-        """Delete all its records, though it is compacted; it keeps its id."""
+        """Delete all records of a compacted topic, keeping its topic id."""
         self.set_topic(name, "cleanup.policy", "delete")
         partitions = self._admin.list_topics(name, _TIMEOUT_S).topics[name].partitions
         ends = [TopicPartition(name, number, OFFSET_END) for number in partitions]
 
         def deleted() -> bool:
-            """Not before the leader has heard of the policy."""
+            """Try to delete; this fails until the leader has seen the new cleanup policy."""
             requests = self._admin.delete_records(ends).values()
             return all(request.exception(_TIMEOUT_S) is None for request in requests)
 
@@ -75,7 +75,7 @@ class Administrator:
         return int(self._admin.list_topics(topic, _TIMEOUT_S).topics[topic].partitions[0].leader)
 
     def elect_preferred_leaders(self) -> None:
-        """Give every partition back to the broker that is to lead it when all are up."""
+        """Move every partition back to its preferred leader."""
         self._admin.elect_leaders(ElectionType.PREFERRED, None).result(_TIMEOUT_S)
 
     def set_topic(self, name: str, key: str, value: str) -> None:
@@ -85,19 +85,19 @@ class Administrator:
         self._admin.incremental_alter_configs([resource])[resource].result(_TIMEOUT_S)
 
     def withdraw(self, right: Right) -> None:
-        """Nobody has the right any more; all else on the same thing stays allowed."""
+        """Deny the operation to everyone; other operations on the resource stay allowed."""
         for future in self._admin.create_acls(_lists(right)).values():
             future.result(_TIMEOUT_S)
 
     def give_back(self, right: Right) -> None:
-        """End a withdrawal."""
+        """Undo `withdraw`."""
         filters = [_filter(binding) for binding in _lists(right)]
         for future in self._admin.delete_acls(filters).values():
             future.result(_TIMEOUT_S)
 
 
 def _lists(right: Right) -> list[AclBinding]:
-    """With any list at all, what no list allows is denied."""
+    """Build the bindings. Once a resource has any ACL, whatever no ACL allows is denied."""
     return [
         _binding(right, AclOperation.ALL, AclPermissionType.ALLOW),
         _binding(right, right.operation, AclPermissionType.DENY),

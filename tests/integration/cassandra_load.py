@@ -1,4 +1,4 @@
-"""A journal in Cassandra on a stage, and writers that go on while its nodes fail."""
+"""A Cassandra journal for a stage, and writers that keep running while its nodes fail."""
 
 import random
 import time
@@ -34,11 +34,11 @@ class CassandraTarget:
     journal: Mapping[str, Any] = {"layout": "bridge", "watermark": {"reconcile_period_ms": 10_000}}
 
     def address(self, url: str) -> str:
-        """The keyspace's address as the configuration has it."""
+        """Return the keyspace's URL as written in the configuration."""
         return url
 
     def append(self, session: Session, events: Sequence[Event], skew_ms: int = 0) -> int:
-        """Append events of one entity by a clock that is off; its last number."""
+        """Append events of one entity with a skewed clock; return its last sequence number."""
         pid, first = events[0].id
         return append(
             session,
@@ -49,7 +49,7 @@ class CassandraTarget:
         )
 
     def stored(self, url: str) -> dict[EventId, tuple[tuple[str, ...], bytes]]:
-        """Everything that is in the journal; serial reads end appends that are half done."""
+        """Return the journal's contents; serial reads complete half-finished appends."""
         select = SimpleStatement(
             "SELECT sequence_nr, tags, payload FROM bridge_events WHERE persistence_id = %s",
             consistency_level=ConsistencyLevel.LOCAL_SERIAL,
@@ -67,14 +67,13 @@ CASSANDRA = CassandraTarget()
 
 
 class CassandraLoad(Appenders):
-    """Writers with skewed clocks and little patience: some appends fail for them and are stored."""
+    """Writers with skewed clocks and short timeouts: some appends fail but are still stored."""
 
     def __init__(self, url: str, seed: int = 1) -> None:
         super().__init__(_THREADS, seed)
         self._session = driver(url, timeout_s=2.0).connect(urlsplit(url).path[1:])
 
     def stop(self) -> None:
-        """See the base."""
         with self._session.cluster:
             super().stop()
 

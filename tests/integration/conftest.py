@@ -1,4 +1,4 @@
-"""Stages on shared servers, and brokers that may be harmed."""
+"""Stages on shared servers, and brokers that tests may kill or freeze."""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -13,25 +13,25 @@ from tests.services import KafkaBroker, ServiceMissingError, resolve_kafka
 __all__ = ["IMPATIENT", "LONG_SESSIONS", "StageFactory"]
 
 _RIGHTS = {
-    # Who may do what is decided by lists that a test can change; without any, all may do all.
+    # Tests can change the ACLs; a resource without any is open to everyone.
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found": "true",
 }
 
 IMPATIENT = {
-    # Look for timed-out transactions more often than every 10 s: tests wait less.
+    # Check for timed-out transactions more often than every 10 s, so that tests wait less.
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
 }
 
 LONG_SESSIONS = {"relay": {"session_timeout_ms": 30_000}}
-"""For relays that must not lose their shards because the machine stood still for a moment."""
+"""For relays that must not lose their shards when the machine stalls briefly."""
 
 StageFactory = Callable[..., Stage]
 
 
 @pytest.fixture
 def make_stage(tmp_path: Path, database_url: str, kafka: KafkaBroker, app: str) -> StageFactory:
-    """Makes a stage with a configuration of the test's own, on the shared servers."""
+    """Return a factory for stages with their own configuration, on the shared servers."""
 
     def make(*, servers: str = kafka.bootstrap_servers, **options: Any) -> Stage:
         return Stage(tmp_path, database_url, servers, app, **options)
@@ -60,7 +60,7 @@ def fragile_kafka() -> Iterator[KafkaBroker]:
 def fragile_stage(
     tmp_path: Path, database_url: str, fragile_kafka: KafkaBroker, app: str
 ) -> Iterator[Stage]:
-    """A stage whose broker may be harmed; it is started again if need be."""
+    """A stage whose broker may be killed or frozen; it is restarted if necessary."""
     yield Stage(tmp_path, database_url, fragile_kafka.bootstrap_servers, app)
     fragile_kafka.wait_until_ready()
 

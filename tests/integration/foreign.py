@@ -1,4 +1,4 @@
-"""A journal that belongs to somebody else: bridge is attached to it when a test says so."""
+"""A journal owned by another application, to which a test attaches bridge."""
 
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -41,16 +41,16 @@ class Place:
 
 
 class ForeignStage:
-    """A journal with its writer's role, and the configuration of a relay for it.
+    """A journal with its writer's role, and a relay configuration for it.
 
     Every topic has one partition, so that all order can be seen.
 
     Args:
-        writer_url: address for the unprivileged role that owns the journal's tables.
+        writer_url: URL for the unprivileged role that owns the journal's tables.
         journal, relay: further keys of these sections of the configuration.
 
     Attributes:
-        url: address for the superuser, which the relay uses.
+        url: URL for the superuser, which the relay uses.
     """
 
     def __init__(
@@ -93,12 +93,14 @@ class ForeignStage:
             self.target.append(connection, events)
 
     def execute(self, statement: str) -> int:
-        """Commit one statement of the writer, who owns the tables; rows affected."""
+        """Commit one statement as the writer, which owns the tables; return the row count."""
         with self.connect() as connection:
             return connection.execute(statement.encode()).rowcount
 
     def history(self) -> set[EventId]:
-        """Events that are in the journal and have no place in commit order."""
+        """Return the backfill events: those in the journal that have no position in commit
+        order.
+        """
         condition = _IS_HISTORY[self.target.journal["install"]]
         query = f"SELECT persistence_id, sequence_nr FROM events e WHERE {condition}"
         with psycopg.connect(self.url) as connection:
@@ -113,15 +115,15 @@ class ForeignStage:
         return Relay(self.bridge, "relay", *options)
 
     def kill_a_relay_early(self) -> None:
-        """Let one commit a few batches, and die in the next."""
+        """Let a relay commit a few batches, then kill it in the next."""
         kill_behind_commits(self.bridge, self._servers, 4)
 
     def catch_up(self) -> None:
-        """Run a relay until all that is committed now is published."""
+        """Run a relay until everything committed so far is published."""
         self.bridge.run("relay", "--until-caught-up")
 
     def attached_at(self) -> list[str]:
-        """Where each relay began that `relay` has started so far."""
+        """Return the start position of each relay that `relay` has started."""
         whole_lines = self.bridge.log.read_text().rpartition("\n")[0].splitlines()
         entries = [json.loads(line) for line in whole_lines if line[:1] == "{"]
         return [str(entry["position"]) for entry in entries if entry.get("event") == "attached"]
@@ -131,7 +133,7 @@ class ForeignStage:
         return self.reader.log_length(self.topic(tag), 1)
 
     def wait_for_log(self, relay: Relay, tag: str, length: int) -> None:
-        """Return when a tag's topic has grown to a length; the relay lives until then."""
+        """Wait until a tag's topic has reached a length; the relay must stay alive."""
 
         def reached() -> bool:
             relay.check_alive()
@@ -146,7 +148,7 @@ class ForeignStage:
         return sorted(found, key=lambda record: record.offset)
 
     def findings(self, written: Sequence[Event]) -> Findings:
-        """What the judge says of everything in the topics."""
+        """Return the checker's findings for all topics."""
         return check(written, self.reader.read(), self.topic)
 
     def require_sound(
@@ -156,7 +158,7 @@ class ForeignStage:
         *,
         rewritten: bool = False,
     ) -> None:
-        """Judge the topics, with the checker and with `verify`.
+        """Check the topics with the checker and with `verify`.
 
         Args:
             unordered: events of which effects may come before causes.
@@ -182,7 +184,7 @@ def foreign_stage(
     journal: Mapping[str, str] | None = None,
     relay: Mapping[str, Any] | None = None,
 ) -> Iterator[ForeignStage]:
-    """A stage whose writer's role goes with the block; see :class:`ForeignStage`."""
+    """Yield a `ForeignStage`, and drop its writer's role afterwards."""
     with target.writer(place.url) as writer_url:
         yield ForeignStage(place, target, writer_url, journal=journal, relay=relay)
 

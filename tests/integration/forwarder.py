@@ -1,4 +1,4 @@
-"""A way to a server that can be cut or silenced for one client, while others keep theirs."""
+"""A TCP forwarder that can cut or blackhole one client's connections without affecting others."""
 
 import socket
 import threading
@@ -40,7 +40,7 @@ class Forwarder:
                     one.shutdown(socket.SHUT_RDWR)
 
     def silence(self) -> None:
-        """Forward nothing any more, and keep all connections open."""
+        """Stop forwarding, but keep all connections open."""
         self._is_silent = True
 
     def __enter__(self) -> Self:

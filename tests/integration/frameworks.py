@@ -1,4 +1,4 @@
-"""Applications that write a journal with somebody else's library, while a test goes on."""
+"""Applications that write a journal through a third-party framework during a test."""
 
 import subprocess
 import threading
@@ -42,7 +42,7 @@ class FrameworkWriter(ABC):
 
     @abstractmethod
     def create_tables(self) -> None:
-        """With the library's own statements."""
+        """Create the tables with the framework's own DDL."""
 
     @abstractmethod
     def start(self) -> None:
@@ -54,7 +54,7 @@ class FrameworkWriter(ABC):
 
     @abstractmethod
     def stop(self) -> None:
-        """End; everything committed is in `written`. Raises what went wrong meanwhile."""
+        """Stop, leaving all committed events in `written`. Raise any error that the writer hit."""
 
     @abstractmethod
     def close(self) -> None:
@@ -83,21 +83,18 @@ class EventsourcingWriter(FrameworkWriter):
         self._errors: list[BaseException] = []
 
     def create_tables(self) -> None:
-        """See the base."""
         self._recorder.create_table()
 
     def start(self) -> None:
-        """See the base."""
         self._stop.clear()
         self._threads = [threading.Thread(target=self._write) for _ in range(2)]
         for thread in self._threads:
             thread.start()
 
     def compact(self) -> None:
-        """See the base; it never deletes any."""
+        """Do nothing: this library never deletes events."""
 
     def stop(self) -> None:
-        """See the base."""
         self._stop.set()
         for thread in self._threads:
             thread.join()
@@ -105,7 +102,6 @@ class EventsourcingWriter(FrameworkWriter):
             raise self._errors[0]
 
     def close(self) -> None:
-        """See the base."""
         self._stop.set()
         for thread in self._threads:
             thread.join()
@@ -128,7 +124,7 @@ class EventsourcingWriter(FrameworkWriter):
 
 
 class PekkoWriter(FrameworkWriter):
-    """Apache Pekko's JDBC journal, which deletes old events when told so."""
+    """Apache Pekko's JDBC journal, which deletes old events on request."""
 
     journal: ClassVar[Mapping[str, Any]] = {"layout": "pekko-jdbc"}
     tags: ClassVar[Sequence[str]] = ("orders", "a,b")
@@ -141,7 +137,6 @@ class PekkoWriter(FrameworkWriter):
         self._reader: threading.Thread | None = None
 
     def create_tables(self) -> None:
-        """See the base."""
         [jar] = self._jars.glob("pekko-persistence-jdbc*.jar")
         with zipfile.ZipFile(jar) as archive:
             script = archive.read("schema/postgres/postgres-create-schema.sql")
@@ -151,7 +146,6 @@ class PekkoWriter(FrameworkWriter):
                     conn.execute(statement)
 
     def start(self) -> None:
-        """See the base."""
         self._starts += 1
         program = Path(__file__).with_name("PekkoWriter.java")
         given = [self._settings(), "2", f"Order{self._starts}"]
@@ -166,14 +160,12 @@ class PekkoWriter(FrameworkWriter):
         self._reader.start()
 
     def compact(self) -> None:
-        """See the base."""
         assert self._process is not None
         assert self._process.stdin is not None
         self._process.stdin.write("delete\n")
         self._process.stdin.flush()
 
     def stop(self) -> None:
-        """See the base."""
         assert self._process is not None
         assert self._process.stdin is not None
         assert self._reader is not None
@@ -186,7 +178,6 @@ class PekkoWriter(FrameworkWriter):
         assert code == 0
 
     def close(self) -> None:
-        """See the base."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
@@ -219,7 +210,7 @@ class PekkoCassandraWriter(PekkoWriter):
     }
 
     def create_tables(self) -> None:
-        """It makes them when it starts."""
+        """Pekko creates the tables itself at startup."""
 
     def _settings(self) -> str:
         server = urlsplit(self.url)

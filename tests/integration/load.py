@@ -1,4 +1,4 @@
-"""Writers that go on through crashes of their server: many small transactions, some undone."""
+"""Writers that survive crashes of their server: many small transactions, some rolled back."""
 
 import random
 import threading
@@ -26,7 +26,7 @@ _SERVER_IS_DOWN = (psycopg.OperationalError, pymysql.OperationalError, pymysql.I
 
 
 class Appenders(ABC):
-    """Threads that append, as a context manager; the truth is what the journal holds at the end.
+    """Writer threads, as a context manager. The journal's final contents are the ground truth.
 
     Attributes:
         committed: events whose commit has returned.
@@ -55,7 +55,7 @@ class Appenders(ABC):
         self.stop()
 
     def stop(self) -> None:
-        """End the writers."""
+        """Stop the writers."""
         self._stopped.set()
         for thread in self._threads:
             thread.join(60)
@@ -64,7 +64,7 @@ class Appenders(ABC):
 
     @abstractmethod
     def _work(self, number: int, rng: random.Random) -> None:
-        """What a thread does until it is stopped."""
+        """Run one writer thread until it is stopped."""
 
     def _run(self, number: int, rng: random.Random) -> None:
         try:
@@ -144,14 +144,14 @@ class Load(Appenders):
             self.committed += number
 
     def _cause(self, connection: Any, entity: str, rng: random.Random) -> EventId | None:
-        """An event that somebody else has committed: this one is its effect."""
+        """Pick an event that another writer has committed, as the cause of the next one."""
         if not self._hostile or rng.random() < 0.7:
             return None
         others = [one for one in self._entities if one != entity]
         return self._target.head(connection, rng.choice(others))
 
     def _only_take_an_id(self, connection: Any, rng: random.Random) -> None:
-        """A transaction that raises PostgreSQL's snapshots' upper end and writes nothing at all."""
+        """Raise the xmax of PostgreSQL's snapshots with a transaction that writes nothing."""
         with _transaction(connection, undo=rng.random() < 0.5):
             if isinstance(connection, psycopg.Connection):
                 connection.execute("SELECT pg_current_xact_id()")
@@ -159,7 +159,7 @@ class Load(Appenders):
 
 @contextmanager
 def _transaction(connection: Any, *, undo: bool) -> Iterator[None]:
-    """One transaction of a session in autocommit; when its body fails, the session is given up."""
+    """Run one transaction on an autocommit session, which is abandoned if the body fails."""
     connection.execute("BEGIN")
     yield
     connection.execute("ROLLBACK" if undo else "COMMIT")

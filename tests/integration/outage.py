@@ -1,6 +1,7 @@
-"""An outage of partitions of three real brokers, while transactions end.
+"""A partition outage on three real brokers while transactions complete.
 
-Kafka 4.3 and 4.4 write no mark to them then (KAFKA-20734); others write it when a leader is back.
+Kafka 4.3 and 4.4 then write no transaction marker to those partitions (KAFKA-20734); other versions
+write it when a leader is back.
 """
 
 from collections.abc import Callable, Sequence
@@ -32,7 +33,7 @@ _STRUCK, _SAFE = 3, 1
 
 
 class RealOutage(OutageSubject):
-    """One broker of three has the only replica of what is struck.
+    """One broker of three holds the only replica of the affected partitions.
 
     Args:
         app: first part of all names.
@@ -45,7 +46,7 @@ class RealOutage(OutageSubject):
         self._admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0})
         nodes = {topic: [[_SAFE]] * 3 for topic in (PARKED, OTHER)}
         nodes |= {HELD: [[_STRUCK]] * 3, CURSORS: [[_SAFE], [_SAFE], [_STRUCK]]}
-        kept = {"retention.ms": "-1"}  # the records' times are long ago
+        kept = {"retention.ms": "-1"}  # the records' timestamps are old
         new = [
             NewTopic(self.name(t), 3, replica_assignment=at, config=kept) for t, at in nodes.items()
         ]

@@ -1,4 +1,4 @@
-"""A broker as seen through a bad network: answers get lost after the broker has acted on them."""
+"""A Kafka proxy that drops responses after the broker has processed the request."""
 
 import socket
 import struct
@@ -21,7 +21,7 @@ _POLL_S = 0.2
 
 
 class Api(IntEnum):
-    """Kinds of requests of Kafka's protocol."""
+    """API keys of the Kafka protocol."""
 
     PRODUCE = 0
     LIST_OFFSETS = 2
@@ -32,14 +32,14 @@ class Api(IntEnum):
 
 
 class Proxy:
-    """Forwards to one broker, which must give itself out as ``127.0.0.1:PORT``.
+    """Forwards to one broker, which must advertise ``127.0.0.1:PORT``. A context manager.
 
-    Whatever address the broker tells in an answer is replaced by the proxy's own, so that clients
-    that start here stay here. As a context manager it is closed.
+    The broker's address in responses is replaced by the proxy's, so that clients that bootstrap
+    here stay here.
 
     Attributes:
         address: ``host:port`` for clients.
-        lost: answers lost so far, by kind.
+        lost: responses dropped so far, by API key.
     """
 
     def __init__(self, broker: str) -> None:
@@ -60,7 +60,7 @@ class Proxy:
         self._accepting.start()
 
     def lose_answers(self, api: Api, number: int, *, after_commits: int = 0) -> None:
-        """Cut the connection instead of delivering the next so many answers of this kind.
+        """Cut the connection instead of delivering the next `number` responses of this API.
 
         The broker has acted on the request by then.
 
@@ -72,7 +72,7 @@ class Proxy:
             self._to_lose[api] = number
 
     def close(self) -> None:
-        """End it and all its connections."""
+        """Close the proxy and all its connections."""
         self._closed.set()
         self._accepting.join()
         self._listener.close()
@@ -97,7 +97,7 @@ class Proxy:
             try:
                 broker = socket.create_connection(self._broker, timeout=5)
             except OSError:
-                client.close()  # the broker is down, and so it looks
+                client.close()  # the broker is down; let the client see that
                 continue
             link = _Link(client, broker, {}, threading.Lock())
             self._pump(lambda link=link: self._requests(link), link)  # type: ignore[misc]
@@ -145,9 +145,9 @@ class Proxy:
 
 
 def kill_behind_commits(bridge: Bridge, broker: str, commits: int, *command: str) -> None:
-    """Start a command, `relay` if none is given, and kill it in the transaction after so many.
+    """Start a command (default `relay`) and kill it in the transaction after `commits` commits.
 
-    That one cannot end, so the command gets no further however late the blow comes.
+    That transaction cannot complete, so the command gets no further however late the kill comes.
     """
     with Proxy(broker) as proxy:
         proxy.lose_answers(Api.PRODUCE, sys.maxsize, after_commits=commits)
@@ -163,7 +163,7 @@ def kill_behind_commits(bridge: Bridge, broker: str, commits: int, *command: str
 
 @dataclass
 class _Link:
-    """A client's connection and ours to the broker; requests that wait for their answers."""
+    """A client's connection, ours to the broker, and the in-flight requests."""
 
     client: socket.socket
     broker: socket.socket
@@ -178,7 +178,7 @@ class _Link:
 
 
 def _address_bytes(port: int) -> bytes:
-    """Host and port as answers hold them: the host's last bytes, then the port."""
+    """Encode host and port as in responses: the host's last bytes, then the port."""
     return _LISTEN.encode() + struct.pack(">i", port)
 
 

@@ -1,4 +1,4 @@
-"""Purging at once what a relay purges when there is more of it."""
+"""Immediate purging of rows that a relay would purge only once more have accumulated."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ __all__ = ["purge_all"]
 
 
 def purge_all(file: Path, name: str = "orders") -> None:
-    """One round of the relay's purge for a configured journal that keeps no published row."""
+    """Run one purge round for a configured journal that retains no published rows."""
     config = load_config(file, {})
     outbox = _outbox(config, name)
     try:

@@ -11,7 +11,7 @@ _TIMEOUT_S = 20.0
 
 
 def limit_producers(broker: str, bytes_per_s: float) -> None:
-    """Every producer that has no quota of its own may write so much to each broker.
+    """Set the default producer quota, in bytes per second and broker.
 
     Args:
         broker: ``host:port`` of any one.
@@ -20,7 +20,7 @@ def limit_producers(broker: str, bytes_per_s: float) -> None:
 
 
 def lift_limit(broker: str) -> None:
-    """End `limit_producers`."""
+    """Undo `limit_producers`."""
     _alter(broker, 0.0, remove=True)
 
 

@@ -1,4 +1,4 @@
-"""One journal, its configuration, its topics: what every test of this folder plays on."""
+"""The shared setup of the integration tests: one journal, its configuration and its topics."""
 
 import json
 import threading
@@ -28,14 +28,14 @@ _ARRIVAL_LIMIT_S = 30.0
 class Stage:
     """A prepared journal, and the relay's configuration for it.
 
-    But for `stored` and `judge` its methods are for one of layout `bridge` on PostgreSQL.
+    Except for `stored` and `judge`, its methods assume layout `bridge` on PostgreSQL.
 
     Args:
         url: an empty database.
         bootstrap_servers: the brokers, for the consumer and the relay.
         relay_servers: where the relay looks for the brokers, when that is elsewhere.
         more: further keys of sections of the configuration.
-        target: the journal; its tables are there if they are somebody else's.
+        target: the journal; its tables already exist if another application owns them.
     """
 
     def __init__(
@@ -79,7 +79,7 @@ class Stage:
         return self.start(name)
 
     def relay_by(self, url: str, name: str) -> Relay:
-        """Start a relay that reaches the database by another address."""
+        """Start a relay that reaches the database through another URL."""
         bridge = self.bridge.but_for("journals.orders.url", url, name)
         return Relay(replace(bridge, log=bridge.log.with_stem(name)))
 
@@ -98,7 +98,7 @@ class Stage:
             BRIDGE.append(connection, events)
 
     def stored(self) -> list[Event]:
-        """What the journal holds, as events."""
+        """Return the journal's contents as events."""
         return [
             _event(tags, payload) for tags, payload in wait_until(self._stored, 5, "rows").values()
         ]
@@ -111,7 +111,7 @@ class Stage:
         return list(self.reader.read())
 
     def wait_for(self, events: Collection[Event], timeout_s: float = _ARRIVAL_LIMIT_S) -> None:
-        """Return when all these have arrived, each in one topic at least."""
+        """Wait until each of these events has arrived in at least one topic."""
         wanted = {event.id for event in events}
 
         def missing() -> set[EventId]:
@@ -120,9 +120,9 @@ class Stage:
         wait_until(lambda: not missing(), timeout_s, f"all of {len(wanted)} events arrive")
 
     def wait_for_traffic(self, relay: Relay, number: int = 30) -> None:
-        """Return while the relay, which must live, is in the middle of commits.
+        """Wait until the relay, which must stay alive, is busy committing.
 
-        To read records is no way to see it: that waits until nobody writes.
+        Reading records cannot detect that, because a read waits until all writes have stopped.
         """
         enough = self.reader.log_length(self.topic(), 1) + number
 
@@ -137,12 +137,12 @@ class Stage:
         written: Sequence[Event] | None = None,
         topic_of: Callable[[str], str] | None = None,
     ) -> None:
-        """Every event of the journal is in each of its topics once and in order, and no other."""
+        """Assert that the topics hold exactly the journal's events, once each and in order."""
         findings = check(written or self.stored(), self.reader.read(), topic_of or self.topic)
         assert not any(findings.counts().values()), str(findings)
 
     def judge_payloads(self, late: int) -> None:
-        """What the journal holds is in its topic once, whatever else is there.
+        """Assert that each event of the journal is in its topic once, ignoring other records.
 
         Args:
             late: records that are marked late.
@@ -154,7 +154,7 @@ class Stage:
         assert sum("bridge_late" in dict(record.headers) for record in records) == late
 
     def end_relay_sessions(self) -> int:
-        """Terminate the relay's database sessions, as an operator or a pooler would; how many."""
+        """Terminate the relay's database sessions, as an operator or pooler would; count them."""
         with self.connect(autocommit=True) as connection:
             query = sql.SQL(
                 "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
@@ -182,12 +182,12 @@ def rows(
 
 
 def event_ids(records: Iterable[Record]) -> list[EventId]:
-    """The events of records, as their values tell."""
+    """Return the event ids in the records' values."""
     return [EventId(*json.loads(record.value or b"")["id"]) for record in records]
 
 
 def let_pass(seconds: float) -> None:
-    """For faults that are made of time: a frozen server cannot be asked how far it is."""
+    """Sleep, for faults defined by their duration: a frozen server cannot be polled."""
     threading.Event().wait(seconds)
 
 

@@ -1,4 +1,4 @@
-"""Copies of PostgreSQL databases: a streaming standby, a backup put back, a dump, an upgrade."""
+"""Copies of PostgreSQL databases: a streaming standby, a restored backup, a dump, an upgrade."""
 
 import os
 import shutil
@@ -30,7 +30,7 @@ def _binaries() -> Path:
 
 
 def _user() -> str | None:
-    """Who runs the servers: they refuse to run as root."""
+    """Return the OS user for the servers, which refuse to run as root."""
     return "postgres" if os.geteuid() == 0 else None
 
 
@@ -79,11 +79,11 @@ class Standby:
         os.kill(self._receiver(), signal.SIGSTOP)
 
     def resume(self) -> None:
-        """End a `freeze`."""
+        """Undo `freeze`."""
         os.kill(self._receiver(), signal.SIGCONT)
 
     def follow(self) -> None:
-        """Return once it has all that the primary has written to disk."""
+        """Wait until the standby has everything that the primary has flushed."""
         replayed = (
             "SELECT replay_lsn >= pg_current_wal_flush_lsn() FROM pg_stat_replication "
             "WHERE state = 'streaming'"
@@ -91,7 +91,7 @@ class Standby:
         wait_until(lambda: _value(self._primary, replayed), _SYNC_LIMIT_S, "the standby follows")
 
     def promote(self) -> None:
-        """Make it a primary on a timeline of its own."""
+        """Promote the standby to a primary on a new timeline."""
         assert _value(self.server, "SELECT pg_promote()") is True
 
     def _receiver(self) -> int:
@@ -106,7 +106,7 @@ class Standby:
 
 @contextmanager
 def standby_of(primary: PostgresServer) -> Iterator[Standby]:
-    """A standby made by `pg_basebackup`, streaming when the block begins."""
+    """Yield a streaming standby created by `pg_basebackup`."""
     user = _user()
     folder = scratch_folder("standby", owner=user)
     data = folder / "data"
@@ -125,7 +125,7 @@ def standby_of(primary: PostgresServer) -> Iterator[Standby]:
 
 
 def copy_by_dump(source: str, target: str) -> None:
-    """Restore a dump of a database into another, empty one; both by their addresses."""
+    """Restore a dump of a database into another, empty one; both are URLs."""
     folder = scratch_folder("dump", owner=_user())
     file = str(folder / "dump")
     _run(folder, "pg_dump", "--format=custom", "--file", file, source)
@@ -135,9 +135,9 @@ def copy_by_dump(source: str, target: str) -> None:
 
 @contextmanager
 def upgraded(server: PostgresServer) -> Iterator[PostgresServer]:
-    """What `pg_upgrade` makes of a server, which is stopped for good.
+    """Yield the result of `pg_upgrade` on a server, which is stopped permanently.
 
-    From one version to the same: the new server gets an identifier of its own, as always.
+    The version stays the same; the new server still gets a new system identifier.
     """
     with local_postgres(_binaries()) as successor:
         folders = [str(_value(one, "SHOW data_directory")) for one in (server, successor)]
@@ -163,7 +163,7 @@ class Backup:
         server.start()
 
     def put_back(self) -> None:
-        """Make the server what it was when the copy was taken."""
+        """Restore the server from the copy."""
         self._server.stop()
         shutil.rmtree(self._data)
         self._take(self._copy, self._data)

@@ -1,4 +1,4 @@
-"""Attaching to a journal that others go on writing to: nothing is lost, nothing doubled."""
+"""Attaching to a journal under concurrent writes loses and duplicates nothing."""
 
 import json
 import random
@@ -48,8 +48,8 @@ _IN_THE_PAST = f"timestamp < {_YESTERDAY_ENDS_MS}"
 _NUMBERING = (
     *ACTOR_TS_OUTBOX.foreign_tables,
     "CREATE TABLE heads (persistence_id text PRIMARY KEY, n bigint NOT NULL)",
-    # Waits inside the trigger for whoever writes to the same entity: whatever is taken before, as
-    # column defaults are, is out of order.
+    # Waits inside the trigger for other writers of the same entity, so any value assigned earlier,
+    # such as a column default, is out of order.
     """
     CREATE FUNCTION number_event() RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN
@@ -79,10 +79,10 @@ def place(tmp_path: Path, database_url: str, kafka: KafkaBroker, app: str) -> Pl
 
 
 class _Aged(Target):
-    """A journal that held events of a time before the hostile writers, who do not know them."""
+    """A journal with older events that the hostile writers do not know about."""
 
     def stored(self, url: str) -> dict[EventId, tuple[tuple[str, ...], bytes]]:
-        """What was written by them."""
+        """Return only the hostile writers' events."""
         found = super().stored(url).items()
         return {event_id: rest for event_id, rest in found if "past" not in event_id.persistence_id}
 
@@ -91,13 +91,13 @@ class _Aged(Target):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("target", _BOTH, ids=_name)
 def test_a_running_writer_notices_nothing_and_loses_nothing(target: Target, place: Place) -> None:
-    """Installed in the middle of it all; the relay is killed inside the history."""
+    """bridge is installed under load, and the relay is killed during the backfill."""
     past, part = 20_000, 5_000
     aged = _Aged(**vars(target))
     with foreign_stage(place, aged, relay={"batch_max_records": 200}) as stage:
         earlier = [e for n in range(past // 100) for e in rows(f"past-{n}", 100, tags=[ALL_EVENTS])]
         stage.append(earlier)
-        # Few writers: where some transaction is always open for long, no lock can be had.
+        # Few writers: the lock cannot be acquired if a long transaction is always open.
         writers = HostileWriters(stage.writer_url, aged, _ENDLESS, writers=2)
         writers.start()
         try:
@@ -126,7 +126,7 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(target: Target, plac
 
 
 def _end(writers: HostileWriters) -> list[Event]:
-    """End the writers, each behind its transaction; all that they have committed."""
+    """Stop each writer after its current transaction; return all committed events."""
     writers.abandon()
     return writers.ground_truth(0)
 
@@ -141,7 +141,7 @@ def _require_history_first(stage: ForeignStage, history: set[EventId]) -> None:
 @pytest.mark.parametrize(
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=_SLOW), ACTOR_TS_COLUMNS], ids=_name
 )
-def test_numbers_that_the_writers_own_trigger_assigns_stay_in_order(
+def test_sequence_numbers_assigned_by_the_writers_own_trigger_stay_in_order(
     target: Target, place: Place
 ) -> None:
     target = replace(target, foreign_tables=_NUMBERING)
@@ -159,7 +159,7 @@ def test_numbers_that_the_writers_own_trigger_assigns_stay_in_order(
 
 
 def _write_unnumbered(stage: ForeignStage, at_least: int) -> int:
-    """Six sessions that meet at three entities; how many events they committed."""
+    """Let six sessions contend for three entities; return the number of committed events."""
     committed: list[int] = []
 
     def write(seed: int) -> None:
@@ -194,7 +194,7 @@ def _run_all(threads: Sequence[threading.Thread]) -> None:
 
 
 def _stored(stage: ForeignStage) -> list[Event]:
-    """What the journal holds, as events."""
+    """Return the journal's contents as events."""
     stored = stage.target.stored(stage.url).items()
     events = [
         Event(event_id, tags, None, json.loads(payload)["writer"])
@@ -207,8 +207,8 @@ def _stored(stage: ForeignStage) -> list[Event]:
 @pytest.mark.parametrize(
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=_SLOW), ACTOR_TS_COLUMNS], ids=_name
 )
-def test_rows_moved_between_partitions_stay_single_events(target: Target, place: Place) -> None:
-    """Moved while the relay is at work, while none is, and moved back."""
+def test_rows_moved_between_partitions_are_not_duplicated(target: Target, place: Place) -> None:
+    """Rows are moved with a relay running, with none running, and back again."""
     target = replace(target, foreign_tables=_PARTITIONED)
     with foreign_stage(place, target) as stage:
         stage.attach()
@@ -234,12 +234,12 @@ def test_rows_moved_between_partitions_stay_single_events(target: Target, place:
 
 
 def _move_to_and_fro(stage: ForeignStage) -> int:
-    """All rows go to the earlier partition, half of them come back; how many did."""
+    """Move all rows to the earlier partition and half of them back; return how many came back."""
     stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}")
     return stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST} AND {_ODD}")
 
 
-def test_a_history_row_moved_after_its_publication_is_not_published_again(place: Place) -> None:
+def test_a_backfill_row_moved_after_its_publication_is_not_published_again(place: Place) -> None:
     target = replace(ACTOR_TS_COLUMNS, foreign_tables=_PARTITIONED)
     with foreign_stage(place, target) as stage:
         history = [event for n in range(5) for event in rows(f"e-{n}", 40)]
@@ -257,7 +257,7 @@ def test_a_history_row_moved_after_its_publication_is_not_published_again(place:
 @pytest.mark.parametrize(
     "target", [ACTOR_TS_OUTBOX, pytest.param(ACTOR_TS_COLUMNS, marks=_SLOW)], ids=_name
 )
-def test_rows_written_while_triggers_are_disabled_are_named_and_recovered(
+def test_rows_written_while_triggers_are_disabled_are_reported_and_recovered(
     target: Target, place: Place
 ) -> None:
     with foreign_stage(place, target) as stage:
@@ -282,7 +282,7 @@ def test_rows_written_while_triggers_are_disabled_are_named_and_recovered(
 
 
 def _require_named(stage: ForeignStage, *, bypassed: int) -> None:
-    """`status` asks for a decision, `check` calls it an error of the setup."""
+    """Assert that `status` requires a decision and `check` reports a setup error."""
     status = stage.bridge.end_of_call("status", "--json")
     assert status.code == _OPERATOR, status
     checked = stage.bridge.end_of_call("check", "--connect", "--json")

@@ -1,4 +1,4 @@
-"""The order of what was there before the install, and beginning from now on instead."""
+"""The order of the backfill, and starting from now instead."""
 
 import random
 from collections.abc import Mapping
@@ -53,7 +53,7 @@ def _write_history(stage: ForeignStage, timed: Timed) -> None:
 
 
 def _published_through_a_kill(stage: ForeignStage, timed: Timed, order: str) -> list[EventId]:
-    """What two relays published in many small transactions, the first of them killed early."""
+    """Return the output of two relays with small transactions, the first killed early."""
     stage.kill_a_relay_early()
     before = stage.attached_at()
     with stage.relay() as relay:
@@ -68,9 +68,7 @@ def _published_through_a_kill(stage: ForeignStage, timed: Timed, order: str) -> 
 @pytest.mark.parametrize(
     "target", [ACTOR_TS_OUTBOX, pytest.param(ACTOR_TS_COLUMNS, marks=pytest.mark.slow)], ids=_name
 )
-def test_between_entities_the_order_is_that_of_the_events_own_times(
-    target: Target, place: Place
-) -> None:
+def test_entities_are_interleaved_by_event_time(target: Target, place: Place) -> None:
     timed = _timed(backwards=False)
     with foreign_stage(place, target, relay={"batch_max_records": 10}) as stage:
         _write_history(stage, timed)
@@ -82,7 +80,7 @@ def test_between_entities_the_order_is_that_of_the_events_own_times(
 @pytest.mark.parametrize(
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=pytest.mark.slow), ACTOR_TS_COLUMNS], ids=_name
 )
-def test_where_time_goes_back_the_history_comes_entity_by_entity(
+def test_backfill_goes_entity_by_entity_if_timestamps_decrease(
     target: Target, place: Place
 ) -> None:
     timed = _timed(backwards=True)
@@ -94,7 +92,7 @@ def test_where_time_goes_back_the_history_comes_entity_by_entity(
 
 
 @pytest.mark.parametrize("target", [BRIDGE, ACTOR_TS_OUTBOX, ACTOR_TS_COLUMNS], ids=_name)
-def test_from_now_on_means_what_was_not_visible_at_the_first_start(
+def test_starting_from_now_publishes_only_rows_not_visible_at_the_first_start(
     target: Target, place: Place
 ) -> None:
     with foreign_stage(place, target, journal={"start": "now"}) as stage:

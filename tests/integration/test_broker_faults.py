@@ -1,4 +1,4 @@
-"""Brokers that die, freeze, lose answers or give a transaction up, in the middle of commits."""
+"""Brokers that die, freeze, lose responses or abort a transaction in the middle of commits."""
 
 import random
 from collections.abc import Callable
@@ -17,11 +17,11 @@ pytestmark = pytest.mark.timeout(600)  # a busy machine takes its time to start 
 
 _TRANSACTION_TIMEOUT_S = 15
 _CALM_S = 0.02
-"""Between transactions of a writer: what piles up during a fault is all read and judged."""
+"""Pause between a writer's transactions: the whole backlog of a fault is read and checked."""
 
 
 def _expect_all(stage: Stage, relay: Relay, timeout_s: float = 60) -> None:
-    """The same relay goes on by itself until everything is published, once."""
+    """Assert that the same relay recovers and publishes everything exactly once."""
     stage.wait_for(stage.stored(), timeout_s)
     relay.check_alive()
     stage.judge()
@@ -29,7 +29,7 @@ def _expect_all(stage: Stage, relay: Relay, timeout_s: float = 60) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("away_s", [0, _TRANSACTION_TIMEOUT_S], ids=["back-at-once", "away-long"])
-def test_a_killed_broker_loses_and_doubles_nothing(
+def test_a_killed_broker_loses_and_duplicates_nothing(
     away_s: float, fragile_stage: Stage, fragile_kafka: KafkaBroker
 ) -> None:
     with fragile_stage.relay() as relay:
@@ -44,7 +44,7 @@ def test_a_killed_broker_loses_and_doubles_nothing(
 
 
 @pytest.mark.slow
-def test_brokers_of_a_cluster_killed_in_turn_lose_and_double_nothing(
+def test_brokers_of_a_cluster_killed_in_turn_lose_and_duplicate_nothing(
     private_kafka: KafkaFactory, make_stage: StageFactory
 ) -> None:
     cluster = private_kafka(3)
@@ -64,7 +64,7 @@ def test_brokers_of_a_cluster_killed_in_turn_lose_and_double_nothing(
     [3, pytest.param(_TRANSACTION_TIMEOUT_S + 7, marks=pytest.mark.slow)],
     ids=["shortly", "beyond-the-transaction-timeout"],
 )
-def test_a_frozen_broker_loses_and_doubles_nothing(
+def test_a_frozen_broker_loses_and_duplicates_nothing(
     pause_s: float, fragile_stage: Stage, fragile_kafka: KafkaBroker
 ) -> None:
     with fragile_stage.relay() as relay:
@@ -78,7 +78,7 @@ def test_a_frozen_broker_loses_and_doubles_nothing(
         _expect_all(fragile_stage, relay)
 
 
-def test_a_transaction_that_the_broker_gave_up_is_done_again(fragile_stage: Stage) -> None:
+def test_a_transaction_that_the_broker_aborted_is_retried(fragile_stage: Stage) -> None:
     """A relay frozen inside a transaction comes back after the broker has aborted it."""
     with fragile_stage.relay() as relay:
         with Load(fragile_stage.url, threads=2, pause_s=_CALM_S):
@@ -88,7 +88,7 @@ def test_a_transaction_that_the_broker_gave_up_is_done_again(fragile_stage: Stag
 
 
 def _is_fenced_when_frozen(stage: Stage, relay: Relay) -> bool:
-    """It is not if it had asked for the commit, or if its own client gives the records up."""
+    """Return False if it had already requested the commit, or its client expires the records."""
     wait_until(lambda: _freeze_inside_a_transaction(stage, relay), 60, "a transaction")
     wait_until(lambda: not stage.reader.in_doubt(), 60, "the end of the transaction")
     relay.resume()
@@ -114,14 +114,14 @@ def _freeze_inside_a_transaction(stage: Stage, relay: Relay) -> bool:
     ],
     ids=lambda api: api.name.lower(),
 )
-def test_answers_lost_after_the_broker_acted_lose_and_double_nothing(
+def test_responses_lost_after_the_broker_acted_lose_and_duplicate_nothing(
     api: Api, make_stage: StageFactory, kafka: KafkaBroker
 ) -> None:
     losses = 1 if api is Api.INIT_PRODUCER_ID else 5
     with Proxy(kafka.bootstrap_servers) as proxy:
         stage = make_stage(relay_servers=proxy.address)
         if api is Api.INIT_PRODUCER_ID:
-            proxy.lose_answers(api, losses)  # it is asked for at the start only
+            proxy.lose_answers(api, losses)  # only requested at startup
         with stage.relay() as relay:
             with Load(stage.url, pause_s=_CALM_S):
                 stage.wait_for_traffic(relay)

@@ -30,13 +30,13 @@ def nodes() -> Iterator[CassandraServer]:
 
 @pytest.fixture
 def stage(nodes: CassandraServer, kafka: KafkaBroker, app: str, tmp_path: Path) -> Stage:
-    """The relay is told of the first node only: it learns the others from the driver."""
+    """The relay is configured with the first node only; the driver discovers the others."""
     url = nodes.create_keyspace().replace(",127.0.0.2,127.0.0.3", "")
     return Stage(tmp_path, url, kafka.bootstrap_servers, app, target=CASSANDRA)
 
 
 def _flows(stage: Stage, relay: Relay, load: CassandraLoad) -> None:
-    """Return when events that are written from now on are published."""
+    """Wait until events written from now on are published."""
     enough = load.committed + 30
     wait_until(lambda: load.committed >= enough, _LIMIT_S, "events are written")
     wait_until(lambda: len(stage.records()) >= 2 * enough, _LIMIT_S, "they are in both topics")
@@ -75,7 +75,7 @@ def test_an_append_that_failed_for_its_writer_and_was_applied_is_delivered_once(
         CASSANDRA.append(session, [first])
         stage.wait_for([first], _LIMIT_S)
         profile = session.get_execution_profile(EXEC_PROFILE_DEFAULT)
-        # Briefly: nodes drop what has waited for long.
+        # Briefly: nodes drop requests that have been queued for long.
         impatient = patch.object(profile, "request_timeout", 0.2)
         with impatient, nodes.paused(), pytest.raises(UnavailableError):
             CASSANDRA.append(session, [second])

@@ -37,7 +37,7 @@ def three_brokers() -> Iterator[KafkaBroker]:
 
 @pytest.fixture
 def cluster(three_brokers: KafkaBroker) -> KafkaBroker:
-    """All three serve, however the test before has ended."""
+    """All three brokers are up, however the previous test ended."""
     three_brokers.start()
     return three_brokers
 
@@ -61,10 +61,10 @@ def _expect_all(stage: Stage, relay: Relay) -> None:
 
 
 @pytest.mark.slow  # the short form of the chaos run loses a broker too
-def test_elections_lose_and_double_nothing(
+def test_elections_lose_and_duplicate_nothing(
     trio: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
-    """Brokers restarted in turn: what they lead and coordinate moves away and back."""
+    """Brokers restart in turn, so partition leaders and coordinators move away and back."""
     with trio.relay() as relay:
         with Load(trio.url, pause_s=0.02):
             for node in _NODES:
@@ -78,7 +78,7 @@ def test_elections_lose_and_double_nothing(
 
 
 @pytest.mark.slow
-def test_a_broker_whose_disk_is_full_gives_way_to_the_others(
+def test_a_broker_whose_disk_is_full_fails_over_to_the_others(
     trio: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
     with trio.relay() as relay:
@@ -93,10 +93,10 @@ def test_a_broker_whose_disk_is_full_gives_way_to_the_others(
         _expect_all(trio, relay)
 
 
-def test_too_few_replicas_hold_the_relay_up_until_they_are_back(
+def test_too_few_replicas_block_the_relay_until_they_are_back(
     trio: Stage, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
-    """One broker is away, and the topic wants all three."""
+    """One broker is down, and the topic requires all three in sync."""
     first, held = rows("a", 5), rows("a", 300, start=6)
     with trio.relay() as relay:
         trio.append(first)
@@ -115,7 +115,7 @@ def test_too_few_replicas_hold_the_relay_up_until_they_are_back(
 
 
 def _in_sync_of_a_new_topic(cluster: KafkaBroker, name: str) -> str:
-    """How many replicas a topic wants that is made now, as a relay would make it."""
+    """Create a topic as a relay would, and return its `min.insync.replicas`."""
 
     def made() -> str | None:
         topics = KafkaTopics(KafkaSettings(cluster.bootstrap_servers, {}), TopicDefaults(1, -1))
@@ -128,10 +128,10 @@ def _in_sync_of_a_new_topic(cluster: KafkaBroker, name: str) -> str:
 
 
 @pytest.mark.slow
-def test_without_a_quorum_the_relay_waits_and_goes_on_by_itself(
+def test_without_a_quorum_the_relay_waits_and_then_resumes(
     trio: Stage, cluster: KafkaBroker
 ) -> None:
-    """Two of three brokers are away: no leader can be elected, no transaction be committed."""
+    """Two of three brokers are down: no leader can be elected and no transaction committed."""
     first, held = rows("a", 5), rows("a", 300, start=6)
     with trio.relay() as relay:
         trio.append(first)
@@ -156,7 +156,7 @@ def test_without_a_quorum_the_relay_waits_and_goes_on_by_itself(
 def test_throttled_by_a_quota_the_relay_is_slow_and_gets_through(
     bytes_per_s: float, entities: int, trio: Stage, cluster: KafkaBroker
 ) -> None:
-    """Of the slower one, a full transaction would take longer than brokers let it live."""
+    """At the lower quota, a full transaction would exceed the transaction timeout."""
     broker = cluster.bootstrap_servers.split(",")[0]
     events = [e for n in range(entities) for e in rows(f"e{n}", 25, padding=2000)]
     limit_producers(broker, bytes_per_s)
@@ -171,10 +171,8 @@ def test_throttled_by_a_quota_the_relay_is_slow_and_gets_through(
     trio.judge()
 
 
-def test_a_topic_just_made_is_known_whichever_broker_is_asked(
-    cluster: KafkaBroker, app: str
-) -> None:
-    """A broker learns of a topic a little after the one that made it."""
+def test_a_new_topic_is_found_whichever_broker_is_queried(cluster: KafkaBroker, app: str) -> None:
+    """Other brokers learn of a topic shortly after the broker that created it."""
     one, *others = (
         KafkaTopics(KafkaSettings(address, {}), TopicDefaults(1, -1))
         for address in cluster.bootstrap_servers.split(",")
@@ -192,4 +190,4 @@ def outage(cluster: KafkaBroker, app: str) -> RealOutage:
 
 
 class TestOutage(OutageContract):
-    """A broker is away while transactions end."""
+    """A broker is down while transactions complete."""

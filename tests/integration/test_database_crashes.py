@@ -46,7 +46,7 @@ def test_a_crash_of_the_database_loses_nothing_and_leaves_nothing_that_vanished(
 
 
 def _crash(server: PostgresServer, stage: Stage, load: Load, relay: Relay) -> None:
-    """With transactions just before that raise the snapshot's end and leave no trace."""
+    """Crash the server right after transactions that raise xmax and leave no trace."""
     _wait_for_more(load, relay)
     stage.wait_for_traffic(relay)
     with stage.connect() as connection:

@@ -1,4 +1,4 @@
-"""Each way to read somebody else's journal is attached and detached while that one writes."""
+"""Attaching to and detaching from another application's journal under load, in each ordering."""
 
 from pathlib import Path
 
@@ -60,7 +60,7 @@ def test_on_sqlite(kafka: KafkaBroker, app: str, tmp_path: Path) -> None:
 
 
 def _hold(target: HostileTarget, url: str, kafka: KafkaBroker, app: str, folder: Path) -> None:
-    """The writers never pause and never fail; what they wrote before the last relay arrives."""
+    """Assert that writers never pause or fail, and that rows older than the last relay arrive."""
     bridge = Bridge(folder / "bridge.yaml", folder / "relay.log")
     write_config(
         bridge.config,
@@ -72,7 +72,7 @@ def _hold(target: HostileTarget, url: str, kafka: KafkaBroker, app: str, folder:
     with target.writer(url) as writer_url:
         target.grant(url, writer_url)
         found = schema_dump(url)
-        # Few writers: where some transaction is always open for long, no lock can be had.
+        # Few writers: the lock cannot be acquired if a long transaction is always open.
         writers = HostileWriters(writer_url, target, _ENDLESS, writers=2)
         writers.start()
         try:

@@ -39,8 +39,8 @@ def test_a_running_framework_notices_nothing_and_loses_nothing(
     try:
         writer.start()
         _wait_for_more(writer)
-        bridge.run("init", timeout_s=_LIMIT_S)  # its own limit for the lock is half of that
-        history = 2 * len(writer.written) + 100  # each record may have a commit marker behind it
+        bridge.run("init", timeout_s=_LIMIT_S)  # its own lock timeout is half of that
+        history = 2 * len(writer.written) + 100  # a commit marker may follow each record
         reader = TopicReader(kafka.bootstrap_servers, f"{app}.")
         with Relay(bridge, "relay") as relay:
             topic = f"{app}.{writer.tags[0]}"
@@ -48,7 +48,7 @@ def test_a_running_framework_notices_nothing_and_loses_nothing(
             writer.compact()
             _wait_for_more(writer)
             assert relay.terminate() == 0
-        _wait_for_more(writer)  # what is deleted now, the relay has not seen yet
+        _wait_for_more(writer)  # the relay has not yet seen the rows deleted now
         writer.stop()
         bridge.run("relay", "--until-caught-up")
         _require_whole(writer, reader)

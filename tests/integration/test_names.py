@@ -1,11 +1,11 @@
-"""Tags and persistence ids in all their ugliness, from the journal to the topics."""
+"""Awkward tags and persistence ids, from the journal to the topics."""
 
 from collections.abc import Callable, Mapping
 
 from tests.hostile.events import Event
 from tests.integration.stage import Stage, event_ids, rows
 
-# What the documented escape makes of each tag, written out by hand.
+# Each tag's expected name under the documented escaping, as literals.
 _ESCAPED: Mapping[str, str] = {
     "orders": "orders",
     "Dont care": "Dont--20care",
@@ -50,7 +50,7 @@ def test_persistence_ids_are_carried_byte_for_byte(stage: Stage) -> None:
     assert {record.key for record in stage.records()} == {i.encode() for i in ids}
 
 
-def test_events_without_a_topic_go_nowhere_and_hold_nothing_up(
+def test_events_without_a_topic_are_skipped_and_block_nothing(
     make_stage: Callable[..., Stage],
 ) -> None:
     stage = make_stage(more={"topics": {"exclude": ["internal-*"]}})
@@ -71,7 +71,7 @@ def test_a_repeated_tag_gives_one_record(stage: Stage) -> None:
     assert event_ids(stage.records()) == [event.id]
 
 
-def test_by_choice_a_tag_that_only_a_broker_would_confuse_stops_naming_both(
+def test_colliding_topic_names_optionally_stop_the_relay_and_name_both_tags(
     make_stage: Callable[..., Stage],
 ) -> None:
     stage = make_stage(more={"relay": {"on_poison": "stop"}})

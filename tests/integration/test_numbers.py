@@ -1,4 +1,4 @@
-"""Numbers that the writers' transactions skip, whatever for, hold nothing up."""
+"""Ids that the writers' transactions skip, for any reason, do not block the relay."""
 
 import psycopg
 import pytest
@@ -19,15 +19,15 @@ def _undo(stage: Stage, times: int) -> None:
 
 
 @pytest.mark.parametrize("times", [1, 1000])
-def test_undone_inserts_hold_nothing_up(make_stage: StageFactory, times: int) -> None:
+def test_rolled_back_inserts_block_nothing(make_stage: StageFactory, times: int) -> None:
     stage = make_stage(more=LONG_SESSIONS)
     first, second = rows("a", 10), rows("a", 1, start=11)
     with stage.relay() as relay:
         _undo(stage, times)
         stage.append(first)
         stage.wait_for(first)
-        started = relay.printed()  # brokers may be slow to know new topics, and it says so
-        _undo(stage, times)  # the last numbers of all are missing, too
+        started = relay.printed()  # it logs when brokers are slow to learn of new topics
+        _undo(stage, times)  # the highest ids are missing too
         stage.append(second)
         stage.wait_for(second, _PROMPT_S)
         relay.check_alive()
@@ -35,7 +35,7 @@ def test_undone_inserts_hold_nothing_up(make_stage: StageFactory, times: int) ->
     assert event_ids(stage.records()) == [event.id for event in first + second]
 
 
-def test_a_first_number_of_thirty_million_is_a_number_like_any(stage: Stage) -> None:
+def test_a_first_id_of_thirty_million_needs_no_special_handling(stage: Stage) -> None:
     with psycopg.connect(stage.url) as connection:
         connection.execute("ALTER SEQUENCE bridge_events_ordering_seq RESTART 30000000")
     events = rows("a", 10)
@@ -47,7 +47,7 @@ def test_a_first_number_of_thirty_million_is_a_number_like_any(stage: Stage) -> 
     stage.judge()
 
 
-def test_numbers_taken_in_advance_are_refused_for_they_are_no_order(stage: Stage) -> None:
+def test_cached_ids_are_refused_because_they_give_no_order(stage: Stage) -> None:
     with psycopg.connect(stage.url) as connection:
         connection.execute("ALTER SEQUENCE bridge_events_ordering_seq INCREMENT 50 CACHE 100")
     stage.append(rows("a", 1))

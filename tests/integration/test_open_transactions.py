@@ -17,7 +17,7 @@ _PROMPT_S = 5.0
 
 
 def _expect_others_to_pass(stage: Stage, end: Callable[[], None], held: list[Event]) -> None:
-    """While the transaction is open; then end it and expect its own rows behind them."""
+    """Assert that other rows pass an open transaction, and that its rows follow when it ends."""
     first, second = rows("free", 3), rows("free", 2, start=4)
     with stage.relay():
         stage.append(first)
@@ -88,7 +88,7 @@ def _leaves_unflushed(stage: Stage, open_transaction: Connection) -> bool:
 
 
 @pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
-def test_a_lower_number_that_commits_later_is_published_once(stage: Stage, restart: bool) -> None:
+def test_a_lower_id_that_commits_later_is_published_once(stage: Stage, restart: bool) -> None:
     early, late = rows("late", 1), rows("early", 1)
     with stage.connect() as slow:
         BRIDGE.append(slow, early)

@@ -1,4 +1,4 @@
-"""Events that cannot be published: they wait, in order, and harm nobody."""
+"""Events that cannot be published are parked in order and do not affect other entities."""
 
 import json
 import random
@@ -36,7 +36,7 @@ def narrow(stage: Stage, administrator: Administrator) -> Stage:
 
 
 def _bridge(stage: Stage, *arguments: str, code: int = 0) -> str:
-    """What a command, run in this process, prints; it must end with `code`."""
+    """Run a command in this process and return its output; it must exit with `code`."""
     with redirect_stdout(StringIO()) as printed:
         ended = run(["-c", str(stage.bridge.config), *arguments])
     assert ended == code, printed.getvalue()
@@ -62,7 +62,7 @@ def _catch_up(stage: Stage) -> None:
 
 
 def _counts(stage: Stage) -> dict[str, int]:
-    """What `verify`, which must find no fault, has counted apart."""
+    """Return the separate counts of `verify`, which must find no fault."""
     report = json.loads(_bridge(stage, "verify", "--json"))
     kinds = ("missing", "duplicated", "inverted", "unexpected", "parked", "discarded")
     return {kind: report[kind] for kind in kinds if report[kind]}
@@ -72,7 +72,7 @@ def _ids(events: Iterable[Event]) -> list[Any]:
     return [event.id for event in events]
 
 
-def test_an_oversize_event_and_its_later_ones_wait_and_nobody_else_does(
+def test_an_oversize_event_parks_only_its_own_entity(
     narrow: Stage, administrator: Administrator
 ) -> None:
     small, large = rows("s", 1, padding=100), rows("l", 1, padding=_LARGE)
@@ -109,7 +109,7 @@ def _show(stage: Stage, pid: str) -> list[str]:
 
 
 @pytest.mark.slow
-def test_ten_poisonous_events_among_ten_thousand_hold_up_their_entities_only(
+def test_ten_poison_events_among_ten_thousand_block_only_their_entities(
     narrow: Stage, administrator: Administrator
 ) -> None:
     rng = random.Random(7)
@@ -154,22 +154,22 @@ def test_a_request_without_a_relay_stays_and_the_next_one_performs_it(
 
 
 @pytest.mark.slow
-def test_a_poisonous_event_behind_a_mended_one_keeps_the_rest_parked(stage: Stage) -> None:
+def test_a_poison_event_after_a_fixed_one_keeps_the_rest_parked(stage: Stage) -> None:
     events = rows("m", 4)
     stage.append(events)
     _spoil(stage, 1, 3)
     _catch_up(stage)
-    _spoil(stage, 1, mended=True)
+    _spoil(stage, 1, fixed=True)
     with stage.relay():
         assert "'m'/3" in _dlq(stage, "replay", "m", code=_WAITING)
         assert event_ids(stage.records()) == _ids(events[:2])
-        _spoil(stage, 3, mended=True)
+        _spoil(stage, 3, fixed=True)
         _dlq(stage, "replay", "m")
     stage.judge()
     assert _counts(stage) == {}
 
 
-def test_a_discarded_event_is_given_up_and_counted_and_the_rest_goes_on(stage: Stage) -> None:
+def test_a_discarded_event_is_counted_and_the_rest_is_published(stage: Stage) -> None:
     events = rows("m", 4)
     stage.append(events)
     _spoil(stage, 2)
@@ -191,7 +191,7 @@ def test_an_event_that_is_gone_from_the_journal_is_not_skipped(stage: Stage) -> 
     stage.append(events)
     _spoil(stage, 1)
     _catch_up(stage)
-    _spoil(stage, 1, mended=True)
+    _spoil(stage, 1, fixed=True)
     with stage.connect() as connection:
         connection.execute("DELETE FROM bridge_events WHERE sequence_nr = 2")
     with stage.relay():
@@ -232,7 +232,7 @@ def test_kills_while_parking_and_releasing_change_nothing(
 
 
 def _kill_again_and_again(stage: Stage, rng: random.Random) -> None:
-    """Two lives of a relay, each ended in one of its first transactions."""
+    """Run a relay twice, killing it each time in one of its first transactions."""
     for _ in range(2):
         kill_behind_commits(stage.bridge, stage.servers, rng.randint(2, 8))
 
@@ -241,9 +241,9 @@ def _event(pid: str, nr: int, padding: int) -> Event:
     return rows(pid, 1, start=nr, padding=padding)[0]
 
 
-def _spoil(stage: Stage, *numbers: int, mended: bool = False) -> None:
-    """Give events a metadata key that no record may have, or take it from them."""
-    metadata = "{}" if mended else '{"ce_id": "x"}'
+def _spoil(stage: Stage, *numbers: int, fixed: bool = False) -> None:
+    """Add an invalid metadata key to events, or remove it."""
+    metadata = "{}" if fixed else '{"ce_id": "x"}'
     with stage.connect() as connection:
         connection.execute(
             "UPDATE bridge_events SET metadata = %s WHERE sequence_nr = ANY (%s)",

@@ -1,4 +1,4 @@
-"""Rights that are taken from a relay at work, and given back."""
+"""ACLs that are revoked from a running relay and granted again."""
 
 from collections.abc import Callable
 
@@ -22,7 +22,7 @@ _KINDS: dict[str, Callable[[Stage], Right]] = {
 
 
 @pytest.mark.parametrize("right_of", _KINDS.values(), ids=list(_KINDS))
-def test_the_relay_waits_while_it_may_not_write_and_goes_on_by_itself(
+def test_the_relay_waits_while_writes_are_denied_and_then_resumes(
     right_of: Callable[[Stage], Right], fragile_stage: Stage, fragile_kafka: KafkaBroker
 ) -> None:
     administrator = Administrator(fragile_kafka.bootstrap_servers)
@@ -44,7 +44,7 @@ def test_the_relay_waits_while_it_may_not_write_and_goes_on_by_itself(
     fragile_stage.judge()
 
 
-def test_a_relay_that_its_group_refuses_stands_by_says_why_and_comes_back(
+def test_a_relay_denied_its_group_stands_by_logs_why_and_rejoins(
     fragile_stage: Stage, fragile_kafka: KafkaBroker
 ) -> None:
     administrator = Administrator(fragile_kafka.bootstrap_servers)

@@ -1,4 +1,4 @@
-"""The outbox is purged beside the relay: nothing is lost, doubled or forgotten by it."""
+"""Purging the outbox while the relay runs loses, duplicates and forgets nothing."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -33,7 +33,7 @@ _LIMIT_S = 120
 def stage(
     tmp_path: Path, database_url: str, kafka: KafkaBroker, app: str
 ) -> Iterator[ForeignStage]:
-    """A journal of somebody else, attached with an outbox."""
+    """Another application's journal, attached with an outbox."""
     place = Place(tmp_path, database_url, kafka.bootstrap_servers, app)
     with foreign_stage(place, ACTOR_TS_OUTBOX) as made:
         made.attach()
@@ -57,7 +57,7 @@ def _write(stage: ForeignStage, first: int, last: int) -> None:
 
 @contextmanager
 def _locked(stage: ForeignStage, number: int) -> Iterator[None]:
-    """The outbox's row of this number cannot be deleted before the block ends."""
+    """Lock the outbox row with this number against deletion during the block."""
     with psycopg.connect(stage.url) as connection:
         query = "SELECT FROM bridge_outbox WHERE ordering = %s FOR UPDATE"
         assert len(connection.execute(query, [number]).fetchall()) == 1
@@ -73,7 +73,7 @@ def _purge_waits(stage: ForeignStage) -> bool:
         return bool(connection.execute(query.encode()).fetchall())
 
 
-def test_a_relay_that_is_killed_in_the_middle_of_a_purge_loses_and_doubles_nothing(
+def test_a_relay_killed_during_a_purge_loses_and_duplicates_nothing(
     stage: ForeignStage,
 ) -> None:
     _write(stage, 0, _EVENTS - 1)
@@ -117,7 +117,7 @@ def test_a_parked_event_outlives_purge_and_compaction(
     assert stage.bridge.verify()["unexpected"] == 0
 
 
-def test_a_shard_that_has_not_begun_holds_every_row(
+def test_a_shard_that_has_not_started_blocks_the_purge(
     tmp_path: Path,
     database_url: str,
     kafka: KafkaBroker,

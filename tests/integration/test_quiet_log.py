@@ -1,4 +1,4 @@
-"""A journal in which nothing happens, on a server whose binary log goes on and is purged."""
+"""An idle journal on a server whose binary log advances and is purged."""
 
 import re
 import uuid
@@ -45,6 +45,6 @@ def test_an_idle_relay_does_not_need_the_log_of_other_tables(
 
 
 def _taken(stage: Stage) -> GtidState:
-    """Where the cursor stands."""
+    """Return the cursor's GTID position."""
     found = re.search(r"after transaction ([\da-f:,-]+)", stage.bridge.call("cursors", "show"))
     return GtidState.parse(found[1] if found else "")

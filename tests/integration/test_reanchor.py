@@ -1,4 +1,4 @@
-"""Going on in another server: a dump restored there, an upgraded copy of the old one."""
+"""Resuming on another server: a restored dump, or an upgraded copy of the old server."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -23,7 +23,7 @@ StageOn = Callable[[str], Stage]
 
 @pytest.fixture
 def stage_on(tmp_path: Path, kafka: KafkaBroker, app: str) -> StageOn:
-    """Makes stages of one app on databases of several servers."""
+    """Return a factory for stages of one app on databases of several servers."""
 
     def make(url: str) -> Stage:
         folder = tmp_path / f"stage-{len(list(tmp_path.iterdir()))}"
@@ -34,10 +34,10 @@ def stage_on(tmp_path: Path, kafka: KafkaBroker, app: str) -> StageOn:
 
 
 @pytest.mark.slow
-def test_a_dump_in_a_new_server_is_gone_on_from_though_the_command_was_killed(
+def test_reanchor_resumes_from_a_dump_in_a_new_server_despite_being_killed(
     make_stage: StageFactory, stage_on: StageOn
 ) -> None:
-    """The rows carry transaction ids that the new server has not given out."""
+    """The rows carry transaction ids that the new server has not assigned."""
     old = make_stage()
     with old.connect(autocommit=True) as connection:
         connection.execute(_USE_IDS)
@@ -61,8 +61,8 @@ def test_a_dump_in_a_new_server_is_gone_on_from_though_the_command_was_killed(
         assert new.bridge.verify()["lost"] == 2
 
 
-def test_a_database_that_lacks_what_was_published_last_is_another_history(stage: Stage) -> None:
-    """The witness alone would not tell: it may be some seconds older."""
+def test_a_database_that_lacks_the_last_published_events_has_diverged(stage: Stage) -> None:
+    """The witness alone would not detect this: it may be some seconds older."""
     stage.append(rows("p", 3))
     stage.bridge.run("relay", "--until-caught-up")
     command = ("cursors", "reanchor", "--same-history", "--dry-run")
@@ -74,7 +74,7 @@ def test_a_database_that_lacks_what_was_published_last_is_another_history(stage:
 
 
 @pytest.mark.slow
-def test_an_upgraded_server_is_gone_on_from_where_the_cursor_stands(stage_on: StageOn) -> None:
+def test_an_upgraded_server_resumes_at_the_cursor(stage_on: StageOn) -> None:
     with primary_server() as server:
         old = stage_on(server.create_database())
         old.append(rows("p", 3))
@@ -92,7 +92,7 @@ def test_an_upgraded_server_is_gone_on_from_where_the_cursor_stands(stage_on: St
 
 
 @pytest.mark.slow
-def test_lost_cursors_are_made_anew_from_what_the_topics_hold(
+def test_lost_cursors_are_recreated_from_the_topics(
     make_stage: StageFactory, kafka: KafkaBroker
 ) -> None:
     stage = make_stage(partitions=4, more={"relay": {"shards": 2}})

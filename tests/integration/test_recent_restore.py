@@ -23,7 +23,7 @@ def _state(file):
 
 
 @pytest.mark.parametrize("entity", ["e", "other"], ids=["same keys", "other keys"])
-def test_the_relay_stops_and_reanchor_publishes_what_it_would_have_passed(
+def test_the_relay_stops_and_reanchor_publishes_the_rows_it_would_have_skipped(
     sqlite_stage, tmp_path, entity
 ):
     stage, backup = sqlite_stage, tmp_path / "backup.db"
@@ -59,7 +59,7 @@ def test_an_idle_relay_commits_a_witness_that_covers_its_last_events(sqlite_stag
         wait_until(lambda: (c := store.latest()).rows == 2 and is_witnessed(c), 60, "a witness")
 
 
-def test_purged_and_deleted_events_beside_a_parked_one_are_no_restore(sqlite_stage):
+def test_purged_and_deleted_events_next_to_a_parked_one_are_not_taken_for_a_restore(sqlite_stage):
     stage = sqlite_stage
     stage.add("parked", 1, payload=None)
     stage.add("e", *range(1, 21))

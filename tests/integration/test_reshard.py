@@ -1,4 +1,4 @@
-"""Changing the number of shards, broken off after each transaction, with parked entities."""
+"""Resharding with parked entities, interrupted after each transaction."""
 
 import json
 from collections.abc import Callable, Sequence
@@ -23,7 +23,7 @@ class _BrokenOffError(Exception):
 
 
 class _Fragile(Resharder):
-    """Breaks off before its transaction number `limit`."""
+    """Fails before its transaction number `limit`."""
 
     def __init__(self, stage: Stage, shards: int, limit: int) -> None:
         super().__init__(load_config(stage.bridge.config, {}), "orders", shards)
@@ -42,7 +42,7 @@ class _Fragile(Resharder):
 
 
 def _reshard(stage: Stage, shards: int) -> int:
-    """Broken off after one transaction, run again and broken off after two more, and so on."""
+    """Reshard, interrupted after one transaction, then after two more, and so on."""
     for limit in count(1):
         resharder = _Fragile(stage, shards, limit)
         if resharder.plan.is_done:
@@ -67,7 +67,7 @@ def _relay(stage: Stage, shards: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("before", "after"), [(2, 3), (3, 2), (1, 6)])
-def test_broken_off_anywhere_it_goes_on_and_parked_entities_move_along(
+def test_resharding_resumes_after_any_interruption_and_moves_parked_entities(
     make_stage: StageFactory, kafka: KafkaBroker, before: int, after: int
 ) -> None:
     stage = make_stage(partitions=6, more={"relay": {"shards": before}})

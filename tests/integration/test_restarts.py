@@ -1,4 +1,4 @@
-"""Ends and new beginnings: killed, stopped, started without servers."""
+"""Relays that are killed, stopped, or started without their servers."""
 
 import random
 import time
@@ -22,7 +22,7 @@ _UNAVAILABLE = 4
 def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
     stage: Stage, kills: int
 ) -> None:
-    """The next relay ends its predecessor's transaction; nobody waits for a time-out."""
+    """The next relay ends its predecessor's transaction, so consumers wait for no timeout."""
     for life in range(kills):
         batch = [e for n in range(20) for e in rows(f"e-{n}", 40, start=life * 40 + 1)]
         stage.append(batch)
@@ -37,7 +37,7 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
 
 
 @pytest.mark.parametrize("stops", [3, pytest.param(20, marks=pytest.mark.slow)])
-def test_a_relay_told_to_stop_ends_cleanly_at_any_moment(stage: Stage, stops: int) -> None:
+def test_a_relay_shuts_down_cleanly_at_any_moment(stage: Stage, stops: int) -> None:
     stage.append([e for n in range(_BACKLOG // 50) for e in rows(f"e-{n}", 50)])
     rng = random.Random(stops)
     attached = 0
@@ -109,10 +109,10 @@ def _length(stage: Stage, relay: Relay) -> int:
     return stage.reader.log_length(stage.topic(), 1)
 
 
-def test_a_server_out_of_reach_at_the_start_ends_the_relay_with_the_address(
+def test_the_relay_exits_and_names_a_server_that_is_unreachable_at_startup(
     stage: Stage, tmp_path: Path
 ) -> None:
-    """Both at once, for each takes the whole limit of the start."""
+    """Both cases run at once, because each takes the whole startup timeout."""
     with ExitStack() as stack:
         port = reserve_port()
         stack.callback(port.release)

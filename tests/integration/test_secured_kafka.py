@@ -44,7 +44,7 @@ def secured_kafka():
 
 @pytest.fixture(autouse=True)
 def _aws_environment(monkeypatch):
-    """Give the MSK signer static credentials, so that it asks nobody for any."""
+    """Give the MSK signer static credentials, so that it does not look any up."""
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "testing")
@@ -276,7 +276,9 @@ def test_both_clients_connect(secured_kafka, tmp_path, connection):
         ),
     ],
 )
-def test_both_clients_name_a_refusal(secured_kafka, tmp_path, connection, code, words):
+def test_both_clients_report_why_they_were_rejected(
+    secured_kafka, tmp_path, connection, code, words
+):
     for error in errors_of_both_clients(*connections(secured_kafka, tmp_path)[connection]):
         assert isinstance(error, SetupError), error
         assert error.code == code, error
@@ -295,7 +297,9 @@ def test_a_certificate_must_list_the_advertised_host_too(secured_kafka, tmp_path
 @pytest.mark.parametrize(
     ("key", "words"), [("other", "rejected the AWS_MSK_IAM login"), (None, "no AWS credentials")]
 )
-def test_both_clients_name_wrong_aws_credentials(secured_kafka, tmp_path, monkeypatch, key, words):
+def test_both_clients_report_wrong_aws_credentials(
+    secured_kafka, tmp_path, monkeypatch, key, words
+):
     if key is None:
         monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     else:
@@ -333,7 +337,7 @@ def test_every_command_exits_with_3(secured_kafka, tmp_path, app, user, password
         assert "retry_in_s" not in ended.err, (command, ended)
 
 
-def test_a_refusal_does_not_outlive_its_cause(secured_kafka, app):
+def test_a_rejection_is_cleared_once_its_cause_is_fixed(secured_kafka, app):
     settings = KafkaSettings(secured_kafka.address("SASL"), secured_kafka.scram(app))
     topics = KafkaTopics(settings, TopicDefaults(1, 1))
     with pytest.raises(SetupError, match="login"):
@@ -563,7 +567,7 @@ def test_a_running_relay_exits_when_its_password_is_changed(secured_kafka, tmp_p
 
 
 @pytest.mark.slow
-def test_a_restart_of_the_broker_is_no_refusal(secured_kafka, tmp_path, app):
+def test_a_broker_restart_is_not_taken_for_a_rejection(secured_kafka, tmp_path, app):
     shop = restricted_shop(secured_kafka, tmp_path, app)
     settings = KafkaSettings(secured_kafka.address("SASL"), secured_kafka.scram(app))
     with Relay(shop.bridge) as relay, ThreadPoolExecutor(1) as pool:

@@ -1,4 +1,4 @@
-"""Several shards: each partition has one writer, and every event stays single and in order."""
+"""Several shards: each partition has one producer, and every event arrives once and in order."""
 
 import json
 from typing import Any
@@ -107,7 +107,7 @@ def _shard(event: Event) -> int:
     return Shard.of(event.id.persistence_id, 2)
 
 
-def test_another_number_in_the_configuration_is_refused(make_stage: StageFactory) -> None:
+def test_a_different_shard_count_in_the_configuration_is_refused(make_stage: StageFactory) -> None:
     stage = _stage(make_stage, 2)
     stage.append(_backlog("a", 2))
     stage.bridge.run("relay", "--until-caught-up")
@@ -131,7 +131,7 @@ def test_resharding_is_refused_while_relays_run(make_stage: StageFactory) -> Non
     [(2, 4, 2), *(pytest.param(more, marks=pytest.mark.slow) for more in ((1, 2, 4), (4, 1)))],
     ids=str,
 )
-def test_resharding_loses_and_doubles_nothing(
+def test_resharding_loses_and_duplicates_nothing(
     make_stage: StageFactory, numbers: tuple[int, ...]
 ) -> None:
     stage = _stage(make_stage, numbers[0])

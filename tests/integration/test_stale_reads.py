@@ -1,6 +1,6 @@
-"""A relay that is told an old end offset publishes nothing twice.
+"""A relay that receives a stale end offset publishes nothing twice.
 
-The broker is real; the answer of its deposed predecessor is replayed.
+The broker is real; the response of a deposed leader is replayed.
 """
 
 import pytest
@@ -27,7 +27,7 @@ def _answer_once(monkeypatch, topic, span):
 
 
 @pytest.mark.parametrize("runs_since", [1, 3], ids=["witness still valid", "witness replaced"])
-def test_an_old_cursor_is_not_believed(sqlite_stage, monkeypatch, runs_since):
+def test_a_stale_cursor_is_not_trusted(sqlite_stage, monkeypatch, runs_since):
     stage, topic = sqlite_stage, f"{sqlite_stage.app}--orders--cursors"
     stage.add("e", 1)
     assert stage.drain().code == 0
@@ -44,7 +44,7 @@ def test_an_old_cursor_is_not_believed(sqlite_stage, monkeypatch, runs_since):
     assert stage.published() == [("red", f"e/{n}") for n in range(1, 2 + runs_since)]
 
 
-def test_an_old_list_of_parked_entities_is_not_believed(sqlite_stage, monkeypatch):
+def test_a_stale_list_of_parked_entities_is_not_trusted(sqlite_stage, monkeypatch):
     stage, topic = sqlite_stage, f"{sqlite_stage.app}--orders--parked"
     stage.add("e", 1)
     assert stage.drain().code == 0

@@ -55,7 +55,7 @@ def places(tmp_path: Path, kafka: KafkaBroker, app: str) -> Places:
 
 
 def _elsewhere(stage: Stage, url: str) -> Bridge:
-    """The same relay with another address of its database."""
+    """Return the same relay with another database URL."""
     yaml = YAML(typ="safe")
     config = yaml.load(stage.bridge.config)
     config["journals"]["orders"]["url"] = url
@@ -104,7 +104,9 @@ def _require_held_back(stage: Stage, standby: Standby, relay: Relay) -> None:
     stage.wait_for(committed)
 
 
-def test_a_standby_is_refused_by_name(primary: PostgresServer, places: Places) -> None:
+def test_a_standby_is_refused_and_identified_as_one(
+    primary: PostgresServer, places: Places
+) -> None:
     stage = places.stage(primary.create_database())
     stage.append(rows("p", 2))
     with standby_of(primary) as standby:
@@ -119,8 +121,8 @@ def test_a_standby_is_refused_by_name(primary: PostgresServer, places: Places) -
 
 
 @pytest.mark.slow
-def test_a_promoted_standby_is_another_history(primary: PostgresServer, places: Places) -> None:
-    """Rows that had been published before may be missing there, others have their numbers."""
+def test_a_promoted_standby_counts_as_diverged(primary: PostgresServer, places: Places) -> None:
+    """Rows that were already published may be missing there, and their ids reused."""
     stage = places.stage(primary.create_database())
     stage.append(rows("p", 3))
     with standby_of(primary) as standby:
@@ -132,13 +134,13 @@ def test_a_promoted_standby_is_another_history(primary: PostgresServer, places: 
         promoted = _elsewhere(stage, url)
         _require_stopped(promoted, "timeline is 2, the cursor was written for 1")
         assert stage.reader.log_length(stage.topic(), 1) == published
-        _go_on_there_and_back(stage, promoted, url)
+        _fail_over_and_back(stage, promoted, url)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_a_promoted_standby_lacks_the_slot(primary: PostgresServer, places: Places) -> None:
-    """Slots stay behind on the old primary; what was not published yet is in the table."""
+    """Slots remain on the old primary; unpublished rows are still in the table."""
     stage = places.stage(primary.create_database(), ordering="wal")
     stage.append(rows("p", 3))
     with standby_of(primary) as standby:
@@ -160,8 +162,8 @@ def test_a_promoted_standby_lacks_the_slot(primary: PostgresServer, places: Plac
         assert (report["records"], report["missing"], report["lost"]) == (6, 0, 0)
 
 
-def _go_on_there_and_back(stage: Stage, promoted: Bridge, url: str) -> None:
-    """Nothing was lost by the failover. By going back to the old primary, one event is."""
+def _fail_over_and_back(stage: Stage, promoted: Bridge, url: str) -> None:
+    """Resume after the failover, which loses nothing, then fail back, which loses one event."""
     promoted.run("cursors", "reanchor", "--same-history", "--yes")
     with psycopg.connect(url) as connection:
         BRIDGE.append(connection, rows("p", 1, start=4))
@@ -207,10 +209,10 @@ def _after_a_relay(stage: Stage) -> None:
         pytest.param(_after_a_relay, 1, id="after-a-relay"),
     ],
 )
-def test_a_restored_database_that_was_written_to_since_is_told_by_its_witness(
+def test_the_witness_detects_a_restored_database_that_has_new_writes(
     prepare: Callable[[Stage], None], renewals: int, places: Places
 ) -> None:
-    """Same system, same timeline, and ahead of the cursor: nothing else tells."""
+    """Same system id, same timeline, and ahead of the cursor: nothing else reveals it."""
     with primary_server() as server:
         stage = places.stage(server.create_database())
         prepare(stage)
@@ -223,7 +225,7 @@ def test_a_restored_database_that_was_written_to_since_is_told_by_its_witness(
         stage.append([*rows("p", 5, start=4), *rows("lost", 1)])
         _require_stopped(stage.bridge, "the witness that the cursor names is missing")
         assert event_ids(stage.records()) == published
-        _reanchor_broken_off(stage)
+        _reanchor_with_interruptions(stage)
         stage.append(rows("lost", 1, start=2))
         stage.bridge.run("relay", "--until-caught-up")
         stage.judge_payloads(late=2)
@@ -236,7 +238,7 @@ class _BrokenOffError(Exception):
 
 
 class _Fragile(Reanchorer):
-    """Breaks off before its transaction number `left`."""
+    """Fails before its transaction number `left`."""
 
     left = 0
 
@@ -249,8 +251,8 @@ class _Fragile(Reanchorer):
         super()._commit(shard, change, records)
 
 
-def _reanchor_broken_off(stage: Stage) -> None:
-    """Broken off after one transaction, run again and broken off after two, and so on."""
+def _reanchor_with_interruptions(stage: Stage) -> None:
+    """Re-anchor, interrupted after one transaction, then after two, and so on."""
     for limit in count(1):
         reanchorer = _Fragile(load_config(stage.bridge.config, {}), "orders")
         reanchorer.left = limit
@@ -285,7 +287,7 @@ def _publish_until_renewed(stage: Stage, renewals: int) -> None:
 
 
 def _use_ids(stage: Stage, number: int) -> int:
-    """Take so many transaction ids, one at least; the last of them."""
+    """Consume `number` transaction ids, at least one; return the last."""
     with stage.connect(autocommit=True) as connection:
         taken = [connection.execute(_TAKE_ID).fetchone() for _ in range(number)]
     last = taken[-1]

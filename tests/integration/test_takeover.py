@@ -1,4 +1,4 @@
-"""Several relays of one journal: one works, the others stand by, and every event stays single."""
+"""Several relays of one journal: one is active, the others stand by, and nothing is duplicated."""
 
 import re
 import signal
@@ -120,12 +120,12 @@ def test_a_relay_without_its_database_leaves_its_shard_to_one_that_has_it(
     stage.judge()
 
 
-def test_a_relay_that_loses_its_database_sessions_connects_anew(stage: Stage) -> None:
+def test_a_relay_that_loses_its_database_sessions_reconnects(stage: Stage) -> None:
     _write_backlog(stage)
     with stage.relay() as relay:
         for part in range(1, 4):
             _wait_for_records(stage, relay, part * 1000)
-            # None are there while it is just connecting anew.
+            # There are none while it is reconnecting.
             wait_until(stage.end_relay_sessions, what="sessions of the relay to end")
         stage.wait_for(stage.stored())
         stage.append(rows("more", 10))
@@ -162,7 +162,7 @@ def test_a_relay_until_caught_up_does_not_disturb_one_that_runs(stage: Stage) ->
         relay.check_alive()
 
 
-def test_a_relay_that_is_alone_again_after_a_crash_goes_on(stage: Stage) -> None:
+def test_a_relay_that_is_alone_again_after_a_crash_resumes(stage: Stage) -> None:
     _write_backlog(stage)
     with stage.relay("first") as first:
         _wait_for_records(stage, first, 500)
@@ -172,7 +172,7 @@ def test_a_relay_that_is_alone_again_after_a_crash_goes_on(stage: Stage) -> None
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_standby_ends_at_once_when_told_to(stage: Stage, number: int) -> None:
+def test_a_standby_exits_at_once_when_stopped(stage: Stage, number: int) -> None:
     with stage.relay("first") as first:
         _wait_for_words(first, "leads")
         with stage.relay("second") as second:

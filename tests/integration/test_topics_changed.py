@@ -1,4 +1,4 @@
-"""Topics that change under the relay: deleted, or too narrow for an event."""
+"""Topics that change under the relay: deleted, or with a size limit too low for an event."""
 
 import pytest
 from confluent_kafka.admin import AdminClient
@@ -20,7 +20,7 @@ def administrator(kafka: KafkaBroker) -> Administrator:
     return Administrator(kafka.bootstrap_servers)
 
 
-def test_a_deleted_topic_stops_the_relay_which_names_what_may_be_lost(
+def test_a_deleted_topic_stops_the_relay_which_reports_the_possible_loss(
     make_stage: StageFactory, administrator: Administrator
 ) -> None:
     stage = make_stage(more=LONG_SESSIONS)
@@ -35,15 +35,15 @@ def test_a_deleted_topic_stops_the_relay_which_names_what_may_be_lost(
     said = relay.printed()
     assert f"topic {stage.topic()} (id " in said
     assert "rows were published since all topics last matched, from position snapshot" in said
-    # The other topic is as it was; nobody has made the deleted one anew.
+    # The other topic is unchanged, and the deleted one has not been recreated.
     assert event_ids(stage.records()) == [event.id for event in kept]
 
 
 @pytest.mark.slow
-def test_the_only_topic_deleted_between_two_relays_is_named_and_not_made_by_the_broker(
+def test_the_only_topic_deleted_between_two_relays_is_reported_and_not_auto_created(
     make_stage: StageFactory, private_kafka: KafkaFactory
 ) -> None:
-    broker = private_kafka(1, {"auto.create.topics.enable": "true"})  # as Kafka comes
+    broker = private_kafka(1, {"auto.create.topics.enable": "true"})  # Kafka's default
     stage = make_stage(servers=broker.bootstrap_servers)
     stage.append(rows("p", 1))
     stage.bridge.run("relay", "--until-caught-up")
@@ -55,7 +55,7 @@ def test_the_only_topic_deleted_between_two_relays_is_named_and_not_made_by_the_
 
 
 def test_too_few_brokers_for_a_new_topic_park_nothing(stage: Stage) -> None:
-    """Brokers answer the same while some of them are restarted."""
+    """Brokers return the same error while some of them are restarting."""
     stage.bridge.run("relay", "--until-caught-up")
     events = rows("p", 3)
     stage.append(events)
@@ -66,7 +66,7 @@ def test_too_few_brokers_for_a_new_topic_park_nothing(stage: Stage) -> None:
     assert event_ids(stage.records()) == [event.id for event in events]
 
 
-def test_by_choice_an_oversize_event_stops_the_relay_and_harms_no_small_one(
+def test_an_oversize_event_optionally_stops_the_relay_and_harms_no_small_one(
     make_stage: StageFactory, administrator: Administrator
 ) -> None:
     stage = make_stage(more=_STOP)
@@ -98,7 +98,7 @@ def test_an_event_just_within_the_limit_of_its_topic_is_published(
     stage.judge()
 
 
-def test_a_limit_lowered_behind_the_relays_back_is_noticed(
+def test_a_limit_lowered_while_the_relay_runs_is_detected(
     make_stage: StageFactory, administrator: Administrator
 ) -> None:
     stage = make_stage(more=_STOP)

@@ -22,7 +22,7 @@ LogStage = Callable[..., Stage]
 
 @pytest.fixture
 def log_stage(make_stage: StageFactory, database_url: str) -> LogStage:
-    """Makes a stage whose journal is read from the log."""
+    """Return a factory for stages whose journal is read from the WAL."""
 
     def make(shards: int = 1, **journal: Any) -> Stage:
         keys = {"url": database_url, "layout": "bridge", "ordering": "wal", **journal}
@@ -61,7 +61,7 @@ def test_a_lost_slot_costs_nothing(log_stage: LogStage) -> None:
 
 
 @pytest.mark.slow
-def test_the_number_of_shards_is_changed_and_the_status_tells_of_the_slot(
+def test_resharding_works_and_status_reports_the_slot(
     log_stage: LogStage,
 ) -> None:
     stage = log_stage(shards=2)
@@ -84,7 +84,7 @@ def test_the_number_of_shards_is_changed_and_the_status_tells_of_the_slot(
 def test_topics_that_lack_events_are_filled_though_the_slot_has_moved(log_stage: LogStage) -> None:
     stage = log_stage()
     _append(stage, 1, 3)
-    stage.append(rows("large", 40, padding=500_000))  # more than is kept before the cursor
+    stage.append(rows("large", 40, padding=500_000))  # more than is retained before the cursor
     stage.bridge.run("relay", "--until-caught-up")
     _append(stage, 4, 4)
     stage.bridge.run("cursors", "reanchor", "--yes")
@@ -96,7 +96,7 @@ def test_topics_that_lack_events_are_filled_though_the_slot_has_moved(log_stage:
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
 def test_a_large_transaction_passes_in_bounded_memory(log_stage: LogStage) -> None:
-    """It is published only when it is committed; a relay that is killed in it goes on inside."""
+    """It is published only after its commit; a relay killed part-way resumes inside it."""
     stage = log_stage()
     with stage.relay() as relay, stage.connect() as writer:
         stage.append(rows("before", 1))
@@ -127,7 +127,7 @@ def test_a_large_transaction_passes_in_bounded_memory(log_stage: LogStage) -> No
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_the_slot_of_a_quiet_journal_follows_what_others_write(
+def test_the_slot_of_an_idle_journal_advances_with_other_writes(
     log_stage: LogStage, postgres: PostgresServer
 ) -> None:
     stage = log_stage()
@@ -155,7 +155,7 @@ def test_the_slot_of_a_quiet_journal_follows_what_others_write(
     stage.judge()
 
 
-def test_a_kept_log_near_its_limit_is_named(log_stage: LogStage) -> None:
+def test_retained_wal_near_its_limit_is_reported(log_stage: LogStage) -> None:
     stage = log_stage(kept_log_max_bytes=4 * KEPT_BYTES)
     _write_other_log(stage.url, 4 * KEPT_BYTES)
     status = stage.bridge.end_of_call("status")
@@ -163,16 +163,16 @@ def test_a_kept_log_near_its_limit_is_named(log_stage: LogStage) -> None:
 
 
 def _write_other_log(url: str, size: int) -> str:
-    """So many bytes that are none of the journal's; the place of the log behind them."""
+    """Write `size` bytes of WAL unrelated to the journal; return the LSN after them."""
     with psycopg.connect(url, autocommit=True) as other:
-        other.execute("CHECKPOINT")  # a place at which decoding can begin
+        other.execute("CHECKPOINT")  # an LSN at which decoding can begin
         message = "SELECT pg_logical_emit_message(true, 'other', repeat('x', %s))::text"
         [[place]] = other.execute(message, [size]).fetchall()
     return str(place)
 
 
 def _kept_after_more_log(stage: Stage) -> int:
-    """The slot stays `KEPT_BYTES` behind the cursor, and holds all of a transaction open there."""
+    """The slot lags the cursor by `KEPT_BYTES`, and retains all of a transaction open there."""
     _write_other_log(stage.url, KEPT_BYTES)
     stage.append(rows(f"after-{uuid.uuid4()}", 1))
     stage.bridge.run("relay", "--until-caught-up", timeout_s=600)
