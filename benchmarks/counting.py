@@ -1,4 +1,4 @@
-"""``python -m benchmarks.counting``: what taking ids from a counter costs writers, as a ratio.
+"""``python -m benchmarks.counting``: the relative cost to writers of taking ids from a counter.
 
 `pgbench` writes, so that the clients' own work does not hide the waiting.
 """

@@ -1,4 +1,4 @@
-"""How fast a backlog goes out: the relay, and a producer that has nothing else to do.
+"""Backlog drain rate of the relay, and of a bare producer.
 
 Each drain is a process of its own (``python -m benchmarks.drain``), so that its memory is its own.
 """
@@ -45,13 +45,13 @@ def measure_relay(setting: Setting, rows: int, config: Path | None = None) -> Me
     """Drain the journal through the relay.
 
     Args:
-        config: a configuration whose app has published nothing yet; None makes one.
+        config: a configuration whose app has published nothing yet; None creates one.
     """
     return _in_child("relay", config or setting.write_config(), rows)
 
 
 def measure_bare(setting: Setting, rows: int) -> Measured:
-    """Produce as many records of the same shape, made beforehand, in equal transactions."""
+    """Produce as many prebuilt records of the same shape, in transactions of the same size."""
     return _in_child("bare", setting.write_config(), rows)
 
 
@@ -97,7 +97,7 @@ def _produce(producer: Producer, record: OutboundRecord) -> None:
 
 
 def _records(config: Config) -> list[OutboundRecord]:
-    """One transaction's records, like those of the journal that `Setting.fill` makes."""
+    """Build one transaction's records, like those of the journal that `Setting.fill` creates."""
     names = topic_names(config, JOURNAL)
     topic = names.of_tag(TAG)
     facts = kafka_topics(config).ensure([topic or TAG])
@@ -122,7 +122,7 @@ def _main() -> None:
 
 
 def peak_mb(pid: int | str = "self") -> float:
-    """Largest resident size so far; `getrusage` would count what this process was forked from."""
+    """Return the peak resident size; `getrusage` would include the parent before the fork."""
     status = Path(f"/proc/{pid}/status").read_text()
     line = next(line for line in status.splitlines() if line.startswith("VmHWM:"))
     return int(line.split()[1]) / 1024

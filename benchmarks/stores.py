@@ -1,7 +1,7 @@
-"""``python -m benchmarks.stores``: how fast stores without an order are read and relayed.
+"""``python -m benchmarks.stores``: how fast non-SQL stores are read and relayed.
 
-Reader and relay catch up with a journal, a backlog is written, and each drains it. With late
-rows, the last event of each entity, a tenth of all, has a time that both have passed already.
+Reader and relay catch up with a journal, a backlog is written, and each drains it. With late rows,
+the last event of each entity, a tenth of all, has a timestamp that both have already passed.
 """
 
 import argparse

@@ -1,7 +1,7 @@
-"""``python -m benchmarks.sweep``: what many entities cost a relay on Cassandra.
+"""``python -m benchmarks.sweep``: the cost of many entities to a relay on Cassandra.
 
-Their heads are written as if all were published. A process of its own recalls them, without a cache
-and with one, and sweeps over them once at the configured pace.
+Their published heads are written as if all events were published. A separate process loads them,
+without a cache and with one, and sweeps over them once at the configured rate.
 """
 
 import argparse
@@ -49,7 +49,7 @@ _POLL_S = 0.005
 
 
 def main() -> None:
-    """Measure, and print what came of it."""
+    """Measure and print the results."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.sweep", description=__doc__)
     parser.add_argument("--entities", type=int, default=1_000_000)
     parser.add_argument("--percent", type=int, default=20, help="watermark.sweep_percent")

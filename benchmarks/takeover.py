@@ -30,11 +30,11 @@ __all__: list[str] = []
 _RATE = 100
 _LIMIT_S = 120.0
 _WARM_UP_S = 3.0
-"""By then a relay that stands by has made its connections."""
+"""By then a standby relay has opened its connections."""
 
 
 class _Reader:
-    """Reads the topic, and tells whose records come: each producer has a number of its own."""
+    """Reads the topic and identifies each record's producer by its number."""
 
     def __init__(self, config: Config, topic: str) -> None:
         self._consumer = Consumer(
@@ -50,7 +50,7 @@ class _Reader:
         self._producer = 0
 
     def await_next(self) -> float:
-        """The time at which the first record of a later producer comes."""
+        """Wait for the first record of a later producer, and return its arrival time."""
         deadline = time.monotonic() + _LIMIT_S
         while time.monotonic() < deadline:
             for message in self._consumer.consume(500, timeout=0.005):

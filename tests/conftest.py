@@ -42,20 +42,20 @@ T = TypeVar("T")
 pytest_plugins = ["tests.tiers"]
 
 
-# Ignored in a run that a shell has put into the background, it would be so in all processes that
-# tests start and interrupt.
+# A shell ignores this signal in background jobs, and every process that tests start and interrupt
+# would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# Java servers of tests live too briefly for the optimising compiler to earn what it costs, and
-# spend much of their start on checking their own classes.
+# Java test servers are too short-lived for the optimising compiler to pay off, and spend much of
+# their startup verifying their own classes.
 os.environ.setdefault(
     "JDK_JAVA_OPTIONS",
     "-XX:TieredStopAtLevel=1 -XX:-UsePerfData "
     "-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote",
 )
 
-# No time limits for properties: the machine may be busy with servers. The parent is named, or it
-# would be another one where `CI` is set, one that does not go with `--hypothesis-seed`.
+# No Hypothesis deadlines: the machine may be busy with servers. The parent profile is explicit
+# because the default under `CI` is incompatible with `--hypothesis-seed`.
 hypothesis.settings.register_profile(
     "patient",
     hypothesis.settings.get_profile("default"),
@@ -65,9 +65,9 @@ hypothesis.settings.register_profile(
 hypothesis.settings.load_profile("patient")
 
 _SHARED_POSTGRES = {
-    # What it holds and reads in the background would count in tests of sizes and of plans.
+    # Its background locks and reads would affect tests of sizes and query plans.
     "autovacuum": "off",
-    # This server is never killed, and each test makes and drops a database on it.
+    # This server is never killed, and each test creates and drops a database on it.
     "fsync": "off",
 }
 
@@ -93,14 +93,14 @@ def pytest_report_header() -> list[str]:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
-    """One worker takes a whole file; and one all tests of a server that is dear to start."""
+    """Group tests on one worker by file, or by server if that is expensive to start."""
     for item in items:
         dear = (name for name in _DEAR_SERVERS if name in item.fixturenames)
         item.add_marker(pytest.mark.xdist_group(next(dear, item.nodeid.partition("::")[0])))
 
 
 def pytest_collection_finish() -> None:
-    """Spare each later search for garbage the walk over all modules and tests."""
+    """Exclude the collected modules and tests from later garbage collections."""
     gc.freeze()
 
 
@@ -113,7 +113,7 @@ def _or_fail(resolve: Callable[[], T]) -> T:
 
 @pytest.fixture(autouse=True)
 def _own_logging() -> Iterator[None]:
-    """Commands that run in this process set up logging; that ends with the test."""
+    """Reset the logging that in-process commands set up, after each test."""
     root = logging.getLogger()
     handlers, level = root.handlers[:], root.level
     yield
@@ -134,7 +134,7 @@ def postgres() -> Iterator[PostgresServer]:
 def cassandra() -> "Iterator[CassandraServer]":
     """The Cassandra node that tests share."""
     with _or_fail(resolve_cassandra).start() as server, pytest.MonkeyPatch.context() as patch:
-        # On a busy machine the node stands still for longer than a relay would wait for it.
+        # On a busy machine the node stalls for longer than a relay would wait.
         patch.setattr("bridge.journals.cassandra.session._CONNECT_S", 30.0)
         patch.setattr("bridge.journals.cassandra.session._REQUEST_S", 30.0)
         yield server
@@ -142,8 +142,8 @@ def cassandra() -> "Iterator[CassandraServer]":
 
 @pytest.fixture(scope="session")
 def aws_credentials() -> Iterator[None]:
-    """Those that the tests' servers take are in the environment."""
-    # The driver is loaded by the tests that need it only.
+    """Put the test servers' credentials into the environment."""
+    # Import the driver only for the tests that need it.
     from tests.services.dynamodb import CREDENTIALS  # noqa: PLC0415
 
     with pytest.MonkeyPatch.context() as environment:
@@ -154,7 +154,7 @@ def aws_credentials() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def s3(dynamodb: "DynamodbServer") -> "S3Server":
-    """Object storage as moto plays it, in the process that plays DynamoDB."""
+    """S3 emulated by moto, in the process that emulates DynamoDB."""
     from tests.services.s3 import S3Server  # noqa: PLC0415
 
     return S3Server(dynamodb.endpoint)
@@ -171,7 +171,7 @@ def seaweedfs(aws_credentials: None) -> "Iterator[S3Server]":  # noqa: ARG001
 
 @pytest.fixture(params=["s3", pytest.param("seaweedfs", marks=pytest.mark.slow)])
 def object_storage(request: pytest.FixtureRequest) -> "S3Server":
-    """Each of the two."""
+    """Each of the two S3 servers."""
     server: S3Server = request.getfixturevalue(request.param)
     return server
 
@@ -188,7 +188,7 @@ def dynamodb(aws_credentials: None) -> "Iterator[DynamodbServer]":  # noqa: ARG0
 @pytest.fixture(scope="session")
 def mongodb() -> "Iterator[MongodbServer]":
     """The replica set that tests share."""
-    # Its driver is loaded by the tests that need it only.
+    # Import the driver only for the tests that need it.
     from tests.services.mongodb import MongodbServer, local_mongodb  # noqa: PLC0415
 
     url = os.environ.get("BRIDGE_TEST_MONGODB")
@@ -198,7 +198,7 @@ def mongodb() -> "Iterator[MongodbServer]":
 
 @pytest.fixture
 def mongodb_url(mongodb: "MongodbServer") -> Iterator[str]:
-    """Address of a fresh, empty database on the shared server; dropped after the test."""
+    """URL of a fresh, empty database on the shared server; dropped after the test."""
     with mongodb.scratch_url() as url:
         yield url
 
@@ -212,7 +212,7 @@ def kafka() -> Iterator[KafkaBroker]:
 
 @pytest.fixture
 def database_url(postgres: PostgresServer) -> Iterator[str]:
-    """Address of a fresh, empty database on the shared server; dropped after the test."""
+    """URL of a fresh, empty database on the shared server; dropped after the test."""
     url = postgres.create_database()
     yield url
     postgres.drop_database(url)
@@ -233,7 +233,7 @@ def pooled_url(pgbouncer: PgBouncer, database_url: str) -> str:
 
 @pytest.fixture
 def cassandra_url(cassandra: "CassandraServer") -> Iterator[str]:
-    """Address of a fresh, empty keyspace on the shared node; dropped after the test."""
+    """URL of a fresh, empty keyspace on the shared node; dropped after the test."""
     url = cassandra.create_keyspace()
     yield url
     cassandra.drop_keyspace(url)
@@ -241,13 +241,13 @@ def cassandra_url(cassandra: "CassandraServer") -> Iterator[str]:
 
 @pytest.fixture(params=["mariadb", pytest.param("mysql", marks=pytest.mark.slow)])
 def mysql_product(request: pytest.FixtureRequest) -> str:
-    """Whatever takes a server of the MySQL family runs on both, unless it parametrizes this."""
+    """Run each MySQL-family test on both products, unless it parametrizes this fixture."""
     return str(request.param)
 
 
 @pytest.fixture(scope="session")
 def shared_mysql() -> Iterator[Callable[..., MysqlServer]]:
-    """Gives the one server of a product with some settings; it is started at first use."""
+    """Return a function that gives the shared server for a product and settings, started lazily."""
     with ExitStack() as servers:
 
         @cache
@@ -266,7 +266,7 @@ def mysql(shared_mysql: Callable[..., MysqlServer], mysql_product: str) -> Mysql
 
 @pytest.fixture
 def mysql_database(shared_mysql: Callable[..., MysqlServer]) -> Iterator[Callable[..., str]]:
-    """Gives addresses of fresh databases, on a server of `shared_mysql`; dropped after the test."""
+    """Return a factory for fresh databases on a `shared_mysql` server; dropped after the test."""
     with ExitStack() as databases:
 
         def create(product: str, **settings: str) -> str:
@@ -280,7 +280,7 @@ def mysql_database(shared_mysql: Callable[..., MysqlServer]) -> Iterator[Callabl
 
 @pytest.fixture
 def mysql_url(mysql_database: Callable[..., str], mysql_product: str) -> str:
-    """Address of a fresh, empty database on the server `mysql`."""
+    """URL of a fresh, empty database on the server `mysql`."""
     return mysql_database(mysql_product)
 
 
@@ -292,7 +292,7 @@ def logging_mysql(shared_mysql: Callable[..., MysqlServer], mysql_product: str) 
 
 @pytest.fixture
 def logged_url(mysql_database: Callable[..., str], mysql_product: str) -> str:
-    """Address of a fresh, empty database on that server."""
+    """URL of a fresh, empty database on that server."""
     return mysql_database(mysql_product, **READABLE_LOG)
 
 

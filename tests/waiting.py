@@ -28,6 +28,6 @@ def wait_until(
             return value
         if (now_s := time.monotonic()) > began_s + timeout_s:
             raise AssertionError(f"not within {timeout_s} s: {what}")
-        # A dear question, or a long wait, must leave the processors to what is waited for.
+        # Back off for an expensive predicate or a long wait, to leave CPU for the awaited work.
         pause_s = max(_PAUSE_S, 2 * (now_s - asked_s), (now_s - began_s) / 50)
         time.sleep(min(pause_s, _LONGEST_PAUSE_S))

@@ -13,7 +13,7 @@ from tests.chaos.running import Report, run
 
 
 def main() -> None:
-    """Run blows for some minutes or up to a number, then a rolling restart; print both reports."""
+    """Inject faults up to a time or a count, then run a rolling restart; print both reports."""
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
     parser.add_argument("--minutes", type=float, default=10.0, help="how long to strike")
     parser.add_argument("--blows", type=int, help="strike so often instead")

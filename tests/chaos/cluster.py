@@ -1,4 +1,4 @@
-"""The processes under fire: relays and projections, started again when they end."""
+"""The processes under test: relays and projections, restarted when they exit."""
 
 import signal
 from collections import Counter
@@ -55,13 +55,13 @@ class Cluster:
         self._lives.close()
 
     def start(self, name: str) -> Relay:
-        """Start a process that does not run."""
+        """Start a process that is not running."""
         process = self._stage.start(name, *self._commands[name])
         self._living[name] = self._lives.enter_context(process)
         return process
 
     def process(self, name: str) -> Relay:
-        """The process of a name, which may have ended."""
+        """Return the named process, which may have exited."""
         return self._living[name]
 
     def projections(self) -> list[str]:
@@ -73,14 +73,14 @@ class Cluster:
         return [name for name in self._commands if name.startswith("relay")]
 
     def leaders(self) -> Sequence[str]:
-        """The relays that run a shard now, as the group's coordinator tells; waits for one."""
+        """Return the relays that own a shard according to the group coordinator; wait for one."""
         return wait_until(self._leaders, 60, "a relay that runs a shard")
 
     def revive(self) -> None:
-        """Start again what has ended by itself, as whoever runs it would.
+        """Restart processes that have exited, as a supervisor would.
 
         Raises:
-            AssertionError: one has ended for a reason that a restart does not mend, or has crashed.
+            AssertionError: a process crashed, or exited for a reason that a restart does not fix.
         """
         for name, process in list(self._living.items()):
             if (code := process.exit_code) is not None:

@@ -1,4 +1,4 @@
-"""What a consumer got, and when: the longest silence after a blow is measured on it."""
+"""Records a consumer's arrival times, to measure the longest delivery gap after a fault."""
 
 import json
 import threading
@@ -22,10 +22,10 @@ _PAGE = 1000
 
 
 class Deliveries:
-    """A `read_committed` consumer of one topic that runs beside everything; a context manager.
+    """A background `read_committed` consumer of one topic; a context manager.
 
     Attributes:
-        errors: what the consumer was told that a user of it would see.
+        errors: consumer errors that an application would see.
     """
 
     def __init__(self, bootstrap_servers: str, topic: str, partitions: int) -> None:
@@ -67,7 +67,7 @@ class Deliveries:
     def wait_for_more(
         self, number: int, timeout_s: float, meanwhile: Callable[[], None] = lambda: None
     ) -> None:
-        """Return when so many more have arrived in each partition; `meanwhile` is called often."""
+        """Wait for more arrivals in each partition, calling `meanwhile` repeatedly."""
         enough = [count + number for count in self._counts()]
 
         def arrived() -> bool:
@@ -77,7 +77,7 @@ class Deliveries:
         wait_until(arrived, timeout_s, f"{number} more deliveries in each partition")
 
     def wait_for(self, events: Collection[EventId], timeout_s: float) -> None:
-        """Return when all these have arrived."""
+        """Wait until all these events have arrived."""
         wait_until(
             lambda: sum(self._counts()) >= len(events) and self._first_s.keys() >= set(events),
             timeout_s,

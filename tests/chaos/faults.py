@@ -1,6 +1,6 @@
-"""What may happen to the processes and servers: a new kind joins by a function and a line below.
+"""Faults for the processes and servers. To add one, write a function and list it in `FAULTS`.
 
-A blow is struck and undone; the run then waits until events flow again.
+Each fault is injected and undone; the run then waits until events flow again.
 """
 
 import random
@@ -23,12 +23,12 @@ __all__ = ["FAULTS", "FaultTargets", "kinds_for"]
 
 _OUTLIVES_SESSIONS_S = 8.0
 _OUTLIVES_EVERYTHING_S = 20.0
-"""Longer than a transaction may be open: the broker has ended it by then."""
+"""Longer than the transaction timeout, so the broker has ended any open transaction."""
 
 
 @dataclass(frozen=True)
 class FaultTargets:
-    """Everything that can be struck.
+    """Everything that a fault can hit.
 
     Attributes:
         rng: source of every choice.
@@ -139,5 +139,5 @@ FAULTS: Mapping[str, Callable[[FaultTargets], None]] = {
 
 
 def kinds_for(target: ChaosTarget) -> list[str]:
-    """The kinds that a journal can meet: no statement makes Cassandra drop its connections."""
+    """Return the faults that apply to a journal: no statement makes Cassandra drop connections."""
     return [kind for kind in FAULTS if (kind, target) != ("dropped connections", CASSANDRA)]

@@ -1,4 +1,4 @@
-"""The journals that a run can be about: a new one joins by its server and its writers here."""
+"""The journals that a chaos run supports. To add one, provide its server and writers here."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -35,12 +35,12 @@ _TARGETS: tuple[ChaosTarget, ...] = (
     CASSANDRA,
 )
 JOURNALS = {target.name: target for target in _TARGETS}
-"""What can be relayed, by name."""
+"""The supported journals, by name."""
 
 
 @contextmanager
 def database_of(target: ChaosTarget) -> Iterator[tuple[Database, str]]:
-    """A server that may be struck, and the address of an empty database on it."""
+    """Yield a disposable server and the URL of an empty database on it."""
     if isinstance(target, CassandraTarget):
         with resolve_cassandra(disposable=True).start(durable=True) as node:
             yield node, node.create_keyspace()

@@ -33,7 +33,7 @@ class Rolling:
     """Seconds from a commit to its arrival at a consumer.
 
     Attributes:
-        rows_per_s: what was really written.
+        rows_per_s: the measured write rate.
         before_s, during_s: of the rows committed before, and from the first SIGTERM until a while
             after the last new relay had joined.
     """

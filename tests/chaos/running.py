@@ -1,4 +1,4 @@
-"""A run of chaos: blows one after the other while rows flow, then the judgement."""
+"""A chaos run: inject faults one at a time while rows flow, then check the result."""
 
 import os
 import random
@@ -41,20 +41,20 @@ _RELAYS = 3
 _PROJECTIONS = 2
 
 _IMPATIENT = {
-    # Brokers look for timed-out transactions every 10 s unless told otherwise.
+    # By default, brokers check for timed-out transactions every 10 s.
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000",
 }
 
 
 @dataclass
 class Report:
-    """What a run came to; it has found no fault, or it would have ended with an error.
+    """The result of a successful run; a run that finds a violation raises instead.
 
     Attributes:
-        gaps_s: longest silence after each blow, by kind.
-        ended: processes that ended by themselves and were started again.
+        gaps_s: longest delivery gap after each fault, by kind.
+        ended: processes that exited by themselves and were restarted.
         rows: events in the journal at the end.
-        seconds: how long the blows took together.
+        seconds: total duration of the faults.
     """
 
     gaps_s: dict[str, list[float]] = field_(default_factory=lambda: defaultdict(list))
@@ -64,7 +64,7 @@ class Report:
 
     @property
     def blows(self) -> int:
-        """How many there were."""
+        """The number of injected faults."""
         return sum(map(len, self.gaps_s.values()))
 
     def __str__(self) -> str:
@@ -93,16 +93,16 @@ def run(
     say: Callable[[str], None] = print,
     target: ChaosTarget = BRIDGE,
 ) -> Report:
-    """Strike until it is over, then judge.
+    """Inject faults until the run is over, then check the result.
 
     Args:
-        kinds: taken in a random order, each as often as the others; none: all that it can meet.
-        say: takes a line after each blow.
+        kinds: used equally often, in random order; if empty, all that apply to the journal.
+        say: called with a line after each fault.
         target: the journal.
 
     Raises:
-        AssertionError: an event is missing, doubled, inverted or before its cause; the read model
-            differs; events did not flow again in time; a process ended as none should.
+        AssertionError: an event is missing, duplicated, out of order or before its cause; the read
+            model differs; events did not flow again in time; a process exited unexpectedly.
     """
     rng = random.Random(seed)
     report = Report()
@@ -143,7 +143,7 @@ def _battle(
         for kind in _shuffled(field.rng, kinds):
             if is_over(report):
                 break
-            gap_s = _strike(kind, field, deliveries)
+            gap_s = _inject(kind, field, deliveries)
             report.gaps_s[kind].append(gap_s)
             say(f"{report.blows:>4}  {kind:<20} {gap_s:>6.1f} s  {load.committed} events written")
         report.seconds = time.monotonic() - began_s
@@ -152,8 +152,8 @@ def _battle(
     return written
 
 
-def _strike(kind: str, field: FaultTargets, deliveries: Deliveries) -> float:
-    """The longest silence, in s, from the blow until events flow again."""
+def _inject(kind: str, field: FaultTargets, deliveries: Deliveries) -> float:
+    """Inject a fault; return the longest delivery gap, in s, until events flow again."""
     began_s = time.monotonic()
     FAULTS[kind](field)
     deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S, field.crew.revive)
@@ -180,7 +180,7 @@ def servers(
             brokers.bootstrap_servers,
             f"chaos-{uuid.uuid4().hex[:8]}",
             partitions=partitions,
-            # What operators get unless they ask for something else.
+            # The defaults that operators get.
             more={
                 "relay": {"shards": shards, "session_timeout_ms": 6000, "batch_max_records": 5000}
             },
@@ -191,9 +191,9 @@ def servers(
 
 @contextmanager
 def _read_model(journals: Database) -> Iterator[str]:
-    """Address of an empty read model, which projections find in their environment.
+    """Yield the URL of an empty read model, which projections find in their environment.
 
-    It is on PostgreSQL: on the journal's server, or on one that nobody strikes.
+    It is on PostgreSQL: on the journal's server, or on one that gets no faults.
     """
     with ExitStack() as own:
         database = journals

@@ -14,7 +14,7 @@ _EACH_KIND_OF_PROCESS = ("planned hand-over", "relay crash", "broker loss", "dat
 
 @pytest.mark.timeout(420)
 @pytest.mark.servers
-def test_blows_to_relays_brokers_and_database_lose_and_double_nothing(tmp_path: Path) -> None:
+def test_relay_broker_and_database_faults_lose_and_duplicate_nothing(tmp_path: Path) -> None:
     number = len(_EACH_KIND_OF_PROCESS)
     report = run(tmp_path, 1, lambda found: found.blows >= number, _EACH_KIND_OF_PROCESS)
     assert report.gaps_s.keys() == set(_EACH_KIND_OF_PROCESS)
@@ -23,12 +23,12 @@ def test_blows_to_relays_brokers_and_database_lose_and_double_nothing(tmp_path: 
 @pytest.mark.slow
 @pytest.mark.timeout(1_200)
 @pytest.mark.parametrize("journal", JOURNALS)
-def test_blows_of_all_kinds_lose_and_double_nothing(journal: str, tmp_path: Path) -> None:
+def test_faults_of_all_kinds_lose_and_duplicate_nothing(journal: str, tmp_path: Path) -> None:
     report = run(tmp_path, 3, lambda found: found.blows >= len(FAULTS), target=JOURNALS[journal])
     assert report.gaps_s.keys() == set(kinds_for(JOURNALS[journal]))
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_a_rolling_restart_is_no_error_to_consumers(tmp_path: Path) -> None:
+def test_a_rolling_restart_causes_no_consumer_errors(tmp_path: Path) -> None:
     assert restart_in_turn(tmp_path, rows_per_s=500, calm_s=3).during_s

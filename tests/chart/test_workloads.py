@@ -1,4 +1,4 @@
-"""What the chart makes of its values."""
+"""The workloads that the chart renders from its values."""
 
 import pytest
 

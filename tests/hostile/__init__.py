@@ -1,5 +1,5 @@
-"""The hostile run: concurrent writers at their worst, a relay killed again and again, and a judge.
+"""The hostile run: adversarial concurrent writers, a repeatedly killed relay, and a checker.
 
-Written against public contracts only (tables, commands, topics), so that no fault of the
-package can hide itself here.
+It uses only public contracts (tables, commands, topics), so that a bug in the package cannot mask
+itself here.
 """

@@ -1,4 +1,4 @@
-"""The judge: what was written against what was consumed. Pure.
+"""The checker: compares written events with consumed records, without I/O.
 
 Effect and cause are compared through the whole causal past, not only through the link an event
 names: A caused B caused C must also hold in a partition that has A and C but not B.
@@ -20,12 +20,12 @@ Past = Mapping[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    """What is wrong, one line per fault; everything empty means that the promise held.
+    """Violations, one line each; all empty means that the guarantees held.
 
     Attributes:
         missing: a written event that is not in the topic of one of its tags.
         duplicated: a second record of the same event in the same topic.
-        inverted: a record behind a higher number of its entity, or in another partition than it.
+        inverted: a record after a higher sequence number of its entity, or in another partition.
         effect_before_cause: a record before one of its causal past in the same partition.
         unexpected: a record of no written event, or in a topic that the event has no tag for.
         malformed: a record whose key, value or headers differ from what was written.
@@ -94,7 +94,7 @@ class _Judge:
         self._partitions[record.topic, record.partition].append((record.offset, event.id))
 
     def _order(self, event_id: EventId, record: Record, where: str) -> None:
-        """An entity lives in one partition of a topic, and its numbers only go up there."""
+        """Check that an entity stays in one partition, with increasing sequence numbers."""
         entity = (record.topic, event_id.persistence_id)
         partition, head = self._heads.get(entity, (record.partition, 0))
         if record.partition != partition:
@@ -153,7 +153,7 @@ def _tags(header: bytes | None) -> object:
 
 
 def _causal_pasts(events: Mapping[EventId, Event]) -> dict[EventId, Past]:
-    """For each event the highest number of every other entity that it depends on.
+    """Map each event to the highest sequence number it depends on in every other entity.
 
     An event depends on its cause, on its entity's earlier events, and on what those depend on.
     """

@@ -1,4 +1,4 @@
-"""A `read_committed` consumer of our own, and what the broker says about the ends of the log."""
+"""An independent `read_committed` consumer, and queries for end offsets."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
@@ -23,7 +23,7 @@ _TIMEOUT_S = 30.0
 _ANSWER_S = 10.0
 _PAGE = 5000
 _LINGER_S = 0.1
-"""`consume` waits so long for a page to become full."""
+"""How long `consume` waits for a full batch."""
 
 Ends = dict[tuple[str, int], int]
 T = TypeVar("T")
@@ -48,10 +48,10 @@ class TopicReader:
 
         Not for one that was deleted since this reader has seen it.
         """
-        if topic not in self._seen:  # to list all topics is dear on a broker that tests share
+        if topic not in self._seen:  # listing all topics is expensive on a shared broker
             self._seen.update(self._topics())
         if topic not in self._seen:
-            return 0  # asked for by name, the client would remember that it is not there
+            return 0  # if queried by name, the client would cache the topic as missing
         wanted = [TopicPartition(topic, n) for n in range(partitions)]
         ends = wait_until(
             lambda: self._ends(wanted, IsolationLevel.READ_UNCOMMITTED),
@@ -65,13 +65,13 @@ class TopicReader:
         return not self._settled(self._partitions())
 
     def read(self) -> Iterator[Record]:
-        """Every committed record from offset 0 to the end; nobody may write meanwhile.
+        """Yield every committed record from offset 0 to the end; all writes must have stopped.
 
         Waits until no transaction is open, so that nothing committed is still invisible.
         """
         partitions = self._partitions()
         if not partitions:
-            return  # no topic has been made yet
+            return  # no topic exists yet
         ends = wait_until(lambda: self._settled(partitions), _TIMEOUT_S, "LSO = high watermark")
         settings = {
             "bootstrap.servers": self._servers,
@@ -86,9 +86,9 @@ class TopicReader:
             yield from _read_to(consumer, ends)
 
     def _topics(self) -> dict[str, TopicMetadata]:
-        """All topics; a broker that does not answer at once is asked again."""
+        """Return all topics, retrying if the broker does not respond at once."""
         metadata = wait_until(
-            lambda: self._asked(lambda: self._admin.list_topics(timeout=_ANSWER_S)),
+            lambda: self._try_request(lambda: self._admin.list_topics(timeout=_ANSWER_S)),
             _TIMEOUT_S,
             "the list of topics",
         )
@@ -103,13 +103,13 @@ class TopicReader:
         ]
 
     def _settled(self, partitions: Sequence[TopicPartition]) -> Ends:
-        """The ends when both agree, else nothing."""
+        """Return the end offsets if the LSOs equal the high watermarks, else nothing."""
         stable = self._ends(partitions, IsolationLevel.READ_COMMITTED)
         high = self._ends(partitions, IsolationLevel.READ_UNCOMMITTED)
         return high if stable == high else {}
 
     def _ends(self, partitions: Sequence[TopicPartition], isolation: IsolationLevel) -> Ends:
-        """The ends; nothing when they cannot be told just now."""
+        """Return the end offsets, or nothing if they are currently unavailable."""
         latest = OffsetSpec.latest()
 
         def ask() -> Ends:
@@ -119,20 +119,20 @@ class TopicReader:
                 request_timeout=_ANSWER_S,
             )
             ends = {(p.topic, p.partition): f.result().offset for p, f in futures.items()}
-            if min(ends.values()) < 0:  # the client's way to say that a leader has not answered
+            if min(ends.values()) < 0:  # how the client signals that a leader has not responded
                 raise KafkaException(KafkaError(KafkaError.LEADER_NOT_AVAILABLE))
             return ends
 
-        return self._asked(ask) or {}
+        return self._try_request(ask) or {}
 
-    def _asked(self, question: Callable[[], T]) -> T | None:
-        """The answer; None after an error: the next question is for a new client.
+    def _try_request(self, request: Callable[[], T]) -> T | None:
+        """Return the response, or None after an error; the next request uses a new client.
 
-        Brokers that start, stop or have just been elected refuse in many ways, and all pass. One
-        that does not ends the caller's wait, and is among what the test has printed.
+        Brokers that are starting, stopping or newly elected return many transient errors. A
+        persistent error makes the caller's wait time out, and appears in the test's output.
         """
         try:
-            return question()
+            return request()
         except KafkaException as error:
             print(f"asking again after {error}")
             self._admin = AdminClient({"bootstrap.servers": self._servers, "log_level": 0})
@@ -140,7 +140,7 @@ class TopicReader:
 
 
 def _read_to(consumer: Consumer, ends: Ends) -> Iterator[Record]:
-    """Until the end of every partition was reached; an idle broker is an error, not the end."""
+    """Read to the end of every partition; an idle broker is an error, not the end."""
     unread = set(ends)
     while unread:
         messages = wait_until(

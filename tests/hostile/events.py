@@ -1,4 +1,4 @@
-"""The two ends of the run: an event as it was written, a record as it was consumed."""
+"""An event as it was written, and a record as it was consumed."""
 
 import json
 from dataclasses import dataclass

@@ -1,7 +1,8 @@
-"""Starting `bridge` as a process: by a new interpreter, or forked from one that has loaded it.
+"""Starts `bridge` as a process: in a new interpreter, or forked from one that has imported it.
 
-Loading takes a second, most commands of tests much less, and there are hundreds of them. So
-``BRIDGE_TEST_FORK=1`` has them forked: processes like any other, but for their start and end.
+Importing takes a second, most test commands take much less, and there are hundreds of them.
+``BRIDGE_TEST_FORK=1`` therefore forks them; only their startup and exit differ from ordinary
+processes.
 """
 
 import multiprocessing
@@ -86,7 +87,7 @@ class _Forked:
 
     def send_signal(self, number: int, /) -> None:
         if self.poll() is None:
-            with suppress(ProcessLookupError):  # its end is known to its parent before it is to us
+            with suppress(ProcessLookupError):  # its parent sees it exit before we do
                 os.kill(self.pid, number)
 
 

@@ -1,4 +1,4 @@
-"""Who owns which entity, and what was committed: the ground truth of the run."""
+"""The ground truth of the run: entity ownership and committed events."""
 
 import random
 import threading
@@ -49,7 +49,7 @@ class Ledger:
 
     @contextmanager
     def claim(self, rng: random.Random, count: int) -> Iterator[dict[str, int]]:
-        """Own up to `count` entities that nobody owns; gives their heads, at least one entity."""
+        """Claim between one and `count` unowned entities, and yield their heads."""
         with self._lock:
             chosen = self._choose(rng, count)
             self._owned |= chosen.keys()
@@ -60,7 +60,7 @@ class Ledger:
                 self._owned -= chosen.keys()
 
     def commit(self, events: Sequence[Event]) -> None:
-        """Events whose commit has returned; called by their entities' owner."""
+        """Record events whose commit has returned; called by their entities' owner."""
         with self._lock:
             self._committed += events
             for event in events:
@@ -72,7 +72,7 @@ class Ledger:
             self.done.update(kinds)
 
     def somebody_elses(self, rng: random.Random, own: dict[str, int]) -> str:
-        """An entity, hot more often than not, that the caller does not own."""
+        """Pick an entity, usually a hot one, that the caller does not own."""
         return self._pick(rng, [entity for entity in self._heads if entity not in own])
 
     def _choose(self, rng: random.Random, count: int) -> dict[str, int]:

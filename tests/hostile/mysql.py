@@ -40,7 +40,7 @@ class _Connection:
             return tuple(cursor.fetchall())
 
     def insert(self, statement: str, rows: Sequence[Mapping[str, Any]]) -> None:
-        """All rows by one statement."""
+        """Insert all rows with one statement."""
         with self._connection.cursor() as cursor:
             cursor.executemany(statement, rows)
 
@@ -55,7 +55,7 @@ class MysqlTarget(TextTagsTarget):
     product: str = "mariadb"
 
     def on(self, product: str) -> "MysqlTarget":
-        """The same for whoever starts the server: ``mariadb`` or ``mysql``."""
+        """Return this target for one server product: ``mariadb`` or ``mysql``."""
         return replace(self, name=f"{product}-{self.name}", product=product)
 
     @property
@@ -64,9 +64,9 @@ class MysqlTarget(TextTagsTarget):
         return self.journal.get("ordering") == "binlog"
 
     def possible(self, plan: Plan) -> Plan:
-        """Commits that do not wait for the disk are a matter of the whole server here.
+        """Adapt the plan: asynchronous commit is a server-wide setting here.
 
-        And the binary log does not tell whether a prepared transaction was committed.
+        Also, the binary log does not show whether a prepared transaction was committed.
         """
         if self.logged and plan.ending.prepared:
             ending = Ending.COMMIT if plan.ending.commits else Ending.ROLLBACK
@@ -77,10 +77,11 @@ class MysqlTarget(TextTagsTarget):
         return _Connection(url)
 
     def begin(self, connection: _Connection, plan: Plan, name: str) -> None:
-        """An early transaction has an early snapshot.
+        """Begin a transaction; an early one takes its snapshot early.
 
-        What a transaction that has made a temporary table undoes is in MariaDB's binary log.
-        On MySQL one that undoes an insert must not keep the gap locked: writers would deadlock.
+        MariaDB logs the rolled-back changes of a transaction that has created a temporary table. On
+        MySQL, a transaction that rolls back an insert must not keep the gap lock, or writers would
+        deadlock.
         """
         if not connection.is_mariadb and any(step.undone for step in plan.steps):
             connection.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
@@ -107,7 +108,7 @@ class MysqlTarget(TextTagsTarget):
 
     @contextmanager
     def writer(self, admin_url: str) -> Iterator[str]:
-        """Address for a fresh user without rights; the foreign tables are there."""
+        """Create the foreign tables, and yield the URL of a new user without privileges."""
         user = f"writer_{uuid.uuid4().hex[:12]}"
         parts = urlsplit(admin_url)
         with closing(_Connection(admin_url)) as admin:
@@ -115,7 +116,7 @@ class MysqlTarget(TextTagsTarget):
                 admin.execute(statement)
             admin.execute("CREATE USER %s IDENTIFIED BY %s", (user, user))
             try:
-                # Some right in the database, or the user could not enter it.
+                # The user needs some privilege in the database to connect to it.
                 admin.execute(f"GRANT CREATE TEMPORARY TABLES ON * TO {user}")
                 yield urlunsplit(
                     parts._replace(netloc=f"{user}:{user}@{parts.netloc.split('@')[-1]}")

@@ -1,4 +1,4 @@
-"""What a hostile transaction will do: drawn from one random source before it begins. Pure."""
+"""Random plans for hostile transactions, drawn before they begin. No I/O."""
 
 import random
 from dataclasses import dataclass
@@ -92,7 +92,7 @@ def draw_plan(rng: random.Random) -> Plan:
 
 
 def draw_tags(rng: random.Random) -> tuple[str, ...]:
-    """Up to three tags beside the one that every event has, which stands anywhere among them."""
+    """Draw up to three tags, plus `ALL_EVENTS` at a random position."""
     tags = rng.sample(_TAGS, rng.randint(0, 3))
     tags.insert(rng.randint(0, len(tags)), ALL_EVENTS)
     return tuple(tags)

@@ -1,6 +1,6 @@
-"""A read model that tells how often and in which order it was given each event.
+"""A read model that shows how often and in which order it received each event.
 
-Each entity has a chain of digests: a repeated, lost or exchanged event gives another one.
+Each entity has a digest chain, which changes if an event is repeated, lost or reordered.
 """
 
 import os
@@ -30,7 +30,7 @@ __all__ = [
 ]
 
 DATABASE = "HOSTILE_READ_MODEL"
-"""Environment variable with the address of the read model."""
+"""Environment variable with the URL of the read model."""
 
 TARGET = "tests.hostile.read_model:fold"
 """The projection, as `bridge project` is given it."""
@@ -46,7 +46,7 @@ _APPEND = text(
 
 
 class Chain(NamedTuple):
-    """What became of an entity: its number of events, and the digest of all of them."""
+    """An entity's state: its number of events, and the digest of all of them."""
 
     number: int
     digest: str
@@ -58,13 +58,13 @@ async def _append(event: Delivered, tx: AsyncConnection) -> None:
 
 
 def prepare(url: str) -> None:
-    """Make the read model."""
+    """Create the read model."""
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute(_TABLE)
 
 
 def applied(url: str) -> dict[str, Chain]:
-    """The read model."""
+    """Return the contents of the read model."""
     with psycopg.connect(url) as connection:
         rows = connection.execute("SELECT entity, number, digest FROM chains").fetchall()
     return {entity: Chain(number, digest) for entity, number, digest in rows}
@@ -76,7 +76,7 @@ def number_applied(url: str) -> int:
 
 
 def expected(written: Iterable[Event]) -> dict[str, Chain]:
-    """The same fold over what was written."""
+    """Compute the expected read model from the written events."""
     chains: dict[str, Chain] = {}
     for event in sorted(written, key=attrgetter("id")):
         before = chains.get(event.id.persistence_id, Chain(0, ""))

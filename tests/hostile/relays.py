@@ -1,4 +1,4 @@
-"""The relay as its users run it: a process with a configuration file. And its killer."""
+"""Runs the relay as users do, as a process with a configuration file, and kills it."""
 
 import json
 import random
@@ -55,7 +55,7 @@ def write_config(
 
 @dataclass(frozen=True)
 class Ended:
-    """A command that has ended: its exit code and what it printed."""
+    """A finished command: its exit code and output."""
 
     code: int
     out: str
@@ -83,7 +83,7 @@ class Bridge:
         """Run a command to its end; its standard output.
 
         Raises:
-            AssertionError: it ended with anything but 0; holds what it printed.
+            AssertionError: it exited with a non-zero code; includes its output.
         """
         return _succeeded(arguments, self.end_of_run(*arguments, timeout_s=timeout_s))
 
@@ -92,7 +92,7 @@ class Bridge:
         return _succeeded(arguments, self.end_of_call(*arguments))
 
     def end_of_run(self, *arguments: str, timeout_s: float = 60.0) -> Ended:
-        """As `run`, for a command that may end with any code."""
+        """As `run`, for a command that may exit with any code."""
         with TemporaryDirectory() as folder:
             out, err = Path(folder, "out"), Path(folder, "err")
             process = launch(["-c", str(self.config), *arguments], out, err)
@@ -102,13 +102,13 @@ class Bridge:
                 _discard(process)
 
     def end_of_call(self, *arguments: str) -> Ended:
-        """As `call`, for a command that may end with any code."""
+        """As `call`, for a command that may exit with any code."""
         with redirect_stdout(StringIO()) as out, redirect_stderr(StringIO()) as err:
             code = run(["-c", str(self.config), *arguments])
         return Ended(code, out.getvalue(), err.getvalue())
 
     def but_for(self, key: str, value: object, name: str) -> "Bridge":
-        """With a configuration file of this name, in which a dotted key has another value."""
+        """Return a copy whose configuration file, `name`, overrides one dotted key."""
         yaml = YAML(typ="safe")
         config = yaml.load(self.config)
         *sections, last = key.split(".")
@@ -136,7 +136,7 @@ def _succeeded(arguments: tuple[str, ...], ended: Ended) -> str:
 
 
 class Relay:
-    """One life of `bridge relay`, from its start to its death by our hand.
+    """One `bridge relay` process, from its start until the test ends it.
 
     As a context manager it does not outlive the block.
 
@@ -156,28 +156,28 @@ class Relay:
 
     @property
     def exit_code(self) -> int | None:
-        """How it ended; None while it lives."""
+        """Its exit code; None while it runs."""
         return self._process.poll()
 
     def check_alive(self) -> None:
-        """Raises AssertionError, with the end of its log, when it ended by itself."""
+        """Raise AssertionError, with the tail of its log, if it has exited."""
         code = self._process.poll()
         assert code is None, f"the relay ended by itself with {code}:\n{self._log_tail()}"
 
     def kill(self) -> None:
-        """SIGKILL; it must have lived until then."""
+        """Send SIGKILL; it must still be running."""
         self.check_alive()
         code = _discard(self._process)
         assert code == -signal.SIGKILL, f"the relay ended with {code}:\n{self._log_tail()}"
 
     def terminate(self, timeout_s: float = 30.0) -> int:
-        """SIGTERM; its exit code. It must have lived until then."""
+        """Send SIGTERM and return the exit code; it must still be running."""
         self.check_alive()
         self.send(signal.SIGTERM)
         return self._process.wait(timeout_s)
 
     def wait(self, timeout_s: float = 30.0) -> int:
-        """Its exit code, once it ends by itself."""
+        """Wait until it exits, and return the exit code."""
         return self._process.wait(timeout_s)
 
     def send(self, number: int) -> None:
@@ -189,7 +189,7 @@ class Relay:
         self._process.send_signal(signal.SIGSTOP)
 
     def resume(self) -> None:
-        """End a `pause`: SIGCONT."""
+        """Undo `pause`: SIGCONT."""
         self._process.send_signal(signal.SIGCONT)
 
     def peak_bytes(self) -> int:
@@ -199,11 +199,11 @@ class Relay:
         return int(line.split()[1]) * 1024
 
     def printed(self) -> str:
-        """All that was printed to its log, by earlier lives too."""
+        """Return its log, including the output of earlier processes."""
         return self._log.read_text(errors="replace")
 
     def discard(self) -> None:
-        """End it however it is; for a run that has failed."""
+        """Kill it in any state; for a run that has failed."""
         _discard(self._process)
 
     def __enter__(self) -> Self:
@@ -235,7 +235,7 @@ class Moment:
     after_s: float
 
     def wait(self, relay: Relay, log_length: Callable[[], int]) -> None:
-        """Return at the moment; the relay must live until then."""
+        """Wait until the kill point; the relay must stay alive."""
         latest_s = time.monotonic() + self.after_s
         start = 0 if self.records is None else log_length()
 
@@ -248,7 +248,7 @@ class Moment:
 
 
 def draw_moment(rng: random.Random) -> Moment:
-    """A random moment: at start, between transactions, inside one."""
+    """Draw a random kill point: at startup, between transactions, or inside one."""
     if rng.random() < 0.3:
         return Moment(None, rng.uniform(0.1, 2.0))
     return Moment(rng.randint(1, 1200), _LONGEST_LIFE_S)

@@ -25,13 +25,13 @@ _CATCHING_UP_LIMIT_S = 300.0
 
 @dataclass(frozen=True)
 class Outcome:
-    """What came of a run.
+    """The result of a run.
 
     Attributes:
         written: number of committed events.
         hostilities: how often each kind happened.
         writing_s: how long the writers took.
-        findings: the judge's.
+        findings: the checker's.
         verified: report of `verify --json`.
     """
 
@@ -96,7 +96,7 @@ class _Killer:
         self._log_length = lambda: reader.log_length(f"{app}.{ALL_EVENTS}", scenario.partitions)
 
     def accompany(self, writers: HostileWriters) -> tuple[Sequence[Event], float]:
-        """The ground truth and the seconds it took; every relay is dead afterwards."""
+        """Return the ground truth and the elapsed seconds; no relay runs afterwards."""
         catching_up = self._scenario.kills // 3
         started_s = time.monotonic()
         writers.start()
@@ -113,7 +113,7 @@ class _Killer:
         return written, writing_s
 
     def _thresholds(self, count: int) -> list[int]:
-        """Committed events from which on the next relay may be killed: all over the writing."""
+        """Return the commit counts at which relays may be killed, spread over the run."""
         last = self._scenario.rows * 3 // 4
         return sorted(self._rng.randint(0, last) for _ in range(count))
 

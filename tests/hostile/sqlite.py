@@ -35,14 +35,14 @@ class _Connection:
 
 class _SqliteTarget(TextTagsTarget):
     def possible(self, plan: Plan) -> Plan:
-        """There are no two phases."""
+        """Adapt the plan: SQLite has no two-phase commit."""
         return replace(plan, ending=Ending.COMMIT if plan.ending.commits else Ending.ROLLBACK)
 
     def connect(self, url: str) -> _Connection:
         return _Connection(url)
 
     def begin(self, connection: _Connection, plan: Plan, name: str) -> None:
-        """Some time passes without a writer: the relay needs a turn for its witness."""
+        """Begin after a pause without writers: the relay needs the lock to write its witness."""
         del name
         time.sleep(_BETWEEN_S)
         connection.execute(f"PRAGMA synchronous = {'OFF' if plan.asynchronous else 'FULL'}")
@@ -57,14 +57,14 @@ class _SqliteTarget(TextTagsTarget):
 
     @contextmanager
     def writer(self, admin_url: str) -> Iterator[str]:
-        """Makes the file, with the foreign tables."""
+        """Create the file, with the foreign tables."""
         with closing(_Connection(admin_url)) as admin:
             for statement in ("PRAGMA journal_mode = WAL", *self.foreign_tables):
                 admin.execute(statement)
         yield admin_url
 
     def grant(self, admin_url: str, writer_url: str) -> None:
-        """There are no rights."""
+        """Do nothing: SQLite has no privileges."""
 
 
 SQLITE_BRIDGE = _SqliteTarget(

@@ -1,4 +1,4 @@
-"""Writers of a store without transactions at their worst: late, skewed, and dying half-way."""
+"""Hostile writers for a store without transactions: late, skewed, and crashing mid-append."""
 
 import threading
 import time
@@ -20,11 +20,11 @@ _WRITERS = 6
 _SKEW_MS = 5_000
 _LONG_AGO_MS = 86_400_000
 _APPENDS = (1, 3, 12)
-"""Of an entity; then it never writes again."""
+"""Appends per entity, after which it is never written again."""
 
 
 class Hostility(StrEnum):
-    """What is wrong with an append."""
+    """The fault injected into an append."""
 
     NONE = "none"
     CLOCK_BEHIND = "clock behind"
@@ -67,7 +67,7 @@ class StoreWriters:
 
     @contextmanager
     def at_work(self) -> Iterator[None]:
-        """They write for as long as the block lasts; what one of them failed with is raised."""
+        """Run the writers during the block, and raise any error that they hit."""
         with ThreadPoolExecutor(_WRITERS) as pool:
             threads = [pool.submit(self._run, number) for number in range(_WRITERS)]
             try:
@@ -79,7 +79,7 @@ class StoreWriters:
         self.newest_ms = now_ms() + _SKEW_MS
 
     def write_long_ago(self) -> None:
-        """The only event of an entity, with a time that no look back comes to."""
+        """Write an entity's only event, with a timestamp older than any look-back reaches."""
         event = Event(EventId("long-ago", 1), (ALL_EVENTS,), None, _WRITERS)
         self._subject.write((*event.id, event.payload, event.tags, now_ms() - _LONG_AGO_MS))
         self.written[event] = 0

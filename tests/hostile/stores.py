@@ -1,6 +1,6 @@
-"""Empty journals in stores without an order, each on a server of its own.
+"""Empty journals in non-SQL stores, each on its own server.
 
-A store joins the hostile run and the benchmarks by a function and a line in `STORES`.
+To add a store to the hostile run and the benchmarks, write a function and list it in `STORES`.
 """
 
 import os
@@ -31,7 +31,7 @@ class Store:
     Attributes:
         subject: writes to it.
         watermark: keys of that section which the journal needs.
-        slow: the server bears only some tens of requests a second, or scans for each of them,
+        slow: the server handles only some tens of requests a second, or scans for each of them,
             or each event takes several.
         fed: it has a change stream.
     """

@@ -1,4 +1,4 @@
-"""The journals that the hostile run writes to: their tables, their writer's rights, an append."""
+"""The journals that the hostile run writes to: tables, writer privileges and appends."""
 
 import time
 import uuid
@@ -47,7 +47,7 @@ _BRIDGE_RIGHTS = (
 
 
 class StoredJournal(Protocol):
-    """What a stage needs of a journal; `Target` says what each method does."""
+    """The journal interface that a stage needs; `Target` documents the methods."""
 
     @property
     def name(self) -> str: ...
@@ -58,7 +58,7 @@ class StoredJournal(Protocol):
 
 
 class HostileTarget(StoredJournal, Protocol):
-    """What writers with transactions need of it as well."""
+    """The additional interface that transactional writers need."""
 
     def possible(self, plan: Plan) -> Plan: ...
     def connect(self, url: str) -> Any: ...
@@ -82,7 +82,7 @@ class Target:
         foreign_tables: DDL that the writer's own role runs before `bridge init`.
         rights: grants to the writer's role after `bridge init`.
         insert: statements of an append, each executed for every event.
-        scheme: of the address in the configuration; None: that of the server's own.
+        scheme: of the URL in the configuration; None: that of the server's own.
     """
 
     name: str
@@ -94,12 +94,12 @@ class Target:
     scheme: str | None = None
 
     def address(self, url: str) -> str:
-        """The database's address as the configuration has it."""
+        """Return the database's URL as written in the configuration."""
         scheme, rest = url.split("://", 1)
         return f"{self.scheme or scheme}://{rest}"
 
     def possible(self, plan: Plan) -> Plan:
-        """The plan as far as the database can carry it out: all of it."""
+        """Return the plan unchanged: PostgreSQL supports all of it."""
         return plan
 
     def connect(self, url: str) -> Connection:
@@ -108,7 +108,7 @@ class Target:
 
     def begin(self, connection: Connection, plan: Plan, name: str) -> None:
         """Begin a transaction that will end as planned; `name` is for a two-phase one."""
-        del name  # it is told when the transaction is prepared
+        del name  # only needed when the transaction is prepared
         connection.execute("BEGIN")
         if plan.asynchronous:
             connection.execute("SET LOCAL synchronous_commit = off")
@@ -126,7 +126,7 @@ class Target:
 
     @contextmanager
     def writer(self, admin_url: str) -> Iterator[str]:
-        """Address for a fresh unprivileged role that owns the foreign tables, if there are any."""
+        """Yield the URL of a new unprivileged role that owns the foreign tables, if any."""
         role = f"writer_{uuid.uuid4().hex[:12]}"
         self._as_admin(admin_url, role, [f"CREATE ROLE {{role}} LOGIN PASSWORD '{role}'"])
         self._as_admin(admin_url, role, ["GRANT CREATE ON SCHEMA public TO {role}"])
@@ -141,7 +141,7 @@ class Target:
             self._as_admin(admin_url, role, ["DROP OWNED BY {role} CASCADE", "DROP ROLE {role}"])
 
     def grant(self, admin_url: str, writer_url: str) -> None:
-        """Let the writer append to tables that `bridge init` made."""
+        """Let the writer append to tables that `bridge init` created."""
         role = psycopg.conninfo.conninfo_to_dict(writer_url)["user"]
         self._as_admin(admin_url, str(role), self.rights)
 

@@ -1,4 +1,4 @@
-"""The judge itself: it must find each kind of fault, and nothing in a good run."""
+"""The checker must find each kind of fault, and nothing in a good run."""
 
 import json
 from collections.abc import Sequence
@@ -19,7 +19,7 @@ def event(event_id: EventId, *tags: str, cause: EventId | None = None) -> Event:
 
 
 def record(of: Event, offset: int, tag: str = "all", partition: int = 0) -> Record:
-    """The right record of an event."""
+    """Build the correct record for an event."""
     headers = (("ce_id", str(of.id).encode()), ("ce_tags", json.dumps(of.tags).encode()))
     return Record(
         f"app.{tag}", partition, offset, of.id.persistence_id.encode(), of.payload, headers
@@ -32,7 +32,7 @@ def judge(written: Sequence[Event], records: Sequence[Record]) -> dict[str, int]
 
 
 def findings(written: Sequence[Event], records: Sequence[Record]) -> Findings:
-    """What the judge says."""
+    """Return the checker's findings."""
     return check(written, records, lambda tag: f"app.{tag}")
 
 
@@ -48,7 +48,7 @@ def test_an_event_that_is_absent_from_one_of_its_topics_is_missing() -> None:
     assert findings([a1], [record(a1, 0)]).missing == ("a/1 in app.red",)
 
 
-def test_a_second_record_is_duplicated_and_not_inverted_as_well() -> None:
+def test_a_second_record_is_duplicated_but_not_also_out_of_order() -> None:
     a1, a2 = event(A1, "all"), event(A2, "all")
     assert judge([a1, a2], [record(a1, 0), record(a2, 1), record(a1, 2)]) == {"duplicated": 1}
 
@@ -63,19 +63,19 @@ def test_the_same_event_in_two_of_its_topics_is_no_duplicate() -> None:
     assert judge([a1], [record(a1, 0), record(a1, 0, "red")]) == {}
 
 
-def test_a_number_behind_a_higher_one_is_inverted() -> None:
+def test_a_sequence_number_after_a_higher_one_is_out_of_order() -> None:
     a1, a2, a3 = event(A1, "all"), event(A2, "all"), event(A3, "all")
     found = findings([a1, a2, a3], [record(a3, 0), record(a1, 1), record(a2, 2)])
     assert found.counts()["inverted"] == 2
     assert found.inverted[0] == "a/1 at app.all[0]@1: behind number 3"
 
 
-def test_an_entity_in_two_partitions_is_inverted() -> None:
+def test_an_entity_in_two_partitions_is_out_of_order() -> None:
     a1, a2 = event(A1, "all"), event(A2, "all")
     assert judge([a1, a2], [record(a1, 0), record(a2, 0, partition=1)]) == {"inverted": 1}
 
 
-def test_a_hole_between_numbers_is_no_inversion() -> None:
+def test_a_hole_in_the_sequence_numbers_is_not_out_of_order() -> None:
     a1, a2, a3 = event(A1, "all", "red"), event(A2, "all"), event(A3, "all", "red")
     records = [record(e, n) for n, e in enumerate((a1, a2, a3))]
     records += [record(a1, 0, "red"), record(a3, 1, "red")]
@@ -108,7 +108,7 @@ def test_partitions_are_not_ordered_against_each_other() -> None:
     assert judge([a1, b1], [record(b1, 0), record(a1, 7, partition=1)]) == {}
 
 
-def test_an_independent_event_may_stand_anywhere() -> None:
+def test_an_independent_event_may_appear_anywhere() -> None:
     a1, b1 = event(A1, "all"), event(B1, "all")
     assert judge([a1, b1], [record(b1, 0), record(a1, 1)]) == {}
 

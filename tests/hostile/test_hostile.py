@@ -1,8 +1,8 @@
-"""The promise under hostile writers and a relay that is killed again and again.
+"""The delivery guarantees under hostile writers and a repeatedly killed relay.
 
-Every committed event is in each of its topics exactly once, an entity's numbers only go up, no
-effect stands before its cause: judged by a consumer that shares no code with the package, and
-`bridge verify` says the same.
+Every committed event is in each of its topics exactly once, an entity's sequence numbers only
+increase, and no effect precedes its cause. A consumer that shares no code with the package checks
+this, and `bridge verify` must agree.
 """
 
 from collections.abc import Set
@@ -154,7 +154,7 @@ def test_every_event_arrives_once_and_in_order_through_many_kills(
 def test_every_event_arrives_once_and_in_order_from_sqlite(
     scenario: Scenario, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
-    """A slow commit is overtaken by nobody here, and a short run may have none."""
+    """Nothing can overtake a slow commit here, and a short run may have none."""
     able = _HOSTILITIES - {"commit prepared", "rollback prepared", "slow"}
     _hold(scenario, f"sqlite:///{tmp_path / 'journal.db'}", kafka, app, tmp_path, able)
 

@@ -1,4 +1,4 @@
-"""The promise to the read model: relay and projection are killed again and again, with SIGKILL.
+"""The projection guarantees while relay and projection are repeatedly killed with SIGKILL.
 
 The read model equals a fold of the journal; each event was applied exactly once and in order.
 """
@@ -74,7 +74,7 @@ def test_the_read_model_is_the_fold_of_the_journal(
 
 
 def _kill_all(bridge: Bridge, model: str, victims: Sequence[Command], rows: int) -> None:
-    """Kill one after the other, each at a random place, and start it again; none lives on."""
+    """Kill and restart the victims in turn at random points; none is left running."""
     rng = random.Random(len(victims))
     with ExitStack() as lives:
         living = {c: lives.enter_context(Relay(bridge, *c)) for c in (_RELAY, _PROJECTION)}

@@ -1,4 +1,4 @@
-"""Stores without an order: hostile writers, the relay killed again and again, its cache deleted."""
+"""Non-SQL stores: hostile writers, a repeatedly killed relay, and its cache deleted."""
 
 import json
 import shutil
@@ -32,7 +32,7 @@ _DELAY_MS = 200
 _HOLE_TIMEOUT_MS = 3_000
 _WATERMARK = {
     "eventual_consistency_delay_ms": _DELAY_MS,
-    # Shorter than clocks are behind: events may be found by the sweep alone.
+    # Shorter than the clock skew, so only the sweep finds some events.
     "backtrack_window_ms": 3_000,
     "backtrack_period_ms": 1_000,
     "reconcile_period_ms": 5_000,
@@ -44,7 +44,7 @@ _LIMIT_S = 240.0
 
 
 @pytest.mark.timeout(900)
-def test_nothing_is_lost_doubled_or_inverted(
+def test_nothing_is_lost_duplicated_or_reordered(
     cassandra: CassandraServer, cassandra_url: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
     with closing(TaggedActorTsSubject(cassandra, cassandra_url)) as subject:
@@ -54,7 +54,7 @@ def test_nothing_is_lost_doubled_or_inverted(
 @pytest.mark.slow
 @pytest.mark.timeout(1_800)
 @pytest.mark.parametrize("name", STORES)
-def test_nothing_is_lost_doubled_or_inverted_through_many_kills(
+def test_nothing_is_lost_duplicated_or_reordered_through_many_kills(
     name: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
     with STORES[name]() as store:
@@ -67,7 +67,7 @@ def _hold(store: Store, kills: int, kafka: KafkaBroker, app: str, folder: Path) 
     wait_until(lambda: now_ms() > writers.newest_ms, _LIMIT_S, "no event is dated ahead")
     run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
     assert run.missing() <= writers.behind_holes, "one reconciliation finds every event"
-    writers.write_long_ago()  # of the others it is luck whether the index had passed them
+    writers.write_long_ago()  # the index scan has passed other events only by chance
     with Relay(run.bridge) as relay:
         wait_until(lambda: not run.missing(), _LIMIT_S, "the holes are passed, and a sweep")
         relay.check_alive()
@@ -147,12 +147,12 @@ class _Run:
 
 
 def _never_written(written: Collection[Event]) -> int:
-    """How many numbers below the last one of their entity have no event."""
+    """Count the missing sequence numbers below each entity's highest."""
     return sum(dict(sorted(event.id for event in written)).values()) - len(written)
 
 
 def _judge(written: Mapping[Event, int], records: Sequence[Record], app: str) -> None:
-    """An event may be out of order only if it is marked, and did take longer than a hole lasts."""
+    """Allow an event out of order only if it is marked late and exceeded the hole timeout."""
     marked = [record for record in records if "bridge_late" in dict(record.headers)]
     late = set(event_ids(marked))
     overdue = [e for e, took_ms in written.items() if e.id in late and took_ms >= _HOLE_TIMEOUT_MS]

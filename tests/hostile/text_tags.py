@@ -1,4 +1,4 @@
-"""What the hostile run does alike on the databases that have no arrays: tags are text there."""
+"""Shared code for the databases without arrays, which store tags as a string."""
 
 import json
 import time

@@ -1,4 +1,4 @@
-"""Eight applications at their worst, each a thread with its own connection."""
+"""Eight hostile applications, each a thread with its own connection."""
 
 import random
 import threading
@@ -23,7 +23,7 @@ class HostileWriters:
     """Concurrent writers that stop when `rows` events are committed (the last few overshoot).
 
     Args:
-        url: libpq address of an unprivileged role that may append to the journal.
+        url: libpq URL of an unprivileged role that may append to the journal.
         target: what they write to.
         rows: events to commit.
         writers: number of threads.
@@ -59,26 +59,26 @@ class HostileWriters:
         return self._ledger.done
 
     def start(self) -> None:
-        """Let them loose."""
+        """Start the writers."""
         for thread in self._threads:
             thread.start()
 
     def wait_for_more(self, rows: int) -> None:
-        """Return when so many more are committed, or the writers have ended."""
+        """Wait until `rows` more events are committed, or the writers have finished."""
         enough = self.committed + rows
         wait_until(lambda: self.committed >= enough or not self.running, 120, f"{rows} rows more")
 
     def abandon(self) -> None:
-        """End them as soon as may be; for a run that has failed."""
+        """Stop the writers as soon as possible; for a run that has failed."""
         self._abandoned.set()
         for thread in self._threads:
             thread.join()
 
     def ground_truth(self, timeout_s: float) -> list[Event]:
-        """Wait for the end; what they committed, which is also what the journal holds.
+        """Wait for the writers and return their committed events, which the journal must match.
 
         Raises:
-            AssertionError: not ended in time, a writer failed, or the journal holds otherwise.
+            AssertionError: the wait timed out, a writer failed, or the journal differs.
         """
         deadline_s = time.monotonic() + timeout_s
         for thread in self._threads:
@@ -145,7 +145,7 @@ class _Transaction:
         self.events += events
 
     def _cause(self, heads: dict[str, int]) -> EventId | None:
-        """Read what somebody committed: from here on its event is in this one's past."""
+        """Read another writer's committed event, which joins this event's causal past."""
         return self.target.head(self.connection, self.ledger.somebody_elses(self.rng, heads))
 
     def _draw_events(

@@ -1,4 +1,4 @@
-"""Real servers for tests: started when a test asks, ended with the run."""
+"""Real servers for tests: started on demand, stopped with the run."""
 
 from tests.services.kafka import KafkaBroker, KafkaFactory
 from tests.services.mysql import MysqlFactory, MysqlServer

@@ -31,7 +31,7 @@ logging.getLogger("cassandra").setLevel(logging.CRITICAL)  # it logs each attemp
 
 
 def driver(url: str, timeout_s: float = 60.0) -> Cluster:
-    """An application's driver, not connected; it asks a quorum. A context manager."""
+    """Return an unconnected driver that uses quorum consistency. A context manager."""
     hosts, port = _addresses(url)
     profile = ExecutionProfile(
         RoundRobinPolicy(),
@@ -57,7 +57,7 @@ def _addresses(url: str) -> tuple[list[str], int]:
 
 
 class CassandraServer:
-    """Running nodes and the keyspaces that tests make on them. As a context manager it is closed.
+    """Running nodes and the keyspaces that tests create on them. As a context manager it is closed.
 
     Nodes count from 1; without a node a method means all of them.
     """
@@ -72,18 +72,18 @@ class CassandraServer:
         self.start()
 
     def create_keyspace(self) -> str:
-        """Create an empty keyspace of which each node has a replica; returns its address."""
+        """Create an empty keyspace of which each node has a replica; returns its URL."""
         name = f"test_{uuid.uuid4().hex[:12]}"
         replication = {"class": "SimpleStrategy", "replication_factor": len(self._runners)}
         self.run(f"CREATE KEYSPACE {name} WITH replication = {replication}")
         return urlunsplit(urlsplit(self._url)._replace(path=f"/{name}"))
 
     def drop_keyspace(self, url: str) -> None:
-        """Drop a keyspace by its address."""
+        """Drop a keyspace by its URL."""
         self.run(f"DROP KEYSPACE {urlsplit(url).path[1:]}")
 
     def run(self, statement: str, *params: object) -> Any:
-        """One statement; its rows."""
+        """Run one statement and return its rows."""
         if self._session is None:
             raise RuntimeError("the server does not run")
         return list(self._session.execute(statement, params or None))
@@ -169,7 +169,7 @@ class CassandraFactory(Protocol):
 
 
 def given_cassandra(url: str, nodes: int = 1, *, durable: bool = False) -> CassandraServer:
-    """A cluster that somebody else runs."""
+    """Connect to an externally managed cluster."""
     del nodes, durable  # it is as its owner set it up
     return CassandraServer(url, [GivenRunner()])
 

@@ -9,7 +9,7 @@ from tests.services.processes import ProcessRunner, scratch_folder
 __all__ = ["MAX_TOMBSTONES", "cassandra_node"]
 
 MAX_TOMBSTONES = 500
-"""A read that passes more of them fails; the usual 100,000 take long to make."""
+"""A read that scans more tombstones fails; the default 100,000 take long to create."""
 
 _HEAP = ("-Xms256m", "-Xmx512m", "-Xss512k", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 _EXPORTED = (
@@ -40,7 +40,7 @@ _OPENED = (
     "java.base/sun.nio.ch",
     "jdk.management/com.sun.management.internal",
 )
-"""Packages of Java that Cassandra reaches into."""
+"""JDK packages whose internals Cassandra accesses."""
 
 _SETTINGS = """\
 cluster_name: bridge-test
@@ -94,7 +94,7 @@ def cassandra_node(
 
     Args:
         client, storage: ports, the same for all nodes.
-        durable: what it has acknowledged survives a kill. Else tables are made much faster.
+        durable: acknowledged writes survive a kill. Otherwise tables are created much faster.
         more: further lines of cassandra.yaml.
     """
     jars, folder = ServerJars("cassandra").folder(), scratch_folder("cassandra")

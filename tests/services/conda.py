@@ -35,7 +35,7 @@ class CondaPackage:
         return self._done.exists() or _client() is not None
 
     def program(self, name: str) -> Path:
-        """One of its programs; installed at first use, by one run while others wait."""
+        """Return a program's path, installing the package at first use under a lock."""
         prefix = self._done.with_name("env")
         prefix.parent.mkdir(parents=True, exist_ok=True)
         with prefix.with_name("lock").open("w") as lock:

@@ -1,4 +1,4 @@
-"""The same servers from container images, where a Docker engine answers.
+"""The same servers from container images, where a Docker engine is available.
 
 Containers share the host's network: a broker has to advertise the address at which tests reach it,
 and that address has to stay the same over a restart.
@@ -35,7 +35,7 @@ _KAFKA_IMAGE = f"apache/kafka:{KAFKA_VERSION}"
 def docker_answers() -> bool:
     """True when a Docker engine can be reached from here."""
     if "DOCKER_HOST" not in os.environ and not _accepts(_DOCKER_SOCKET):
-        return False  # asked first because the client leaks a socket when nobody answers
+        return False  # checked first because the client leaks a socket if it cannot connect
     try:
         client = docker.from_env(timeout=5)
         try:

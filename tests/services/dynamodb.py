@@ -1,4 +1,4 @@
-"""DynamoDB as moto plays it, for tests: in memory, with one shard for ever in each stream."""
+"""DynamoDB emulated by moto: in memory, and each stream has one shard that never closes."""
 
 import signal
 import sys
@@ -21,7 +21,7 @@ from tests.services.processes import (
 __all__ = ["CREDENTIALS", "DynamodbServer"]
 
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
-"""Any will do, in the environment of the code that is tested."""
+"""Any values work; they go into the environment of the code under test."""
 
 _REGION = "eu-central-1"
 _READY_LIMIT_S = 120.0
@@ -45,7 +45,7 @@ class DynamodbServer:
         wait_until_started(self._serves, _READY_LIMIT_S, f"moto serves at {self.endpoint}")
 
     def url(self) -> str:
-        """Address of a table with a name of its own, which is not there yet."""
+        """Return the URL of a uniquely named table that does not exist yet."""
         return f"dynamodb://{_REGION}/test_{uuid.uuid4().hex[:12]}?endpoint={self.endpoint}"
 
     def client(self, service: str = "dynamodb") -> Any:
@@ -60,7 +60,7 @@ class DynamodbServer:
         )
 
     def close(self) -> None:
-        """End it; all tables are gone."""
+        """Stop the server, which discards all tables."""
         self._runner.close()
         self._port.release()
 

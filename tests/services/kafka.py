@@ -50,7 +50,7 @@ class NodePorts:
         self.client, self.controller = self._client.number, self._controller.number
 
     def release(self) -> None:
-        """Let others have them."""
+        """Release both ports."""
         self._client.release()
         self._controller.release()
 
@@ -73,7 +73,7 @@ class KafkaBroker:
         self._closed = False
 
     def start(self, node: int | None = None) -> None:
-        """Start nodes that do not run, with the data of last time; waits until they serve."""
+        """Start stopped nodes with their existing data, and wait until they serve."""
         for runner in self._chosen(node):
             if not runner.running:
                 runner.start()
@@ -95,7 +95,7 @@ class KafkaBroker:
             runner.pause()
 
     def resume(self, node: int | None = None) -> None:
-        """End a `pause`: SIGCONT."""
+        """Undo `pause`: SIGCONT."""
         for runner in self._chosen(node):
             runner.resume()
 
@@ -107,14 +107,14 @@ class KafkaBroker:
             wait(admin.delete_topics(names).values(), 60)
 
     def refuse_writes(self, node: int) -> None:
-        """Every write of a node to a file fails from now on, as on a full disk, until `start`.
+        """Make all file writes of a node fail, as on a full disk, until `start`.
 
-        A limit to the size of its files: unlike a small file system it needs no mount.
+        This uses a file size limit, which unlike a small file system needs no mount.
         """
         resource.prlimit(self._runners[node - 1].pid, resource.RLIMIT_FSIZE, (0, 0))
 
     def wait_until_ended(self, node: int) -> None:
-        """Wait until a node has ended by itself."""
+        """Wait until a node has exited by itself."""
         wait_until(lambda: not self._runners[node - 1].running, 30, f"the end of node {node}")
 
     def close(self) -> None:

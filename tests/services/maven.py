@@ -14,7 +14,7 @@ _FETCH_LIMIT_S = 600
 
 
 def cache_folder() -> Path:
-    """Where servers stay that were fetched or built."""
+    """Return the cache folder for fetched or built servers."""
     given = os.environ.get("BRIDGE_CACHE")
     return Path(given) if given else Path.home() / ".cache" / "journal-bridge"
 
@@ -46,7 +46,7 @@ class ServerJars:
         return missing
 
     def folder(self) -> Path:
-        """Where they are; fetched with Maven at first use, by one run while others wait."""
+        """Return the jars' folder, fetching them with Maven at first use under a lock."""
         libs = self._cache() / "libs"
         libs.parent.mkdir(parents=True, exist_ok=True)
         with (libs.parent / "lock").open("w") as lock:
@@ -56,11 +56,12 @@ class ServerJars:
         return libs
 
     def _cache(self) -> Path:
-        """Another one whenever the pom asks for other jars."""
+        """Return a cache folder that changes with the pom's dependencies."""
         return cache_folder() / self._name / f"{self.version}-{crc32(self._pom.read_bytes()):08x}"
 
     def _fetch(self, libs: Path) -> None:
-        partial = libs.with_name("libs.partial")  # renamed when complete: a half-filled one is none
+        # renamed when complete, so a partial one is never used
+        partial = libs.with_name("libs.partial")
         shutil.rmtree(partial, ignore_errors=True)
         command = ["mvn", "-q", "-B", "-f", str(self._pom), "dependency:copy-dependencies"]
         options = [f"-DoutputDirectory={partial}", "-DincludeScope=runtime"]

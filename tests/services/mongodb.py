@@ -1,4 +1,4 @@
-"""MongoDB for tests: a replica set or a stand-alone server, and the databases made on it."""
+"""MongoDB for tests: a replica set or a stand-alone server, and its databases."""
 
 import signal
 import uuid
@@ -34,16 +34,16 @@ class MongodbServer:
         self.client: MongoClient[dict[str, Any]] = MongoClient(url, w="majority")
 
     def new_url(self) -> str:
-        """The address of an empty database with a name of its own."""
+        """Return the URL of an empty, uniquely named database."""
         return urlunsplit(self._base._replace(path=f"/test_{uuid.uuid4().hex[:12]}"))
 
     def database(self, url: str) -> Database[dict[str, Any]]:
-        """A database by its address."""
+        """Return the database at a URL."""
         return self.client[urlsplit(url).path[1:]]
 
     @contextmanager
     def scratch_url(self) -> Iterator[str]:
-        """The address of an empty database that is dropped behind the block."""
+        """Yield the URL of an empty database that is dropped after the block."""
         url = self.new_url()
         yield url
         self.client.drop_database(self.database(url))
@@ -83,7 +83,7 @@ def mongod_command() -> list[str]:
 
 @contextmanager
 def local_mongodb(replicas: int = 1, options: Sequence[str] = ()) -> Iterator[MongodbServer]:
-    """A replica set of so many members, or a stand-alone server for 0, with data of its own."""
+    """Start a replica set of `replicas` members, or a stand-alone server for 0."""
     command = [*mongod_command(), *options]
     command += ["--replSet=tests"] if replicas else []
     with ExitStack() as stack:

@@ -43,17 +43,17 @@ MysqlConnection: TypeAlias = "pymysql.Connection[Any]"
 
 
 def local_url(port: int) -> str:
-    """Address of a local server. PyMySQL would read all certificates for each connection."""
+    """Return a local server's URL. PyMySQL would read all certificates for each connection."""
     return f"mysql://root@127.0.0.1:{port}" + ("" if find_spec("MySQLdb") else "?ssl_disabled=true")
 
 
 def database_of(url: str) -> str:
-    """Name of the database in an address."""
+    """Return the database name in a URL."""
     return urlsplit(url).path.removeprefix("/")
 
 
 def numbers(count: int | str) -> str:
-    """A table with the column `seq`, from 1 to `count`, as both servers can make it."""
+    """Return SQL, valid on both servers, for a table with a column `seq` from 1 to `count`."""
     array = f"CONCAT('[0', REPEAT(',0', {count} - 1), ']')"
     return f"JSON_TABLE({array}, '$[*]' COLUMNS (seq FOR ORDINALITY)) AS numbers"
 
@@ -75,7 +75,7 @@ def connect_mysql(url: str) -> MysqlConnection:
 
 
 class MysqlServer:
-    """A running server and the databases that tests make on it. As a context manager it is closed.
+    """A running server and the databases that tests create on it. As a context manager it is closed.
 
     Attributes:
         port: TCP port; the same after every restart.
@@ -89,11 +89,11 @@ class MysqlServer:
         self.port = self._base.port or 3306
 
     def url(self, database: str = "") -> str:
-        """Address of a database, or of none."""
+        """Return the URL of a database, or of the server alone."""
         return urlunsplit(self._base._replace(path=f"/{database}"))
 
     def create_database(self, prefix: str = "test") -> str:
-        """Create an empty database with a name of its own; returns its address."""
+        """Create an empty database with a name of its own; returns its URL."""
         name = f"{prefix}_{uuid.uuid4().hex[:12]}"
         self.run(f"CREATE DATABASE {name} CHARACTER SET utf8mb4")
         return self.url(name)
@@ -105,19 +105,19 @@ class MysqlServer:
             with suppress(pymysql.OperationalError):  # it has ended by itself
                 self.run("KILL %s", session)
         for _, _, _, gid in self.run("XA RECOVER"):
-            if os.fsdecode(gid).startswith(name):  # bytes from MariaDB, text from MySQL
+            if os.fsdecode(gid).startswith(name):  # bytes from MariaDB, str from MySQL
                 self.run("XA ROLLBACK %s", gid)
         self.run(f"DROP DATABASE {name}")
 
     def run(self, statement: str, *params: object) -> Any:
-        """One statement in a session of its own; its rows."""
+        """Run one statement in a new session and return its rows."""
         with connect_mysql(self.url()) as connection, connection.cursor() as cursor:
             cursor.execute(statement, params)
             return cursor.fetchall()
 
     @property
     def is_mariadb(self) -> bool:
-        """Else it is MySQL."""
+        """True for MariaDB, False for MySQL."""
         return "MariaDB" in self.run("SELECT VERSION()")[0][0]
 
     def logged(self) -> str:
@@ -132,16 +132,16 @@ class MysqlServer:
         self.run("START REPLICA")
 
     def promote(self) -> None:
-        """Be a replica no longer."""
+        """Stop replicating."""
         self.run("STOP REPLICA")
         self.run("RESET REPLICA ALL")
 
     def reset_log(self) -> None:
-        """Remove the binary log, and number transactions anew."""
+        """Remove the binary log and reset the GTID numbering."""
         self.run("RESET MASTER" if self.is_mariadb else "RESET BINARY LOGS AND GTIDS")
 
     def purge_log(self) -> None:
-        """Begin a new file of the binary log, and remove all others once nobody reads them."""
+        """Rotate the binary log, and purge all older files once they have no readers."""
         self.run("FLUSH BINARY LOGS")
         newest = self.run("SHOW BINARY LOGS")[-1][0]
 

@@ -33,7 +33,7 @@ def _options(port: int, settings: Mapping[str, str]) -> list[str]:
 
 
 def _places(folder: Path) -> list[str]:
-    """A server that starts deletes the temporary tables that it finds, those of others too."""
+    """Return private folder options: a starting server deletes all temporary tables it finds."""
     return [f"--datadir={folder / 'data'}", f"--tmpdir={folder}"]
 
 
@@ -43,7 +43,7 @@ def mariadb_settings(port: int, extra: Mapping[str, str] | None = None) -> list[
 
 
 def find_mariadb() -> Path | None:
-    """The server of this machine, if it has what makes a data folder, too."""
+    """Return the local server binary, if the tool that initialises a data folder exists too."""
     found = shutil.which("mariadbd", path=f"{os.environ.get('PATH', '')}:/usr/sbin")
     return Path(found) if found and shutil.which("mariadb-install-db") else None
 
@@ -53,7 +53,7 @@ def local_mariadb(binary: Path, settings: Mapping[str, str] | None = None) -> My
     user = "mysql" if os.geteuid() == 0 else None  # the server refuses to run as root
     port = reserve_port()
     folder = scratch_folder("mariadb", owner=user)
-    # Nothing of the machine's own configuration: it may belong to a server in use.
+    # Ignore the machine's own configuration: it may belong to a server in use.
     common = ["--no-defaults", *_places(folder)]
     install = ["--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve"]
     prepare(["mariadb-install-db", *common, *install], folder, user)
@@ -79,7 +79,7 @@ def local_mysql(settings: Mapping[str, str] | None = None) -> MysqlServer:
 
 @cache
 def _empty_data() -> Path:
-    """A data folder to copy: making one takes longer than most tests."""
+    """Return a template data folder: initialising one takes longer than most tests."""
     folder = scratch_folder("mysql")
     prepare([*_mysqld(folder), "--initialize-insecure"], folder, None)
     return folder / "data"

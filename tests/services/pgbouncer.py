@@ -27,8 +27,8 @@ POOL_SIZE = 8
 _READY_LIMIT_S = 60.0
 
 _STATE = {
-    # PgBouncer itself leaves a client's name to a successor that gives none. PL/pgSQL adds its
-    # settings when it is loaded.
+    # PgBouncer itself leaks a client's application name to a later client that sets none. PL/pgSQL
+    # adds its settings when it is loaded.
     "settings": "SELECT name, setting FROM pg_settings WHERE name !~ '^(application_name|plpgsql)'",
     "locks": "SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()",
     "prepared statements": "SELECT statement FROM pg_prepared_statements",

@@ -25,7 +25,7 @@ class ReservedPort:
         self._lock_fd = lock_fd
 
     def release(self) -> None:
-        """Let others have it."""
+        """Release the port."""
         os.close(self._lock_fd)
 
 

@@ -39,7 +39,7 @@ _READY_LIMIT_S = 60.0
 
 
 class PostgresServer:
-    """A running server and the databases that tests make on it. As a context manager it is closed.
+    """A running server and the databases that tests create on it. As a context manager it is closed.
 
     Attributes:
         host: name or address.
@@ -55,11 +55,11 @@ class PostgresServer:
         self.port = self._base.port or 5432
 
     def url(self, database: str = "postgres") -> str:
-        """Address of a database, as libpq and SQLAlchemy read it."""
+        """Return a database's URL, valid for libpq and SQLAlchemy."""
         return urlunsplit(self._base._replace(path=f"/{database}"))
 
     def create_database(self, prefix: str = "test", encoding: str | None = None) -> str:
-        """Create an empty database with a name of its own; returns its address."""
+        """Create an empty database with a name of its own; returns its URL."""
         name = f"{prefix}_{uuid.uuid4().hex[:12]}"
         with psycopg.connect(self.url(), autocommit=True) as connection:
             options = f"ENCODING {encoding!r} LOCALE 'C' TEMPLATE template0" if encoding else ""
@@ -73,7 +73,7 @@ class PostgresServer:
             prepared = "SELECT gid FROM pg_prepared_xacts WHERE database = current_database()"
             for (gid,) in connection.execute(prepared).fetchall():
                 connection.execute(sql.SQL("ROLLBACK PREPARED {}").format(sql.Literal(gid)))
-            # Readers of the log that have just ended may hold their slots for a moment longer.
+            # WAL readers that have just exited may hold their slots a moment longer.
             active = (
                 "SELECT count(*) FROM pg_replication_slots"
                 " WHERE active AND database = current_database()"
@@ -145,7 +145,7 @@ def postgres_settings(port: int, extra: Mapping[str, str] | None = None) -> dict
         "wal_level": "logical",
         "max_prepared_transactions": "20",
         "max_connections": "200",
-        # Each reader of the log takes one of both, and those that have just ended hold theirs yet.
+        # Each WAL reader takes one of each, and readers that have just exited still hold theirs.
         "max_replication_slots": "100",
         "max_wal_senders": "100",
         "fsync": "on",

@@ -83,7 +83,7 @@ def remove_folder(folder: Path) -> None:
 
 
 def prepare(command: Sequence[str], folder: Path, user: str | None) -> None:
-    """Run what a server needs before its first start, as the user that it will run as.
+    """Run a server's setup command as the user that the server will run as.
 
     Raises:
         RuntimeError: it failed; the message has what it printed.

@@ -1,6 +1,6 @@
-"""Which server a test run uses: a given address, Docker, or what is installed here.
+"""Chooses a test run's servers: a given URL, Docker, or a local installation.
 
-A server that cannot be had is an error with what to install, never a silent skip.
+An unavailable server is an error that says what to install, never a silent skip.
 """
 
 import os
@@ -147,7 +147,7 @@ def resolve_cassandra(disposable: bool = False) -> "Choice[CassandraFactory]":
     Raises:
         ServiceMissingError: there is none; the message says what to install.
     """
-    # Its driver is loaded by the tests that need it only.
+    # Import the driver only for the tests that need it.
     from tests.services import cassandra  # noqa: PLC0415
 
     url = os.environ.get(CASSANDRA_VARIABLE)

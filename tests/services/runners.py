@@ -1,4 +1,4 @@
-"""What a test service needs from whoever runs its server."""
+"""The interface through which a test service controls its server."""
 
 from typing import NoReturn, Protocol
 
@@ -19,7 +19,7 @@ class Runner(Protocol):
         ...
 
     def start(self) -> None:
-        """Start it, with the data of last time; does not wait until it serves."""
+        """Start it with its existing data; does not wait until it serves."""
         ...
 
     def stop(self) -> None:
@@ -48,39 +48,34 @@ class Runner(Protocol):
 
 
 class GivenRunner:
-    """A server whose address was given: it is somebody else's, so it is only ever used."""
+    """An externally managed server, which tests use but never stop or break."""
 
     running = True
 
     @property
     def pid(self) -> int:
-        """Refused."""
         self._refuse()
 
     def start(self) -> None:
-        """Nothing to do: whoever gave the address runs it."""
+        """Do nothing: the server is managed externally."""
 
     def close(self) -> None:
-        """Nothing to do: whoever gave the address keeps it."""
+        """Do nothing: the server is managed externally."""
 
     def log_tail(self) -> str:
-        """Its log is not ours to see."""
+        """Its log is not accessible."""
         return "(the server's own log)"
 
     def stop(self) -> None:
-        """Refused."""
         self._refuse()
 
     def kill(self) -> None:
-        """Refused."""
         self._refuse()
 
     def pause(self) -> None:
-        """Refused."""
         self._refuse()
 
     def resume(self) -> None:
-        """Refused."""
         self._refuse()
 
     def _refuse(self) -> NoReturn:

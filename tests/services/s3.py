@@ -1,4 +1,4 @@
-"""Object storage for tests: as moto plays it, and a real SeaweedFS."""
+"""Object storage for tests: moto's emulation, and a real SeaweedFS."""
 
 import json
 import signal
@@ -46,13 +46,13 @@ _OPTIONS = (
 
 
 class S3Server:
-    """A running server that takes the `CREDENTIALS`; moto is one at the address of its DynamoDB."""
+    """A running server that accepts `CREDENTIALS`; moto serves S3 at its DynamoDB endpoint."""
 
     def __init__(self, endpoint: str) -> None:
         self.endpoint = endpoint
 
     def url(self) -> str:
-        """Address of a journal that is not there yet, in a bucket of its own."""
+        """Return the URL of a journal that does not exist yet, in its own bucket."""
         bucket = f"test-{uuid.uuid4().hex[:12]}"
         with closing(self.client()) as client:
             client.create_bucket(Bucket=bucket)

@@ -1,4 +1,4 @@
-"""The test servers behave as the tests that break them rely on."""
+"""The test servers behave as the fault-injection tests expect."""
 
 import os
 import signal
@@ -66,7 +66,7 @@ def test_a_postgres_crash_leaves_no_backend_alive(private_postgres: PostgresFact
         assert not alive(backend)
 
 
-def test_postgres_stops_in_order_and_starts_again(private_postgres: PostgresFactory) -> None:
+def test_postgres_shuts_down_cleanly_and_starts_again(private_postgres: PostgresFactory) -> None:
     with private_postgres() as server:
         url = server.create_database()
         _insert_and_leave_one_open(url).close()
@@ -76,7 +76,7 @@ def test_postgres_stops_in_order_and_starts_again(private_postgres: PostgresFact
             assert connection.execute("SELECT n FROM numbers").fetchall() == [(1,)]
 
 
-def test_a_private_postgres_has_the_settings_that_were_asked_for(
+def test_a_private_postgres_has_the_requested_settings(
     private_postgres: PostgresFactory,
 ) -> None:
     server = private_postgres({"wal_writer_delay": "10s"})
@@ -239,7 +239,7 @@ sys.stdin.read()
 
 
 @pytest.mark.servers
-def test_servers_and_their_data_go_with_a_run_that_was_killed() -> None:
+def test_servers_and_their_data_are_removed_when_a_run_is_killed() -> None:
     if find_postgres_binaries() is None:
         pytest.fail("install PostgreSQL: this test is about locally installed servers")
     command = [sys.executable, "-c", _RUN_THAT_IS_KILLED]
@@ -255,7 +255,7 @@ def test_servers_and_their_data_go_with_a_run_that_was_killed() -> None:
     wait_until(lambda: not data.parent.exists(), what="the data of the killed run is gone")
 
 
-def test_a_reserved_port_is_given_to_nobody_else() -> None:
+def test_a_reserved_port_cannot_be_reserved_again() -> None:
     ports = [reserve_port() for _ in range(50)]
     assert len({port.number for port in ports}) == 50
     assert all(15_000 <= port.number < 30_000 for port in ports)

@@ -56,7 +56,7 @@ def _signal(pid: int, number: int) -> None:
 
 
 def kill_tree(root: Identity) -> list[Identity]:
-    """SIGKILL a process and all its descendants, as one crash; returns who was hit.
+    """SIGKILL a process and all its descendants, as one crash; return the killed processes.
 
     The root is stopped first, so that it neither forks nor tidies up while its children die.
     """
