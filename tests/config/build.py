@@ -1,4 +1,4 @@
-"""Configurations for tests: a sound one, and one with a single thing changed."""
+"""Configurations for tests: a valid one, and variants with a single change."""
 
 from collections.abc import Mapping
 from pathlib import Path

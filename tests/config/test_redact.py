@@ -1,4 +1,4 @@
-"""Which texts lose their secrets, and which stay as they are."""
+"""Redaction masks secrets and leaves other strings unchanged."""
 
 import pytest
 

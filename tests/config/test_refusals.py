@@ -1,4 +1,4 @@
-"""What is refused, one line each: the change to a sound file, and what the error must say."""
+"""Invalid configurations: each case is a change to a valid file and the expected error."""
 
 from pathlib import Path
 
@@ -13,7 +13,7 @@ SERVERS = "bootstrap_servers: localhost:9092"
 LAYOUT = "layout: actor-ts"
 END = "layout: actor-ts\n"
 
-# (what is replaced, replacement, parts of the message)
+# (original text, replacement, parts of the message)
 CASES = [
     ("app: shop", "app: Shop", ["app (bridge.yaml line 1)", "not a valid name"]),
     ("app: shop", "app: 5", ["app (bridge.yaml line 1)", "expected text", "number 5"]),
@@ -187,7 +187,7 @@ CASES = [
 
 
 @pytest.mark.parametrize(("old", "new", "parts"), CASES, ids=[new[-50:] for _, new, _ in CASES])
-def test_wrong_configuration_is_refused_with_place_and_remedy(
+def test_invalid_configuration_is_refused_with_location_and_remedy(
     tmp_path: Path, old: str, new: str, parts: list[str]
 ) -> None:
     assert SOUND.count(old) >= 1
@@ -230,7 +230,7 @@ def with_property(name: str, value: str) -> str:
 @pytest.mark.parametrize(
     "name", [*REFUSED, "error_cb", "stats_cb", "test.mock.num.brokers", "test.mock.broker.rtt"]
 )
-def test_properties_that_safety_rests_on_are_refused_by_name(tmp_path: Path, name: str) -> None:
+def test_safety_critical_properties_are_refused_by_name(tmp_path: Path, name: str) -> None:
     with pytest.raises(ConfigError, match=f"kafka.properties.{name} .* may not be set: .+"):
         load_text(tmp_path, with_property(name, "5"))
 

@@ -1,4 +1,4 @@
-"""The loader accepts the forms that people and neighbouring tools write."""
+"""The loader accepts the notations that people and related tools commonly use."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""What is accepted, and what it means."""
+"""Accepted configuration values and their meaning."""
 
 from pathlib import Path
 from typing import get_args
@@ -20,7 +20,7 @@ def test_defaults_follow_the_layout(tmp_path: Path) -> None:
     assert (foreign.schema_name, foreign.standbys, foreign.on_inversion) == (None, 0, "stop")
 
 
-def test_events_without_numbers_may_come_in_any_order(tmp_path: Path) -> None:
+def test_events_without_sequence_numbers_may_come_in_any_order(tmp_path: Path) -> None:
     text = SOUND.replace("actor-ts", "debezium-outbox")
     assert load_text(tmp_path, text).journals["orders"].on_inversion == "late"
     stricter = load_text(tmp_path, f"{text}    on_inversion: stop\n")
@@ -33,7 +33,7 @@ def test_layouts_that_are_read_on_mariadb_too(tmp_path: Path, layout: str) -> No
     assert load_text(tmp_path, text).journals["orders"].install == "outbox"
 
 
-def test_given_values_win_over_those_of_the_layout(tmp_path: Path) -> None:
+def test_explicit_values_override_layout_defaults(tmp_path: Path) -> None:
     more = "    table: t\n    schema: s\n    install: columns\n    source: urn:x\n"
     journal = load_text(tmp_path, f"{SOUND}{more}    durability: {{standbys: 2}}\n").journals[
         "orders"
@@ -49,7 +49,7 @@ def test_large_whole_numbers_may_be_written_with_exponent(tmp_path: Path, text: 
     assert type(config.relay.batch_max_bytes) is int
 
 
-def test_texts_stay_texts(tmp_path: Path) -> None:
+def test_strings_stay_strings(tmp_path: Path) -> None:
     include = "topics: {include: [on, 'null', '1e3', 2024-01-01, no]}\n"
     properties = "kafka:\n  properties: {client.id: 007, client.rack: 123456789012}\n"
     config = load_text(tmp_path, SOUND.replace("kafka:\n", properties) + include)
@@ -58,7 +58,7 @@ def test_texts_stay_texts(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("ending", ["", "\n", "\r\n"])
-def test_the_address_may_come_from_a_file_that_is_read_anew(tmp_path: Path, ending: str) -> None:
+def test_the_url_may_come_from_a_file_that_is_reread(tmp_path: Path, ending: str) -> None:
     secret = tmp_path / "url"
     secret.write_bytes(f"postgresql://u:one@h/db{ending}".encode())
     text = SOUND.replace("url: postgresql://bridge@localhost/shop", f"url_file: {secret}")
@@ -83,20 +83,18 @@ def test_the_address_may_come_from_a_file_that_is_read_anew(tmp_path: Path, endi
         ("sqlite:////absolute.db", "sqlite"),
     ],
 )
-def test_the_kind_of_database_comes_from_the_address(
-    tmp_path: Path, url: str, database: str
-) -> None:
+def test_the_database_kind_comes_from_the_url(tmp_path: Path, url: str, database: str) -> None:
     text = SOUND.replace("postgresql://bridge@localhost/shop", f"'{url}'")
     assert load_text(tmp_path, text).journals["orders"].database == database
 
 
-def test_nothing_can_be_changed_afterwards(tmp_path: Path) -> None:
+def test_the_configuration_is_immutable(tmp_path: Path) -> None:
     config = load_text(tmp_path, SOUND)
     with pytest.raises(ValidationError):
         config.relay.poll_interval_ms = 5
 
 
-# variable, its value, the key concerned, what is expected there
+# variable, its value, the affected key, the expected value
 ORDERS = ("journals", "orders")
 STANDBYS = (*ORDERS, "durability", "standbys")
 PROPERTIES = ("kafka", "properties")
@@ -167,7 +165,7 @@ def test_unknown_variables_are_refused(tmp_path: Path, name: str, part: str) -> 
         "BRIDGE_PORT", "BRIDGE_RELAY_PORT_8080_TCP_ADDR", "BRIDGE_SERVICE_PORT_HTTP", "BRIDGES",
     ],
 )  # fmt: skip
-def test_variables_of_others_are_left_alone(tmp_path: Path, name: str) -> None:
+def test_unrelated_variables_are_ignored(tmp_path: Path, name: str) -> None:
     assert load_text(tmp_path, SOUND, {name: "x"}) == load_text(tmp_path, SOUND)
 
 
@@ -191,7 +189,7 @@ def test_no_secret_in_any_repr(tmp_path: Path) -> None:
     assert "s3cr3t" not in repr(config) + str(config) + repr(config.journals) + repr(config.kafka)
 
 
-def test_no_secret_in_errors_or_what_they_chain(tmp_path: Path) -> None:
+def test_no_secret_in_errors_or_their_causes(tmp_path: Path) -> None:
     text = SOUND.replace("url: postgresql://bridge@localhost/shop", "url: [s3cr3t]")
     bad = text + "relay: s3cr3t\ns3cr: s3cr3t\ntopics: {partitions: s3cr3t}\n"
     for broken in (bad, "app: *s3cr3t", "app: [s3cr3t", "- s3cr3t", "app: @s3cr3t"):
@@ -213,7 +211,7 @@ def test_every_described_layout_can_be_configured() -> None:
     "url",
     ["cassandra://h1,h2:9042/shop", "mongodb://u:p%40@h1:1,h2:2/shop", "mongodb+srv://h/shop"],
 )
-def test_a_store_without_an_order_is_read_behind_a_watermark(
+def test_an_unordered_store_uses_the_watermark_ordering(
     tmp_path: Path, layout: str, url: str
 ) -> None:
     text = SOUND.replace("postgresql://bridge@localhost/shop", url)

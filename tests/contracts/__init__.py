@@ -1,4 +1,6 @@
-"""One suite per port: a backend is whatever passes it. Differences are declared, not skipped."""
+"""One contract suite per port, which every backend must pass. Differences are declared, not
+skipped.
+"""
 
 import pytest
 

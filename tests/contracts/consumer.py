@@ -1,4 +1,4 @@
-"""What projections may expect of their consumer, be it Kafka's or the simulation's."""
+"""Contract tests for a projection's consumer, on Kafka and in the simulation."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -34,14 +34,14 @@ class ConsumerSubject(ABC):
 
     @abstractmethod
     def consumer(self) -> Consumer:
-        """One more of the group, not started."""
+        """Return a new member of the group, not started."""
 
     @abstractmethod
     def run(self, main: Coroutine[Any, Any, None]) -> None:
-        """In the loop that its consumers need."""
+        """Run a coroutine in the event loop that the consumers need."""
 
     def write(self, *values: bytes, committed: bool = True) -> None:
-        """One transaction in the first partition."""
+        """Write one transaction to the first partition."""
         records = [OutboundRecord(self.topic, 0, b"key", v, 1, [("ce_id", "é")]) for v in values]
         publisher = self._kafka.publisher()
         assert publisher.open(BATCH_BYTES) is None
@@ -56,7 +56,7 @@ class ConsumerSubject(ABC):
 
 
 class _Member:
-    """A consumer, and what it was told."""
+    """A consumer and the rebalance callbacks that it received."""
 
     def __init__(self, consumer: Consumer) -> None:
         self.consumer = consumer
@@ -69,7 +69,7 @@ class _Member:
         self.told.append("assigned")
 
     async def until_given(self, number: int) -> list[PartitionId]:
-        """Its partitions, once they are so many."""
+        """Wait until `number` partitions are assigned, and return them."""
 
         async def given() -> bool:
             await self.consumer.fetch([], 1)
@@ -81,7 +81,7 @@ class _Member:
     async def read(
         self, place: PartitionId, number: int, *, each: int = 100
     ) -> Sequence[InboundRecord]:
-        """At least so many records, from fetches of at most `each`."""
+        """Read at least the given number of records, at most `each` per fetch."""
         records: list[InboundRecord] = []
 
         async def enough() -> bool:
@@ -107,7 +107,7 @@ async def _member(subject: ConsumerSubject) -> AsyncIterator[_Member]:
 
 @asynccontextmanager
 async def _only_member(subject: ConsumerSubject) -> AsyncIterator[_Member]:
-    """It has both partitions, and has sought their beginnings."""
+    """Yield a member that owns both partitions and is positioned at their beginning."""
     async with _member(subject) as member:
         for place in await member.until_given(2):
             assert member.consumer.seek(place, 0)
@@ -127,14 +127,14 @@ def _values(records: Sequence[InboundRecord]) -> list[bytes | None]:
 
 
 class ConsumerContract:
-    """Subclasses give the fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
     @pytest.fixture(autouse=True)
     def _subject_is_closed(self, subject: ConsumerSubject) -> Iterator[None]:
         yield
         subject.close()
 
-    def test_committed_records_come_in_order_from_where_it_is_told(
+    def test_committed_records_arrive_in_order_from_the_seek_offset(
         self, subject: ConsumerSubject
     ) -> None:
         subject.write(b"1", b"2", b"3")
@@ -152,9 +152,7 @@ class ConsumerContract:
 
         subject.run(main())
 
-    def test_the_position_passes_what_is_no_record_for_readers(
-        self, subject: ConsumerSubject
-    ) -> None:
+    def test_the_position_skips_markers_and_aborted_records(self, subject: ConsumerSubject) -> None:
         subject.write(b"1")
         place = subject.places[0]
 
@@ -170,7 +168,7 @@ class ConsumerContract:
 
         subject.run(main())
 
-    def test_with_another_member_everything_is_given_up_and_has_to_be_sought_again(
+    def test_a_rebalance_revokes_all_partitions_and_requires_a_new_seek(
         self, subject: ConsumerSubject
     ) -> None:
         async def main() -> None:

@@ -1,4 +1,4 @@
-"""What every view on published heads must do."""
+"""Contract tests for views of the published heads."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
@@ -21,27 +21,27 @@ __all__ = ["HeadsContract", "HeadsSubject"]
 
 
 class HeadsSubject(ABC):
-    """An empty topic of heads with two partitions, both of one shard."""
+    """An empty heads topic with two partitions that belong to one shard."""
 
     @abstractmethod
     def view(self, *, patient: bool = True) -> HeadsView:
-        """A new view; it has a cache if the backend has one, the same for all views.
+        """Return a new view. If the backend has a cache, all views share it.
 
         Args:
-            patient: it waits long for foreign transactions.
+            patient: use a long timeout when waiting for other producers' transactions.
         """
 
     @abstractmethod
     def publisher(self) -> Publisher:
-        """A publisher of the shard, not open."""
+        """Return a publisher for the shard, not open."""
 
     @abstractmethod
     def records(self) -> HeadRecords:
-        """Makes the records."""
+        """Return the builder of head records."""
 
     @abstractmethod
     def open_transaction(self) -> AbstractContextManager[None]:
-        """A foreign transaction with a head in it, for the length of the block."""
+        """Keep another producer's transaction with a head record open during the block."""
 
     def commit(self, heads: dict[str, PublishedHead], *, aborted: bool = False) -> None:
         """Publish events that leave the entities at these heads."""
@@ -64,9 +64,9 @@ class HeadsSubject(ABC):
 
 
 class HeadsContract:
-    """Subclasses give the fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
-    def test_heads_are_what_was_committed_last(self, subject: HeadsSubject) -> None:
+    def test_heads_are_the_last_committed_values(self, subject: HeadsSubject) -> None:
         view = subject.view()
         view.recall()
         assert view.of(["a", "b"]) == {}
@@ -80,9 +80,7 @@ class HeadsContract:
         assert found == many | {"a": PublishedHead(9, holes), "ж\ud800": PublishedHead(7)}
         view.close()
 
-    def test_following_takes_what_is_visible_and_waits_for_nobody(
-        self, subject: HeadsSubject
-    ) -> None:
+    def test_following_reads_visible_heads_without_waiting(self, subject: HeadsSubject) -> None:
         view = subject.view()
         view.recall()
         subject.commit({"a": PublishedHead(1)})

@@ -1,4 +1,4 @@
-"""What every journal adapter must do."""
+"""Contract tests for every journal reader."""
 
 from collections.abc import Iterator
 
@@ -24,7 +24,7 @@ EIGHT = [("p", nr) for nr in range(1, 9)]
 
 
 class JournalContract(BoundedJournalContract):
-    """Subclasses give the fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
     @pytest.fixture(autouse=True)
     def _adapters_are_closed(self, subject: JournalSubject) -> Iterator[None]:
@@ -40,7 +40,8 @@ class JournalContract(BoundedJournalContract):
         if subject.concurrent:
             slow.append("slow", 1, timestamp_ms=1_000)
         else:
-            slow.rollback()  # it has read its clock only: nobody else could write before it ends
+            # it has only read its clock: an open write would block all other writers
+            slow.rollback()
             late = subject.begin
         subject.commit(("fast", 1), timestamp_ms=2_000)
         assert keys(reading.poll()) == [("fast", 1)]
@@ -55,7 +56,7 @@ class JournalContract(BoundedJournalContract):
         assert reading.poll() == []
 
     @pytest.mark.parametrize("restart", [False, True])
-    def test_an_open_transaction_delays_nobody(
+    def test_an_open_transaction_delays_no_other_writer(
         self, subject: JournalSubject, restart: bool
     ) -> None:
         if not subject.concurrent:
@@ -104,21 +105,19 @@ class JournalContract(BoundedJournalContract):
         writing.commit()
         assert keys(Reading(subject).poll()) == [("p", 1), ("p", 2)]
 
-    def test_rows_of_a_transaction_come_together_in_the_order_of_their_insertion(
+    def test_rows_of_a_transaction_arrive_together_in_insertion_order(
         self, subject: JournalSubject
     ) -> None:
         reading = Reading(subject)
         events = [("b", 1), ("a", 1), ("b", 2), ("c", 7), ("a", 2)]
         subject.commit(*events)
         page = reading.journal.read(reading.cursor.position, settle=False)
-        while not page.rows:  # an empty history comes first
+        while not page.rows:  # an empty backfill comes first
             page = reading.journal.read(page.end, settle=False)
         assert keys(page.rows) == events
         assert page.drained
 
-    def test_pages_keep_to_their_rows_and_a_restart_between_them_changes_nothing(
-        self, subject: JournalSubject
-    ) -> None:
+    def test_pages_respect_the_row_limit_across_restarts(self, subject: JournalSubject) -> None:
         reading = Reading(subject, NARROW)
         subject.commit(*EIGHT)
         got = []
@@ -129,7 +128,7 @@ class JournalContract(BoundedJournalContract):
             reading.restart()
         assert got == EIGHT
 
-    def test_pages_keep_to_their_bytes_but_a_single_row_may_exceed_them(
+    def test_pages_respect_the_byte_limit_except_for_a_single_row(
         self, subject: JournalSubject
     ) -> None:
         reading = Reading(subject, PageLimits(max_rows=1_000, max_bytes=2_500))
@@ -142,7 +141,7 @@ class JournalContract(BoundedJournalContract):
         assert [len(row.payload or b"") for page in pages for row in page.rows] == sizes
         assert [len(page.rows) for page in pages] == [2, 1, 1, 2]
 
-    def test_reading_resumes_behind_each_row_of_a_page(self, subject: JournalSubject) -> None:
+    def test_reading_resumes_after_each_row_of_a_page(self, subject: JournalSubject) -> None:
         reading = Reading(subject, NARROW)
         subject.commit(*EIGHT)
         subject.commit(("q", 1))
@@ -159,7 +158,7 @@ class JournalContract(BoundedJournalContract):
                 again.journal.close()
             reading.restart()
 
-    def test_drained_says_that_all_committed_before_the_attachment_was_given(
+    def test_drained_means_all_rows_committed_before_attach_were_delivered(
         self, subject: JournalSubject
     ) -> None:
         subject.commit(*EIGHT)
@@ -184,7 +183,7 @@ class JournalContract(BoundedJournalContract):
         subject.commit(("p", 2))
         assert keys(reading.poll()) == [("p", 2)]
 
-    def test_start_now_leaves_out_what_was_committed_before(self, subject: JournalSubject) -> None:
+    def test_start_now_skips_earlier_commits(self, subject: JournalSubject) -> None:
         if not subject.starts_now:
             return
         subject.commit(("old", 1))
@@ -193,7 +192,7 @@ class JournalContract(BoundedJournalContract):
         reading.restart()
         assert keys(reading.poll()) == [("new", 1)]
 
-    def test_the_cursor_of_the_last_witness_stays_valid_beside_the_fresh_one(
+    def test_the_previous_witness_stays_valid_alongside_the_new_one(
         self, subject: JournalSubject
     ) -> None:
         reading = Reading(subject)
@@ -203,10 +202,10 @@ class JournalContract(BoundedJournalContract):
         reading.restart()
         assert subject.journal().attach(before).identity == before.identity
 
-    def test_relays_that_know_of_no_cursor_leave_the_witness_of_a_successor_alone(
+    def test_relays_without_a_cursor_keep_the_witness_of_a_successor(
         self, subject: JournalSubject
     ) -> None:
-        """They were overtaken behind reading the cursor, and lost the answer to attaching."""
+        """They were superseded after reading the cursor, and lost the response to `attach`."""
         reading = Reading(subject)
         for _ in range(3):
             late = subject.journal()
@@ -217,7 +216,7 @@ class JournalContract(BoundedJournalContract):
         subject.journal().attach(None)
         reading.restart()
 
-    def test_an_overtaken_relay_leaves_the_witness_of_its_successor_alone(
+    def test_a_superseded_relay_keeps_the_witness_of_its_successor(
         self, subject: JournalSubject
     ) -> None:
         overtaken = Reading(subject)
@@ -228,7 +227,7 @@ class JournalContract(BoundedJournalContract):
         successor.restart()
         successor.journal.close()
 
-    def test_a_restored_old_copy_is_detected_though_it_was_written_to_since(
+    def test_a_restored_backup_is_detected_even_after_new_writes(
         self, subject: JournalSubject
     ) -> None:
         reading = Reading(subject)
@@ -258,7 +257,7 @@ class JournalContract(BoundedJournalContract):
             tags = tuple(sorted(tags))
         assert [row.tags for row in Reading(subject).poll()] == [tags, ("a", "b"), ()]
 
-    def test_event_times_of_any_age_drag_nothing_along(self, subject: JournalSubject) -> None:
+    def test_extreme_event_times_do_not_affect_other_events(self, subject: JournalSubject) -> None:
         reading = Reading(subject)
         times = [subject.farthest_ms, 1, -subject.farthest_ms, 0, 1_700_000_000_000]
         for nr, time_ms in enumerate(times, start=1):
@@ -266,7 +265,7 @@ class JournalContract(BoundedJournalContract):
             assert [row.timestamp_ms for row in reading.poll()] == [time_ms]
             reading.restart()
 
-    def test_ids_and_payloads_arrive_byte_by_byte(self, subject: JournalSubject) -> None:
+    def test_ids_and_payloads_arrive_byte_for_byte(self, subject: JournalSubject) -> None:
         writing = subject.begin()
         pids = ["Ünï-\U0001f600", "with 'quotes\"", " ", "a" * 255]
         payload = '{"a\\u0000b": "é \U0001f600"}'.encode()
@@ -276,9 +275,7 @@ class JournalContract(BoundedJournalContract):
         rows = Reading(subject).poll()
         assert [(row.persistence_id, row.payload) for row in rows] == [(p, payload) for p in pids]
 
-    def test_a_nul_within_ids_and_tags_is_a_character_like_any(
-        self, subject: JournalSubject
-    ) -> None:
+    def test_nul_in_ids_and_tags_is_an_ordinary_character(self, subject: JournalSubject) -> None:
         writing = subject.begin()
         if not subject.nul_text:
             with pytest.raises(Exception, match=r"(?i)nul|0x00"):
@@ -317,7 +314,7 @@ class JournalContract(BoundedJournalContract):
         assert [row.payload for page in pages for row in page.rows] == sent
         assert [len(page.rows) for page in pages] == [1, 1, 1, 1]
 
-    def test_attaching_tells_what_was_published_last(self, subject: JournalSubject) -> None:
+    def test_attach_reports_the_last_published_events(self, subject: JournalSubject) -> None:
         reading = Reading(subject, NARROW)
         assert reading.recent == []
         subject.commit(*EIGHT[:2])
@@ -329,7 +326,7 @@ class JournalContract(BoundedJournalContract):
         reading.restart()
         assert reading.recent == [RowKey(*key) for key in EIGHT[:3]]
 
-    def test_events_of_an_entity_come_by_their_numbers_a_page_at_a_time(
+    def test_events_of_an_entity_are_paged_by_sequence_number(
         self, subject: JournalSubject
     ) -> None:
         subject.commit(("q", 1), ("p", 2), ("p", 1), ("p", 4))
@@ -345,9 +342,7 @@ class JournalContract(BoundedJournalContract):
         assert read("nobody", 1, 12) == ([], False)
         assert keys(reading.poll()) != [], "it must not move the position"
 
-    def test_events_of_an_entity_are_those_that_were_delivered(
-        self, subject: JournalSubject
-    ) -> None:
+    def test_events_of_an_entity_match_the_delivered_rows(self, subject: JournalSubject) -> None:
         reading = Reading(subject, PageLimits(max_rows=1_000, max_bytes=2_500))
         writing = subject.begin()
         writing.append("p", 1, payload=b'"1"', tags=("a", "b"), timestamp_ms=7)
@@ -362,9 +357,7 @@ class JournalContract(BoundedJournalContract):
             found += rows
         assert [row[:8] for row in found] == [row[:8] for row in delivered]
 
-    def test_an_adapter_that_is_not_attached_asks_to_be_attached(
-        self, subject: JournalSubject
-    ) -> None:
+    def test_a_detached_reader_requires_attach(self, subject: JournalSubject) -> None:
         reading = Reading(subject, WIDE)
         reading.journal.close()
         with pytest.raises(UnavailableError):

@@ -1,4 +1,4 @@
-"""Rows from before the installation of an outbox: first, once, in order, resumable."""
+"""Backfill contract: rows that predate the outbox arrive first, once, in order and resumably."""
 
 from abc import abstractmethod
 from typing import Any
@@ -13,11 +13,11 @@ NARROW = PageLimits(max_rows=2, max_bytes=1_000_000)
 
 
 class ForeignSubject(JournalSubject):
-    """A journal that somebody else has made, in a table `events`."""
+    """An application's own journal, in a table `events`."""
 
     @abstractmethod
     def installer(self) -> Installer:
-        """What installs the outbox."""
+        """Return the outbox installer."""
 
     @abstractmethod
     def run(self, statement: str, *params: object) -> Any:
@@ -25,9 +25,9 @@ class ForeignSubject(JournalSubject):
 
 
 class HistoryContract:
-    """Subclasses give the fixture `foreign`: an actor-ts journal, not installed yet."""
+    """Subclasses provide the fixture `foreign`: an actor-ts journal, not installed yet."""
 
-    def test_history_comes_first_by_time_and_once(self, foreign: ForeignSubject) -> None:
+    def test_backfill_comes_first_in_time_order_and_once(self, foreign: ForeignSubject) -> None:
         foreign.commit(("b", 1), timestamp_ms=3)
         foreign.commit(("a", 1), ("a", 2), timestamp_ms=5)
         foreign.commit(("c", 1), timestamp_ms=1)
@@ -37,7 +37,9 @@ class HistoryContract:
         assert keys(Reading(foreign).poll()) == expected
         assert _poll_restarting(Reading(foreign, NARROW)) == expected
 
-    def test_history_is_read_by_entity_where_times_go_back(self, foreign: ForeignSubject) -> None:
+    def test_backfill_is_read_by_entity_if_times_go_backwards(
+        self, foreign: ForeignSubject
+    ) -> None:
         foreign.commit(("b", 1), timestamp_ms=9)
         foreign.commit(("b", 2), timestamp_ms=1)
         foreign.commit(("a", 1), timestamp_ms=5)
@@ -46,7 +48,7 @@ class HistoryContract:
         assert reading.cursor.position == BackfillPosition(by_entity=True)
         assert _poll_restarting(reading) == [("a", 1), ("b", 1), ("b", 2)]
 
-    def test_history_resumes_behind_each_row_of_a_page(self, foreign: ForeignSubject) -> None:
+    def test_backfill_resumes_after_each_row_of_a_page(self, foreign: ForeignSubject) -> None:
         events = [("p", nr) for nr in range(1, 6)]
         foreign.commit(*events)
         foreign.installer().install(None)
@@ -58,9 +60,7 @@ class HistoryContract:
             reading.restart()
             assert keys(reading.poll()) == events[done:]
 
-    def test_history_rows_deleted_and_inserted_again_meanwhile_come_once(
-        self, foreign: ForeignSubject
-    ) -> None:
+    def test_rows_reinserted_during_the_backfill_arrive_once(self, foreign: ForeignSubject) -> None:
         foreign.commit(*[("p", nr) for nr in range(1, 7)])
         foreign.installer().install(None)
         reading = Reading(foreign, NARROW)
@@ -70,7 +70,7 @@ class HistoryContract:
         got = keys(reading.poll())
         assert sorted(got) == [("p", 4), ("p", 5), ("p", 6)]
 
-    def test_start_now_leaves_history_out(self, foreign: ForeignSubject) -> None:
+    def test_start_now_skips_the_backfill(self, foreign: ForeignSubject) -> None:
         foreign.commit(("old", 1))
         foreign.installer().install(None)
         foreign.commit(("old", 2))
@@ -79,9 +79,7 @@ class HistoryContract:
         foreign.commit(("new", 1))
         assert keys(reading.poll()) == [("new", 1)]
 
-    def test_an_event_that_was_relayed_is_not_relayed_again_when_inserted_again(
-        self, foreign: ForeignSubject
-    ) -> None:
+    def test_a_reinserted_event_is_not_relayed_again(self, foreign: ForeignSubject) -> None:
         foreign.installer().install(None)
         foreign.commit(("p", 1))
         reading = Reading(foreign)

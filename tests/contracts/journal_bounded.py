@@ -1,4 +1,4 @@
-"""What holds of every journal that is read up to a place; see `bounded_journal`."""
+"""Contract tests for journals that can be read up to a given position; see `bounded_journal`."""
 
 import pytest
 
@@ -16,10 +16,10 @@ def _bound(behind: Reading, ahead: Reading) -> None:
 
 
 class BoundedJournalContract:
-    """Subclasses give the fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
     @pytest.mark.parametrize("max_rows", [1, 2, 100])
-    def test_a_reader_that_is_behind_comes_to_the_place_of_the_other_one(
+    def test_a_lagging_reader_catches_up_to_the_other_readers_position(
         self, subject: JournalSubject, max_rows: int
     ) -> None:
         behind = Reading(subject, PageLimits(max_rows, 8_388_608))
@@ -37,7 +37,7 @@ class BoundedJournalContract:
         assert behind.poll() == []
         assert keys(ahead.poll()) == [("a", 4), ("c", 1)]
 
-    def test_a_window_that_was_begun_is_finished_first(self, subject: JournalSubject) -> None:
+    def test_a_started_window_is_finished_first(self, subject: JournalSubject) -> None:
         behind, ahead = Reading(subject, PageLimits(2, 8_388_608)), Reading(subject)
         subject.commit(("a", 1))
         behind.poll()
@@ -51,7 +51,7 @@ class BoundedJournalContract:
         assert found == [("a", nr) for nr in range(2, 7)]
         assert behind.cursor.position == ahead.cursor.position
 
-    def test_a_reader_in_the_history_cannot_come_there(self, subject: JournalSubject) -> None:
+    def test_a_reader_in_the_backfill_cannot_catch_up(self, subject: JournalSubject) -> None:
         subject.commit(("a", 1))
         reading = Reading(subject)
         reading.poll()

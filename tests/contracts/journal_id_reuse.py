@@ -1,4 +1,4 @@
-"""What holds of every journal that is read by ids which the database may hand out again."""
+"""Contract tests for journals that are read by row ids which the database may reuse."""
 
 import pytest
 
@@ -12,21 +12,21 @@ _NINE = [("q", nr) for nr in range(1, 10)]
 
 
 class RenumberedContract:
-    """Subclasses give the fixture `subject`, and `begin_anew`."""
+    """Subclasses provide the fixture `subject`, and `begin_anew`."""
 
     def begin_anew(self, subject: JournalSubject) -> None:
-        """Empty the table that is read, and let its ids begin at 1."""
+        """Empty the table that is read, and restart its ids at 1."""
         raise NotImplementedError
 
     @pytest.mark.parametrize("running", [False, True])
-    def test_ids_that_have_passed_the_cursor_again_stop_the_relay(
+    def test_reused_ids_that_have_passed_the_cursor_stop_the_relay(
         self, subject: JournalSubject, running: bool
     ) -> None:
         """Of nine new events only four are above the cursor: the others would never be read."""
         reading = self._reading(subject)
         self.begin_anew(subject)
         subject.commit(*_NINE)
-        subject.journal().attach(None)  # whoever only looks leaves what tells of it alone
+        subject.journal().attach(None)  # a read-only attach must keep the evidence of id reuse
         with pytest.raises(OperatorError, match="reused"):
             reading.renew_witness() if running else reading.restart()
 
@@ -37,7 +37,7 @@ class RenumberedContract:
         with pytest.raises(OperatorError, match=r"up to 3.* cursor is after id 5"):
             reading.restart()
 
-    def test_a_reader_that_begins_anew_reads_all(self, subject: JournalSubject) -> None:
+    def test_a_reset_reader_reads_everything(self, subject: JournalSubject) -> None:
         self._reading(subject)
         self.begin_anew(subject)
         subject.commit(*_NINE)

@@ -1,4 +1,4 @@
-"""What an inspection says of a journal that is read in its own table, on every database."""
+"""Contract tests for inspecting a journal that is read directly from its table, on any database."""
 
 from tests.contracts.journal_backfill import ForeignSubject
 
@@ -6,7 +6,7 @@ __all__ = ["InspectedContract"]
 
 
 class InspectedContract:
-    """Subclasses give the fixture `subject`, whose journal is `bridge_events`."""
+    """Subclasses provide the fixture `subject`, whose journal is `bridge_events`."""
 
     def test_deleting_old_events_is_warned_of(self, subject: ForeignSubject) -> None:
         installer = subject.installer()

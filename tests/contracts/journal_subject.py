@@ -1,4 +1,4 @@
-"""What the journal suite needs to know of a backend, and how it reads."""
+"""The fixture interface that a backend implements for the journal suite, and a test reader."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
@@ -38,13 +38,13 @@ class Writing(Protocol):
         """Set the savepoint."""
 
     def rollback_to_savepoint(self) -> None:
-        """Undo what was inserted since."""
+        """Undo the inserts since the savepoint."""
 
     def commit(self) -> None:
-        """End, with rows."""
+        """Commit the transaction."""
 
     def rollback(self) -> None:
-        """End, without rows."""
+        """Roll the transaction back."""
 
 
 class _Closable(Protocol):
@@ -82,26 +82,26 @@ class JournalSubject(ABC):
         self._adapters: list[_Closable] = []
 
     def journal(self, limits: PageLimits = WIDE, start: str = "beginning") -> JournalReader:
-        """A new adapter, not attached."""
+        """Return a new adapter, not attached."""
         return self.closed_later(self.make_journal(limits, start))
 
     def closed_later(self, adapter: T) -> T:
-        """The adapter, which `close` will close."""
+        """Register the adapter for `close`, and return it."""
         self._adapters.append(adapter)
         return adapter
 
     def close(self) -> None:
-        """Close all adapters that were given out."""
+        """Close all adapters that were created."""
         for adapter in self._adapters:
             adapter.close()
 
     @abstractmethod
     def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
-        """Make an adapter."""
+        """Create an adapter."""
 
     @abstractmethod
     def begin(self) -> Writing:
-        """A new transaction."""
+        """Begin a transaction."""
 
     @abstractmethod
     def save_copy(self) -> None:
@@ -109,10 +109,10 @@ class JournalSubject(ABC):
 
     @abstractmethod
     def restore_copy(self) -> None:
-        """Put the backup back in place."""
+        """Restore the backup."""
 
     def published(self, rows: Sequence[JournalRow]) -> None:  # noqa: B027 - most keep nothing
-        """A relay has committed these rows; what it keeps of them beside the cursor."""
+        """Record the state, other than the cursor, that a relay commits with these rows."""
 
     def commit(self, *events: Key, timestamp_ms: int = 1_000) -> None:
         """Append events in a transaction of their own."""
@@ -152,7 +152,7 @@ class Reading:
 
     @property
     def cursor(self) -> Cursor:
-        """As it would be read back."""
+        """Return the cursor as it would be read back."""
         return decode_cursor(self._saved)
 
     def keep(self, position: Position) -> None:
@@ -160,7 +160,7 @@ class Reading:
         self._saved = encode_cursor(self.cursor.moved(position, 0, 0))
 
     def renew_witness(self) -> None:
-        """As the relay does it from time to time."""
+        """Renew the witness, as the relay does periodically."""
         self.go_over_to(self.journal.renew_witness(self.cursor.identity))
 
     def go_over_to(self, identity: JournalIdentity) -> None:
@@ -168,19 +168,19 @@ class Reading:
         self._saved = encode_cursor(replace(self.cursor, identity=identity))
 
     def twin(self) -> "Reading":
-        """Another reader with the same cursor, to be restarted first."""
+        """Return another reader with the same cursor; restart it before use."""
         other = copy(self)
         other.journal = self._subject.journal(self._limits, self._start)
         return other
 
     def restart(self) -> None:
-        """A new process: a new adapter, and only what was persisted."""
+        """Simulate a new process, with a new adapter and only the persisted state."""
         self.journal.close()
         self.journal = self._subject.journal(self._limits, self._start)
         self.recent = list(self.journal.attach(self.cursor).recent)
 
     def page(self, *, settle: bool = False) -> Page:
-        """Read one page and persist the position behind it."""
+        """Read one page and persist the position after it."""
         page = self.journal.read(self.cursor.position, settle=settle)
         self._subject.published(page.rows)
         self.keep(page.end)
@@ -198,5 +198,5 @@ class Reading:
 
 
 def keys(rows: Sequence[JournalRow]) -> list[Key]:
-    """Which events they are."""
+    """Return the persistence id and sequence number of each row."""
     return [(row.persistence_id, row.sequence_nr) for row in rows]

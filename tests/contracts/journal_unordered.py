@@ -1,4 +1,4 @@
-"""What a journal must do whose store has no order: numbers within an entity are all there is."""
+"""Contract tests for stores without a global order, only sequence numbers per entity."""
 
 import time
 
@@ -21,7 +21,7 @@ def _ago(ms: int) -> int:
 
 
 def _next_rows(reading: Reading) -> Page:
-    """The next page with rows, nothing of it committed."""
+    """Return the next page that has rows, without committing it."""
     page = reading.journal.read(reading.cursor.position, settle=False)
     while not page.rows:
         assert not page.drained
@@ -30,12 +30,12 @@ def _next_rows(reading: Reading) -> Page:
 
 
 class UnorderedJournalContract(JournalContract):
-    """Subclasses give the fixture `subject`. What is promised otherwise is here."""
+    """Overrides the tests whose guarantees differ. Subclasses provide the fixture `subject`."""
 
-    def test_rows_of_a_transaction_come_together_in_the_order_of_their_insertion(
+    def test_rows_of_a_transaction_arrive_together_in_insertion_order(
         self, subject: JournalSubject
     ) -> None:
-        """They come by their times, and by their numbers within an entity."""
+        """Rows arrive by event time, and by sequence number within an entity."""
         reading = Reading(subject)
         writing = subject.begin()
         writing.append("b", 1, timestamp_ms=5)
@@ -45,8 +45,8 @@ class UnorderedJournalContract(JournalContract):
         writing.commit()
         assert keys(reading.poll()) == [("c", 1), ("b", 1), ("b", 2), ("a", 1)]
 
-    def test_reading_resumes_behind_each_row_of_a_page(self, subject: JournalSubject) -> None:
-        """What was committed is said by the heads: the position may be that before the page."""
+    def test_reading_resumes_after_each_row_of_a_page(self, subject: JournalSubject) -> None:
+        """The heads record progress, so the position may be the one before the page."""
         reading = Reading(subject, NARROW)
         subject.commit(*EIGHT)
         for row in EIGHT:
@@ -59,8 +59,8 @@ class UnorderedJournalContract(JournalContract):
         assert isinstance(reading.cursor.position, WatermarkPosition)
         assert reading.cursor.position.tally.found.total() == len(EIGHT)
 
-    def test_attaching_tells_what_was_published_last(self, subject: JournalSubject) -> None:
-        """Nobody has to be told: each entity's head is known."""
+    def test_attach_reports_the_last_published_events(self, subject: JournalSubject) -> None:
+        """No report is needed: each entity's published head is known."""
         reading = Reading(subject)
         subject.commit(*EIGHT)
         assert keys(reading.poll()) == EIGHT
@@ -68,7 +68,7 @@ class UnorderedJournalContract(JournalContract):
         assert reading.recent == []
         assert reading.poll() == []
 
-    def test_ids_and_payloads_arrive_byte_by_byte(self, subject: JournalSubject) -> None:
+    def test_ids_and_payloads_arrive_byte_for_byte(self, subject: JournalSubject) -> None:
         pids = ["Ünï-\U0001f600", "with 'quotes\"", " ", "a" * 255]
         payload = '{"a\\u0000b": "é \U0001f600"}'.encode()
         for pid in pids:
@@ -80,10 +80,10 @@ class UnorderedJournalContract(JournalContract):
         assert len(rows) == len(pids)
 
     @pytest.mark.parametrize("max_rows", [1, 100])
-    def test_a_reader_that_is_behind_comes_to_the_place_of_the_other_one(
+    def test_a_lagging_reader_catches_up_to_the_other_readers_position(
         self, subject: JournalSubject, max_rows: int
     ) -> None:
-        """It needs no rows for that: what is published is not said by the place."""
+        """It needs no rows to catch up, because the position does not record what is published."""
         behind, ahead = Reading(subject, PageLimits(max_rows, 9_999)), Reading(subject)
         subject.commit(("a", 1), ("b", 1))
         assert len(ahead.poll()) == 2
@@ -94,16 +94,16 @@ class UnorderedJournalContract(JournalContract):
         behind.restart()
         assert keys(behind.poll()) == [("a", 2)]
 
-    def test_a_window_that_was_begun_is_finished_first(self, subject: JournalSubject) -> None:
+    def test_a_started_window_is_finished_first(self, subject: JournalSubject) -> None:
         """There are no windows."""
         reading = Reading(subject, NARROW)
         subject.commit(*EIGHT)
         page = _next_rows(reading)
         assert str(page.window.after_row(page.rows[0].place)) == str(page.window)
 
-    # --- what only such stores are asked -----------------------------------------------------
+    # --- tests for unordered stores only ---
 
-    def test_an_event_waits_for_the_one_before_it_and_holds_up_nobody_else(
+    def test_an_event_waits_for_its_predecessor_and_blocks_no_other_entity(
         self, subject: JournalSubject
     ) -> None:
         reading = Reading(subject)
@@ -115,10 +115,12 @@ class UnorderedJournalContract(JournalContract):
         assert keys(reading.poll()) == [("p", 1), ("p", 2)]
 
     @pytest.mark.parametrize("restart", [False, True])
-    def test_the_last_event_of_an_entity_arrives_though_its_time_was_passed(
+    def test_the_last_event_of_an_entity_arrives_even_below_the_watermark(
         self, subject: JournalSubject, restart: bool
     ) -> None:
-        """One is late by less than the look back, one by several buckets of any index."""
+        """One event is late by less than the lookback, the other by several buckets of any
+        index.
+        """
         times_ms = {"hours": _ago(3 * _HOUR_MS), "seconds": _ago(20_000)}
         reading = Reading(subject)
         for pid, time_ms in times_ms.items():
@@ -133,9 +135,7 @@ class UnorderedJournalContract(JournalContract):
         reading.restart()
         assert reading.poll() == []
 
-    def test_clocks_that_disagree_change_no_order_and_hide_nothing(
-        self, subject: JournalSubject
-    ) -> None:
+    def test_clock_skew_neither_reorders_nor_hides_events(self, subject: JournalSubject) -> None:
         time_ms, reading = _ago(20_000), Reading(subject)
         subject.commit(("moved", 1), timestamp_ms=time_ms)
         subject.commit(("moved", 2), timestamp_ms=time_ms - 5_000)
@@ -152,7 +152,7 @@ class FedJournalContract(UnorderedJournalContract):
     """For a store with a change feed, which a reader follows once it has caught up."""
 
     @pytest.mark.parametrize("restart", [False, True])
-    def test_events_come_in_the_order_of_their_commits_whatever_the_clocks_say(
+    def test_events_arrive_in_commit_order_despite_clock_skew(
         self, subject: JournalSubject, restart: bool
     ) -> None:
         reading = Reading(subject, NARROW)

@@ -1,4 +1,4 @@
-"""What relays may expect of their group, be it Kafka's or the simulation's."""
+"""Contract tests for the relays' group membership, on Kafka and in the simulation."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Set
@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 
 class AskedMembership(Membership, Protocol):
-    """With the question that a shard's relay asks before it fences another."""
+    """Adds the query that a shard's relay runs before it fences another producer."""
 
     def holds(self, shard: int) -> bool: ...
 
@@ -34,8 +34,8 @@ class GroupSubject(ABC):
     """A group over `SHARDS` shards.
 
     Attributes:
-        runtime: in which its members run.
-        changes: who got or gave up which shard, in the order in which that was.
+        runtime: the runtime in which the members run.
+        changes: shard assignments and revocations, in the order in which they happened.
     """
 
     def __init__(self, runtime: Runtime) -> None:
@@ -45,27 +45,27 @@ class GroupSubject(ABC):
 
     @abstractmethod
     def membership(self, owner: str, session_ms: int) -> AskedMembership:
-        """One that has not joined yet."""
+        """Return a membership that has not joined yet."""
 
     @abstractmethod
     def owners(self) -> Set[str] | None:
-        """Who is a member; None during a rebalance."""
+        """Return the members, or None during a rebalance."""
 
     @abstractmethod
     def cut_off(self, owner: str) -> None:
-        """From now on nothing of a member reaches the group."""
+        """Drop all further requests from a member to the group."""
 
     @abstractmethod
     def until(self, predicate: Callable[[], object], what: str) -> None:
-        """Let time pass until something is so, but far less than an endless session."""
+        """Wait for a condition, for far less time than the longest session timeout."""
 
     def joined(self, owner: str, session_ms: int = _ENDLESS_SESSION_MS) -> "_Member":
-        """A member that is served by a task of its own."""
+        """Return a member that runs in its own task."""
         self._members.append(_Member(self, owner, self.membership(owner, session_ms)))
         return self._members[-1]
 
     def until_shared(self, *members: "_Member") -> None:
-        """Until they have all shards, as evenly as can be."""
+        """Wait until the members own all shards, spread as evenly as possible."""
 
         def shared() -> bool:
             parts = [member.shards for member in members]
@@ -75,11 +75,11 @@ class GroupSubject(ABC):
         self.until(shared, "the shards are shared out")
 
     def until_members(self, *owners: str) -> None:
-        """Until the group has settled with just these."""
+        """Wait until the group is stable with exactly these members."""
         self.until(lambda: self.owners() == set(owners), f"the members are {owners}")
 
     def ask(self, question: Callable[[], T]) -> T:
-        """The answer to a question that takes its time; asked again while nobody can tell."""
+        """Run a blocking query and return its result; retry while the result is unknown."""
         answers: list[T] = []
 
         def run() -> None:
@@ -92,13 +92,13 @@ class GroupSubject(ABC):
         return answers[0]
 
     def close(self) -> None:
-        """All members leave."""
+        """Remove all members from the group."""
         for member in self._members:
             member.leave()
 
 
 class _Member:
-    """Polls as a relay does, and takes its time to let go of a shard."""
+    """Polls like a relay, and is slow to release a shard."""
 
     def __init__(self, group: GroupSubject, owner: str, membership: AskedMembership) -> None:
         self._group = group
@@ -109,7 +109,7 @@ class _Member:
         group.runtime.spawn(owner, self._serve)
 
     def holds(self) -> Set[int]:
-        """Its shards by the group's own word."""
+        """Return the member's shards according to the group."""
         return self._group.ask(lambda: set(filter(self.membership.holds, _ALL)))
 
     def leave(self) -> None:
@@ -136,20 +136,20 @@ class _Member:
 
 
 class MembershipContract:
-    """Subclasses give the fixture `group`."""
+    """Subclasses provide the fixture `group`."""
 
     @pytest.fixture(autouse=True)
     def _members_leave(self, group: GroupSubject) -> Iterator[None]:
         yield
         group.close()
 
-    def test_who_is_alone_has_every_shard(self, group: GroupSubject) -> None:
+    def test_a_single_member_owns_every_shard(self, group: GroupSubject) -> None:
         only = group.joined("only")
         group.until_shared(only)
         assert only.holds() == _ALL
         assert not group.ask(only.membership.has_others)
 
-    def test_only_what_must_move_does_and_not_before_it_is_let_go(
+    def test_a_rebalance_moves_only_the_necessary_shards_and_only_after_release(
         self, group: GroupSubject
     ) -> None:
         first = group.joined("first")
@@ -160,7 +160,7 @@ class MembershipContract:
         assert group.changes[SHARDS:] == [("first", "gave up", moved), ("second", "got", moved)]
         assert (first.holds(), second.holds()) == (_ALL - {moved}, {moved})
 
-    def test_one_too_many_stands_by_until_another_leaves(self, group: GroupSubject) -> None:
+    def test_a_surplus_member_stands_by_until_another_leaves(self, group: GroupSubject) -> None:
         first, second = group.joined("first"), group.joined("second")
         group.until_shared(first, second)
         before, (freed,) = len(group.changes), first.shards
@@ -173,7 +173,9 @@ class MembershipContract:
         assert group.changes[before] == ("first", "gave up", freed)
         assert (len(second.holds()), len(standby.holds())) == (1, 1)
 
-    def test_who_falls_silent_loses_its_shards_with_its_session(self, group: GroupSubject) -> None:
+    def test_a_silent_member_loses_its_shards_when_its_session_expires(
+        self, group: GroupSubject
+    ) -> None:
         silent, other = group.joined("silent", _SHORT_SESSION_MS), group.joined("other")
         group.until_shared(silent, other)
         group.cut_off("silent")

@@ -1,4 +1,4 @@
-"""What a relay's producer finds, and puts right, after Kafka ended transactions without a mark."""
+"""Contract tests for recovery after Kafka completed transactions with markers still missing."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
@@ -27,7 +27,7 @@ _OPENING_LIMIT_S = 120.0
 
 
 def cursor_key(shard: int) -> bytes:
-    """Key of a shard's cursor."""
+    """Return the key of a shard's cursor."""
     return f"shard {shard}".encode()
 
 
@@ -39,15 +39,17 @@ class OutageSubject(ABC):
 
     @abstractmethod
     def name(self, topic: str) -> str:
-        """A topic as the brokers know it."""
+        """Return a topic's name on the brokers."""
 
     @abstractmethod
     def ports(self, shard: int) -> tuple[Publisher, CursorStore, PartitionTails]:
-        """What a shard's relay uses; the publisher is not open."""
+        """Return the ports that a shard's relay uses; the publisher is not open."""
 
     @abstractmethod
     def write(self, shard: int, records: Sequence[OutboundRecord]) -> Callable[[bool], None]:
-        """Write records in a transaction of the shard's; the result ends it: True commits."""
+        """Write records in a transaction of the shard; return a function that ends it (True
+        commits).
+        """
 
     @abstractmethod
     def begin_outage(self) -> None:
@@ -55,21 +57,22 @@ class OutageSubject(ABC):
 
     @abstractmethod
     def end_outage(self) -> None:
-        """Return when they have one again."""
+        """Return when the partitions have a leader again."""
 
     @abstractmethod
     def committed(self, topic: str) -> Sequence[Seen]:
-        """What readers get, partition by partition, up to the first open transaction."""
+        """Return the records that consumers see, partition by partition, up to the LSO."""
 
 
 class OutageContract:
-    """Subclasses give the fixture `outage`."""
+    """Subclasses provide the fixture `outage`."""
 
-    def test_transactions_without_a_mark_are_told_apart_and_put_right(
+    def test_transactions_with_missing_markers_are_classified_and_recovered(
         self, outage: OutageSubject
     ) -> None:
-        """Of three shards the first one's transaction is aborted, the others' are committed; of the
-        last one even the cursor has no mark."""
+        """The first shard's transaction is aborted and the other two are committed. For the last
+        shard, the cursor's marker is missing too.
+        """
         ends = []
         for shard in range(_SHARDS):
             publisher, recovered = _opened(outage, shard)
@@ -101,7 +104,7 @@ def _cursor(outage: OutageSubject, rows: int) -> Cursor:
 
 
 def _opened(outage: OutageSubject, shard: int) -> tuple[Publisher, RecoveredState]:
-    """As the relay does it: a new producer after each failure."""
+    """Open a publisher as the relay does, with a new producer after each failure."""
     publisher, cursors, tails = outage.ports(shard)
     internal = (outage.name(CURSORS), shard), (outage.name(PARKED), shard)
     recovery = TransactionRecovery(
@@ -109,7 +112,7 @@ def _opened(outage: OutageSubject, shard: int) -> tuple[Publisher, RecoveredStat
     )
 
     def attempt() -> RecoveredState | None:
-        # A broker is named as a partition's leader a moment before it knows so itself.
+        # Metadata names a broker as partition leader shortly before the broker knows it.
         with suppress(UnavailableError):
             if publisher.open(BATCH_BYTES) is None:
                 recovered = recovery.recover()
@@ -142,7 +145,7 @@ def _records(
     word: str = "second",
     rows: int = 2,
 ) -> list[OutboundRecord]:
-    """A word in both topics, and the cursor behind it."""
+    """Return a word for both topics, followed by the cursor."""
     begins = [transaction_header(transaction)]
     places = [(outage.name(topic), shard) for topic in (HELD, OTHER)]
     cursor = (outage.name(CURSORS), shard, cursor_key(shard), encode_cursor(_cursor(outage, rows)))

@@ -1,4 +1,4 @@
-"""What every store of offsets beside a read model must do, the fence above all."""
+"""Contract tests for offset stores in a read model's database, above all for fencing."""
 
 import asyncio
 from abc import ABC, abstractmethod
@@ -29,7 +29,7 @@ class ReadModelSubject(ABC):
 
     @abstractmethod
     def store(self) -> Store:
-        """The store of another worker on the same database; not open."""
+        """Return another worker's store on the same database, not open."""
 
     @abstractmethod
     async def put(self, tx: Any, name: str, number: int) -> None:
@@ -37,11 +37,11 @@ class ReadModelSubject(ABC):
 
     @abstractmethod
     def put_plain(self, tx: Any, name: str, number: int) -> None:
-        """The same with what a plain handler gets."""
+        """Do the same as `put` with the connection that a synchronous handler gets."""
 
     @abstractmethod
     async def rows(self) -> dict[str, int]:
-        """The read model as committed."""
+        """Return the committed read model."""
 
 
 class _Worker:
@@ -64,7 +64,7 @@ class _Worker:
     async def move(
         self, claim: PartitionOwnership, to: int, *seen: IncomingEvent
     ) -> PartitionOwnership:
-        """Move the offset; the effect is a row that says so."""
+        """Advance the offset, and write a row that records it."""
         async with self.store.advance(claim, to, seen) as tx:
             await self._subject.put(tx, "at", to)
         return replace(claim, next_offset=to)
@@ -79,7 +79,7 @@ def _seen(number: int, *, late: bool = False, offset: int | None = None) -> Inco
 
 
 class OffsetStoreContract:
-    """Subclasses give a fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
     @staticmethod
     def _play(
@@ -91,7 +91,7 @@ class OffsetStoreContract:
 
         asyncio.run(play())
 
-    def test_a_first_claim_begins_where_it_is_told(self, subject: ReadModelSubject) -> None:
+    def test_a_first_claim_starts_at_the_given_offset(self, subject: ReadModelSubject) -> None:
         async def act(one: _Worker, _: _Worker) -> None:
             assert await one.store.stored("totals") == {}
             claim = await one.store.claim(KEY, "id-1", 600)
@@ -142,11 +142,14 @@ class OffsetStoreContract:
 
         self._play(subject, act)
 
-    def test_an_offset_moves_only_from_where_it_stands(self, subject: ReadModelSubject) -> None:
+    def test_an_offset_advances_only_from_its_current_value(
+        self, subject: ReadModelSubject
+    ) -> None:
         async def act(one: _Worker, _: _Worker) -> None:
             claim = await one.claim()
             await one.move(claim, 10)
-            with pytest.raises(ClaimLostError):  # the same batch again: its commit was in doubt
+            # the same batch again: its commit outcome was unknown
+            with pytest.raises(ClaimLostError):
                 await one.move(claim, 10)
             with pytest.raises(ClaimLostError):
                 await one.move(claim, 5)
@@ -165,7 +168,7 @@ class OffsetStoreContract:
 
         self._play(subject, act)
 
-    def test_a_takeover_beside_an_open_transaction(self, subject: ReadModelSubject) -> None:
+    def test_a_takeover_during_an_open_transaction(self, subject: ReadModelSubject) -> None:
         """Either it waits and finds the offset moved, or the open transaction cannot commit."""
 
         async def act(one: _Worker, other: _Worker) -> None:
@@ -194,7 +197,7 @@ class OffsetStoreContract:
 
         self._play(subject, act)
 
-    def test_partitions_and_projections_do_not_meet(self, subject: ReadModelSubject) -> None:
+    def test_partitions_and_projections_are_isolated(self, subject: ReadModelSubject) -> None:
         async def act(one: _Worker, other: _Worker) -> None:
             keys = [KEY, KEY._replace(partition=1), KEY._replace(projection="others")]
             claims = [await one.claim(key) for key in keys]
@@ -205,7 +208,7 @@ class OffsetStoreContract:
 
         self._play(subject, act)
 
-    def test_what_was_applied_is_known_to_the_next_worker(self, subject: ReadModelSubject) -> None:
+    def test_the_next_worker_sees_the_applied_events(self, subject: ReadModelSubject) -> None:
         async def act(one: _Worker, other: _Worker) -> None:
             claim = await one.move(await one.claim(), 3, _seen(1), _seen(2))
             await one.move(claim, 4, _seen(7), _seen(3, late=True, offset=3))
@@ -222,7 +225,7 @@ class OffsetStoreContract:
 
         self._play(subject, act)
 
-    def test_any_id_of_an_entity_can_be_kept(self, subject: ReadModelSubject) -> None:
+    def test_any_persistence_id_can_be_stored(self, subject: ReadModelSubject) -> None:
         keys = [ANNA._replace(entity=e) for e in (b"a\0b", b"a", "ключ".encode(), b"A" * 300)]
 
         async def act(one: _Worker, _: _Worker) -> None:
@@ -232,7 +235,7 @@ class OffsetStoreContract:
 
         self._play(subject, act)
 
-    def test_entities_not_seen_for_long_are_forgotten(self, subject: ReadModelSubject) -> None:
+    def test_long_idle_entities_are_evicted(self, subject: ReadModelSubject) -> None:
         async def act(one: _Worker, _: _Worker) -> None:
             bert = ANNA._replace(entity=b"bert")
             claim = await one.move(await one.claim(), 10, _seen(5, offset=9))
@@ -247,7 +250,7 @@ class OffsetStoreContract:
 
         self._play(subject, act)
 
-    def test_plain_code_shares_the_transaction(self, subject: ReadModelSubject) -> None:
+    def test_a_synchronous_handler_shares_the_transaction(self, subject: ReadModelSubject) -> None:
         async def act(one: _Worker, _: _Worker) -> None:
             claim = await one.claim()
 

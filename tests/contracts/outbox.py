@@ -1,4 +1,4 @@
-"""What every outbox must do: be emptied, and lose, double or forget nothing by it."""
+"""Contract tests for outboxes: purging must not lose, duplicate or forget an event."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator
@@ -15,21 +15,21 @@ __all__ = ["OutboxContract", "OutboxSubject", "purge", "sizes"]
 
 
 class OutboxSubject(JournalSubject, ABC):
-    """An installed journal of somebody else, in table `events`, with its outbox.
+    """An application's journal in table `events`, with its outbox installed.
 
     Attributes:
-        app: who reads it.
+        app: the app that reads it.
     """
 
     app: str
 
     def outbox(self, *, kept: int = 0, retention_ms: int = 0) -> Outbox:
-        """The adapter of reader `app`; any number of rows is worth a purge."""
+        """Return the adapter for reader `app`, with no minimum purge size."""
         return self.closed_later(self.make_outbox(kept, retention_ms))
 
     @abstractmethod
     def make_outbox(self, kept: int, retention_ms: int) -> Outbox:
-        """Make an adapter, without slack."""
+        """Create an adapter, without slack."""
 
     @abstractmethod
     def execute(self, statement: str) -> list[tuple[object, ...]]:
@@ -37,14 +37,14 @@ class OutboxSubject(JournalSubject, ABC):
 
     @abstractmethod
     def bypassed(self) -> int:
-        """Rows that the installation did not see, as it counts them."""
+        """Return the installation's count of rows that bypassed the trigger."""
 
     @abstractmethod
     def size(self) -> int:
-        """Bytes or pages that the outbox takes, after the server has cleaned up behind it."""
+        """Return the outbox's size in bytes or pages, after the server has reclaimed space."""
 
     def write_many(self, first: int, rows: int) -> None:
-        """Commit events of twenty entities, each with numbers from `first` on."""
+        """Commit events of twenty entities, each with sequence numbers from `first` on."""
         self.execute(
             f"WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < {rows - 1})"
             " INSERT INTO events SELECT 'e' || (i % 20),"
@@ -52,17 +52,17 @@ class OutboxSubject(JournalSubject, ABC):
         )
 
     def copies(self) -> list[Key]:
-        """Events that are in the outbox."""
+        """Return the events in the outbox."""
         found = self.execute("SELECT persistence_id, sequence_nr FROM bridge_outbox")
         return sorted((str(pid), int(str(nr))) for pid, nr in found)
 
     def runs(self) -> list[tuple[object, ...]]:
-        """What is noted of purged events."""
+        """Return the recorded ranges of purged events."""
         query = "SELECT persistence_id, first_nr, last_nr FROM bridge_purged ORDER BY 1, 2"
         return self.execute(query)
 
     def reader(self, app: str) -> Reading:
-        """A reader of another application, which begins now."""
+        """Return a reader for another app, which starts now."""
         self.app, before = app, self.app
         try:
             return Reading(self)
@@ -75,7 +75,7 @@ def parked(pid: str, first: int, last: int) -> ParkedEntity:
 
 
 def purge(outbox: Outbox, cursor: Cursor, waiting: Collection[ParkedEntity] = ()) -> None:
-    """One round, as the relay does it."""
+    """Run one purge round, as the relay does."""
     checkpoint = outbox.checkpoint()
     assert checkpoint is not None
     outbox.release(checkpoint, cursor, list(waiting))
@@ -84,7 +84,7 @@ def purge(outbox: Outbox, cursor: Cursor, waiting: Collection[ParkedEntity] = ()
 
 
 def sizes(subject: OutboxSubject, rounds: int, rows: int, kept: int) -> list[int]:
-    """The outbox's size after each round of events that are written, published and purged."""
+    """Return the outbox's size after each round of writing, publishing and purging."""
     reading, outbox, found = Reading(subject), subject.outbox(kept=kept), []
     for number in range(rounds):
         subject.write_many(1 + number * rows // 20, rows)
@@ -98,14 +98,14 @@ def sizes(subject: OutboxSubject, rounds: int, rows: int, kept: int) -> list[int
 
 
 class OutboxContract:
-    """Subclasses give the fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
     @pytest.fixture(autouse=True)
     def _adapters_are_closed(self, subject: OutboxSubject) -> Iterator[None]:
         yield
         subject.close()
 
-    def test_published_rows_go_and_all_others_stay(self, subject: OutboxSubject) -> None:
+    def test_only_published_rows_are_purged(self, subject: OutboxSubject) -> None:
         subject.commit(*(("a", nr) for nr in range(1, 6)), ("b", 1))
         reading = Reading(subject)
         assert len(reading.poll()) == 6
@@ -121,7 +121,7 @@ class OutboxContract:
         reading.restart()
         assert reading.poll() == []
 
-    def test_the_newest_published_rows_stay_for_whoever_starts_next(
+    def test_the_newest_published_rows_are_kept_for_the_next_relay(
         self, subject: OutboxSubject
     ) -> None:
         for nr in range(1, 10):
@@ -135,11 +135,11 @@ class OutboxContract:
         reading.restart()
         assert [key.sequence_nr for key in reading.recent] == [7, 8, 9]
 
-    def test_it_stays_as_large_as_after_the_first_events(self, subject: OutboxSubject) -> None:
+    def test_the_outbox_does_not_grow_after_the_first_events(self, subject: OutboxSubject) -> None:
         first, *_, last = sizes(subject, rounds=6, rows=2_000, kept=500)
         assert last <= 1.5 * first
 
-    def test_nothing_goes_while_the_history_is_read(self, subject: OutboxSubject) -> None:
+    def test_nothing_is_purged_during_the_backfill(self, subject: OutboxSubject) -> None:
         subject.commit(("a", 1))
         reading = Reading(subject)
         purge(subject.outbox(), reading.cursor)
@@ -159,7 +159,7 @@ class OutboxContract:
         assert subject.copies() == []
         assert subject.runs() == [("a", 1, 5), ("b", 1, 1)]
 
-    def test_an_event_that_is_inserted_anew_is_not_new(self, subject: OutboxSubject) -> None:
+    def test_a_reinserted_event_is_a_duplicate(self, subject: OutboxSubject) -> None:
         subject.commit(("a", 1), ("a", 2), ("a", 3))
         reading = Reading(subject)
         reading.poll()
@@ -173,7 +173,9 @@ class OutboxContract:
         purge(subject.outbox(), reading.cursor)
         assert (subject.copies(), subject.runs()) == ([], [("a", 1, 4)])
 
-    def test_who_begins_after_a_purge_gets_every_event_once(self, subject: OutboxSubject) -> None:
+    def test_a_reader_that_starts_after_a_purge_gets_every_event_once(
+        self, subject: OutboxSubject
+    ) -> None:
         subject.commit(("a", 1), ("a", 2), ("b", 1))
         first = Reading(subject)
         first.poll()
@@ -183,7 +185,7 @@ class OutboxContract:
         second = subject.reader("second")
         assert sorted(keys(second.poll())) == [("a", 1), ("a", 2), ("a", 3), ("b", 1)]
 
-    def test_compaction_eats_no_event_that_was_not_read(self, subject: OutboxSubject) -> None:
+    def test_compaction_loses_no_unread_event(self, subject: OutboxSubject) -> None:
         subject.commit(("a", 1), ("a", 2))
         reading = Reading(subject)
         reading.poll()
@@ -206,14 +208,14 @@ class OutboxContract:
         purge(subject.outbox(), second.cursor, [parked("a", 2, 2)])
         assert subject.copies() == [("a", 2)], "it is parked for one of them"
 
-    def test_a_relay_of_an_earlier_life_purges_nothing(self, subject: OutboxSubject) -> None:
+    def test_a_relay_of_an_earlier_incarnation_purges_nothing(self, subject: OutboxSubject) -> None:
         subject.commit(("a", 1), ("a", 2))
         before = Reading(subject)
         before.poll()
         frozen = subject.outbox()
         checkpoint = frozen.checkpoint()
         assert checkpoint is not None
-        again = Reading(subject)  # its cursors were deleted: it begins anew
+        again = Reading(subject)  # its cursors were deleted, so it starts over
         frozen.release(checkpoint, before.cursor, [])
         assert not frozen.purge()
         assert len(again.poll()) == 2
@@ -234,7 +236,7 @@ class OutboxContract:
         with pytest.raises(OperatorError, match="holds no purge checkpoint"):
             reading.restart()
 
-    def test_a_claim_that_speaks_of_another_database_is_void(self, subject: OutboxSubject) -> None:
+    def test_a_checkpoint_from_another_database_is_invalid(self, subject: OutboxSubject) -> None:
         subject.commit(("a", 1), ("a", 2))
         reading = Reading(subject)
         reading.poll()
@@ -249,7 +251,7 @@ class OutboxContract:
         assert not outbox.purge()
         assert len(subject.copies()) == 1
 
-    def test_published_rows_are_kept_as_long_as_wanted(self, subject: OutboxSubject) -> None:
+    def test_published_rows_are_kept_for_the_retention_period(self, subject: OutboxSubject) -> None:
         subject.commit(("a", 1))
         reading = Reading(subject)
         reading.poll()
@@ -258,9 +260,7 @@ class OutboxContract:
             purge(patient, reading.cursor)
         assert subject.copies() == [("a", 1)]
 
-    def test_rows_past_the_trigger_are_still_told_from_purged_ones(
-        self, subject: OutboxSubject
-    ) -> None:
+    def test_bypassed_rows_are_distinguished_from_purged_rows(self, subject: OutboxSubject) -> None:
         subject.commit(("a", 1), ("a", 3))
         subject.execute("DELETE FROM bridge_outbox WHERE sequence_nr = 1")
         reading = Reading(subject)

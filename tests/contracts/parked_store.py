@@ -1,4 +1,4 @@
-"""What every store of parked entities must do."""
+"""Contract tests for stores of parked entities."""
 
 import pytest
 
@@ -17,18 +17,18 @@ _REQUEST = ReleaseRequest("Ünï/1", "request-1", 3, "me@here", "a note", 1_700_
 
 
 class ParkedStoreContract:
-    """Subclasses give the fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
     @pytest.fixture
     def topic(self, subject: KafkaSubject) -> str:
         return subject.topic(partitions=1)
 
-    def test_an_untouched_topic_has_nothing(self, subject: KafkaSubject, topic: str) -> None:
+    def test_a_new_topic_has_no_parked_entities(self, subject: KafkaSubject, topic: str) -> None:
         store = subject.parked_store(topic)
         assert store.read().entities == {}
         assert store.follow().requests == {}
 
-    def test_what_is_committed_is_found_and_ended_by_a_tombstone(
+    def test_a_committed_entry_is_loaded_until_its_tombstone(
         self, subject: KafkaSubject, topic: str
     ) -> None:
         following = subject.parked_store(topic)
@@ -44,7 +44,7 @@ class ParkedStoreContract:
         for ledger in (following.follow(), subject.parked_store(topic).read()):
             assert (ledger.entities, ledger.requests) == ({}, {})
 
-    def test_an_open_transaction_hides_nothing_from_a_start_and_delays_nobody_else(
+    def test_an_open_transaction_hides_nothing_at_startup_and_delays_no_other_read(
         self, subject: KafkaSubject, topic: str
     ) -> None:
         publisher = subject.publisher()
@@ -60,9 +60,7 @@ class ParkedStoreContract:
         assert subject.publisher().open(BATCH_BYTES) is None
         assert store.read().entities == {}
 
-    def test_a_record_of_somebody_else_needs_an_operator(
-        self, subject: KafkaSubject, topic: str
-    ) -> None:
+    def test_a_foreign_record_needs_an_operator(self, subject: KafkaSubject, topic: str) -> None:
         _commit(subject, _record(topic, b"entity/x", b"garbage"))
         with pytest.raises(OperatorError):
             subject.parked_store(topic).read()

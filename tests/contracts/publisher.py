@@ -1,4 +1,4 @@
-"""What every transactional publisher, and every cursor store beside it, must do."""
+"""Contract tests for transactional publishers and their cursor stores."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
@@ -38,50 +38,52 @@ class KafkaSubject(ABC):
         self._publishers: list[Publisher] = []
 
     def publisher(self, *, queue_messages: int | None = None) -> Publisher:
-        """A new publisher, not open; all have the same transactional id."""
+        """Return a new publisher, not open; all have the same transactional id."""
         self._publishers.append(self.make_publisher(queue_messages))
         return self._publishers[-1]
 
     def close(self) -> None:
-        """Close all publishers that were given out."""
+        """Close all publishers that were created."""
         for publisher in self._publishers:
             publisher.close()
 
     @abstractmethod
     def make_publisher(self, queue_messages: int | None) -> Publisher:
-        """Make a publisher whose client queues at most so many records; None: its default."""
+        """Create a publisher that queues at most `queue_messages` records; None for the default."""
 
     @abstractmethod
     def store(self, *, patient: bool = True) -> CursorStore:
-        """A cursor store; unless patient, it waits for an open transaction briefly, if at all."""
+        """Return a cursor store. Unless `patient`, it waits briefly at most for an open
+        transaction.
+        """
 
     @abstractmethod
     def parked_store(self, topic: str, *, patient: bool = True) -> ParkedStore:
-        """A store of what is parked in a topic of one partition; it waits as `store` does."""
+        """Return a parked-entity store on a one-partition topic; it waits as `store` does."""
 
     @abstractmethod
     def topic(self, partitions: int = 1, max_message_bytes: int = 1_048_588) -> str:
-        """A new topic."""
+        """Create a topic."""
 
     @abstractmethod
     def committed(self, topic: str, *, ended: bool = True) -> Sequence[Seen]:
-        """What a ``read_committed`` consumer gets, partition by partition.
+        """Return the records that a ``read_committed`` consumer sees, partition by partition.
 
         Args:
-            ended: all transactions have; their marks, which are written later, are waited for.
+            ended: all transactions have ended, so wait for their markers, which are written later.
         """
 
     @abstractmethod
     def open_transaction(self) -> AbstractContextManager[None]:
-        """Another producer's transaction on the cursor partition; aborted at the end."""
+        """Keep another producer's transaction open on the cursor partition, then abort it."""
 
     @abstractmethod
     def write_garbage(self, value: bytes | None) -> None:
-        """Commit a record that is no cursor to the cursor partition."""
+        """Commit a record that is not a cursor to the cursor partition."""
 
 
 def a_cursor(rows: int) -> Cursor:
-    """A cursor that tells itself by `rows`."""
+    """Return a cursor that `rows` identifies."""
     return Cursor(
         app="contract",
         journal="orders",
@@ -113,7 +115,7 @@ def _publish(publisher: Publisher, records: Sequence[OutboundRecord], rows: int)
 
 
 class _Contract:
-    """Subclasses give the fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
     @pytest.fixture(autouse=True)
     def _publishers_are_closed(self, subject: KafkaSubject) -> Iterator[None]:
@@ -134,9 +136,9 @@ Opened = Callable[[], Publisher]
 
 
 class PublisherContract(_Contract):
-    """What the relay expects of a publisher."""
+    """The relay's requirements for a publisher."""
 
-    def test_a_commit_shows_records_and_cursor_together(
+    def test_a_commit_makes_records_and_cursor_visible_together(
         self, subject: KafkaSubject, opened: Opened
     ) -> None:
         topic, publisher = subject.topic(), opened()
@@ -181,7 +183,7 @@ class PublisherContract(_Contract):
         assert _values(subject.committed(topic)) == [b"value 2"]
         assert subject.store().latest() == a_cursor(2)
 
-    def test_closing_aborts_what_was_not_committed(
+    def test_closing_aborts_the_open_transaction(
         self, subject: KafkaSubject, opened: Opened
     ) -> None:
         topic, publisher = subject.topic(), opened()
@@ -193,7 +195,7 @@ class PublisherContract(_Contract):
         assert _values(subject.committed(topic)) == [b"value 1", b"value 3"]
         assert subject.store().latest() == a_cursor(3)
 
-    def test_a_refused_record_takes_the_transaction_along_and_a_new_producer_goes_on(
+    def test_a_rejected_record_aborts_the_transaction_and_a_new_producer_continues(
         self, subject: KafkaSubject, opened: Opened
     ) -> None:
         topic, publisher = subject.topic(max_message_bytes=2_000), opened()
@@ -229,7 +231,7 @@ class PublisherContract(_Contract):
 
 
 class CursorStoreContract(_Contract):
-    """What the relay expects of a cursor store."""
+    """The relay's requirements for a cursor store."""
 
     def test_an_untouched_partition_holds_no_cursor(self, subject: KafkaSubject) -> None:
         assert subject.store().latest() is None
@@ -247,12 +249,12 @@ class CursorStoreContract(_Contract):
         self, subject: KafkaSubject, opened: Opened
     ) -> None:
         _publish(opened(), [], 1)
-        for _ in range(40):  # two offsets each: more than one look back
+        for _ in range(40):  # two offsets each: more than one backward scan
             with subject.open_transaction():
                 pass
         assert subject.store().latest() == a_cursor(1)
 
-    def test_an_open_transaction_at_the_end_is_not_taken_for_the_end(
+    def test_the_last_stable_offset_is_not_mistaken_for_the_high_watermark(
         self, subject: KafkaSubject, opened: Opened
     ) -> None:
         _publish(opened(), [], 1)
@@ -260,19 +262,21 @@ class CursorStoreContract(_Contract):
             subject.store(patient=False).latest()
         assert subject.store().latest() == a_cursor(1)
 
-    def test_an_open_transaction_on_a_partition_without_cursors_is_no_untouched_partition(
+    def test_a_partition_with_only_an_open_transaction_does_not_count_as_empty(
         self, subject: KafkaSubject
     ) -> None:
         with subject.open_transaction(), pytest.raises(UnavailableError, match="open transaction"):
             subject.store(patient=False).latest()
 
-    def test_an_aborted_first_claim_is_no_cursor_and_no_loss(self, subject: KafkaSubject) -> None:
+    def test_an_aborted_first_cursor_counts_as_absent_and_not_as_lost(
+        self, subject: KafkaSubject
+    ) -> None:
         with subject.open_transaction():
             pass
         assert subject.store().latest() is None
 
     @pytest.mark.parametrize("value", [b"", b"garbage", b"\xc3\x01 not a known schema"])
-    def test_a_record_that_is_no_cursor_needs_an_operator(
+    def test_a_record_that_is_not_a_cursor_needs_an_operator(
         self, subject: KafkaSubject, opened: Opened, value: bytes
     ) -> None:
         _publish(opened(), [], 1)

@@ -123,7 +123,7 @@ def test_an_unknown_host_is_named():
 
 
 @pytest.mark.parametrize("options", ["ssl=true", "ssl=false"])
-def test_a_handshake_has_a_limit(silent_server, options, monkeypatch):
+def test_a_handshake_has_a_timeout(silent_server, options, monkeypatch):
     monkeypatch.setattr(session, "_CONNECT_S", 0.3)
     port = silent_server.getsockname()[1]
     assert outcome(init, f"cassandra://127.0.0.1:{port}/shop?{options}") == OUTAGE

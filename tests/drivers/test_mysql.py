@@ -91,13 +91,13 @@ def test_a_name_that_resolved_before_is_an_outage(probe, url, dns):
     assert outcome(probe, address) == OUTAGE
 
 
-def test_a_ca_never_ends_in_clear_text(shared_mysql, files):
+def test_a_ca_never_falls_back_to_clear_text(shared_mysql, files):
     port = shared_mysql("mariadb").port
     assert outcome(init, f"mysql://root@127.0.0.1:{port}/absent?ssl_ca={files.ca}") == TLS
 
 
 @each_adapter
-def test_a_handshake_has_a_limit(probe, silent_server, monkeypatch):
+def test_a_handshake_has_a_timeout(probe, silent_server, monkeypatch):
     monkeypatch.setattr(failures, "CONNECT_TIMEOUT_S", 1)
     port = silent_server.getsockname()[1]
     assert outcome(probe, f"mysql://relay@127.0.0.1:{port}/shop") == OUTAGE

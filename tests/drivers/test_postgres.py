@@ -137,13 +137,13 @@ def test_the_primary_is_chosen_among_several_hosts(tls_postgres):
 
 
 @each_adapter
-def test_a_handshake_has_a_limit(probe, silent_server, monkeypatch):
+def test_a_handshake_has_a_timeout(probe, silent_server, monkeypatch):
     monkeypatch.setattr(failures, "CONNECT_TIMEOUT_S", 2)
     port = silent_server.getsockname()[1]
     assert outcome(probe, f"postgres://relay@127.0.0.1:{port}/shop") == OUTAGE
 
 
-def test_a_statement_has_a_limit(postgres, monkeypatch):
+def test_a_statement_has_a_timeout(postgres, monkeypatch):
     with Forwarder(postgres.host, postgres.port) as way:
         url = postgres.url().replace(f":{postgres.port}", f":{way.port}")
         with (
@@ -162,7 +162,7 @@ def test_a_statement_has_a_limit(postgres, monkeypatch):
                 tx.exec_driver_sql("SELECT 1")
 
 
-def test_a_statement_of_a_read_model_has_a_limit(postgres, database_url, monkeypatch):
+def test_a_read_model_statement_has_a_timeout(postgres, database_url, monkeypatch):
     async def use(way):
         opened = SqlStore(database_url.replace(f":{postgres.port}", f":{way.port}"))
         await opened.open()
@@ -176,7 +176,7 @@ def test_a_statement_of_a_read_model_has_a_limit(postgres, database_url, monkeyp
         asyncio.run(use(way))
 
 
-def test_the_replication_stream_has_a_limit(postgres, database_url, monkeypatch):
+def test_the_replication_stream_has_a_timeout(postgres, database_url, monkeypatch):
     slot = database_url.rpartition("/")[2]
     with psycopg.connect(database_url, autocommit=True) as conn:
         conn.execute(f"CREATE PUBLICATION {slot}")

@@ -1,4 +1,4 @@
-"""What a database's schema is like, as text: to tell whether it was left as it was found."""
+"""Schema dumps, to check that a database was left unchanged."""
 
 import shutil
 import sqlite3
@@ -26,7 +26,9 @@ _OF_SQLITE = (
 
 
 def schema_dump(url: str) -> str:
-    """Of a database of SQLite, the MySQL family or PostgreSQL; of the first two empty if it is."""
+    """Dump a SQLite, MySQL, MariaDB or PostgreSQL schema. Except on PostgreSQL, an empty database
+    gives an empty string.
+    """
     if url.startswith("sqlite:"):
         return _of_sqlite(url.removeprefix("sqlite:///"))
     return _of_mysql(url) if url.startswith("mysql:") else _of_postgres(url)
@@ -47,7 +49,7 @@ def _of_mysql(url: str) -> str:
 
 
 def _of_postgres(url: str) -> str:
-    """Without the random token that newer versions print."""
+    """Omit the random token that newer versions print."""
     on_path, binaries = shutil.which("pg_dump"), find_postgres_binaries()
     program = on_path or (str(binaries / "pg_dump") if binaries else None)
     assert program is not None, "install the PostgreSQL client programs"

@@ -1,4 +1,4 @@
-"""Journals of other frameworks as they are found: their tables, and how they insert an event."""
+"""Journals of other frameworks: their tables, and how they insert an event."""
 
 import time
 from collections.abc import Sequence
@@ -29,11 +29,11 @@ class ForeignLayout:
         tables: statements that create them.
         inserts: statements of one event in one transaction, with parameters ``pid`` (text), ``nr``,
             ``payload`` (bytes), ``text`` (the same as text), ``tags`` (list), ``ms`` and ``type``.
-        tags: what becomes of the tags; None: they arrive as they are.
+        tags: the expected tags; None if they arrive unchanged.
         columns: as in the configuration.
         uuids: persistence ids are of type uuid.
         timed, typed: the table has a time, a type.
-        numbered: the table has numbers.
+        numbered: the table has sequence numbers.
         metadata: headers that an event gets.
         ways: an install, or an ordering that needs none.
     """
@@ -53,14 +53,14 @@ class ForeignLayout:
 
     @property
     def shape(self) -> Layout:
-        """The columns."""
+        """Return the column mapping."""
         found = shape_of(self.name, self.columns)
         assert found is not None
         return found
 
 
 class Event(NamedTuple):
-    """What is written, all with the same tags."""
+    """An event to write; all events have the same tags."""
 
     persistence_id: str
     sequence_nr: int
@@ -68,7 +68,7 @@ class Event(NamedTuple):
     timestamp_ms: int
 
     def values(self, *, binary: bool) -> dict[str, object]:
-        """Parameters of `ForeignLayout.inserts` but for the tags."""
+        """Return the parameters of `ForeignLayout.inserts`, except the tags."""
         return {
             "pid": self.persistence_id,
             "nr": self.sequence_nr,
@@ -80,7 +80,7 @@ class Event(NamedTuple):
 
 
 def events_of(ids: Sequence[str]) -> list[Event]:
-    """Three events of each entity, in turn."""
+    """Return three events per entity, interleaved."""
     return [
         Event(pid, nr, payload, ms)
         for nr, (payload, ms) in enumerate(zip((_PAYLOAD, _BIG, "{}"), _TIMES_MS, strict=True))
@@ -89,7 +89,7 @@ def events_of(ids: Sequence[str]) -> list[Event]:
 
 
 def require_same(layout: ForeignLayout, row: JournalRow, event: Event) -> None:
-    """Require that an event written lately has arrived as it was written."""
+    """Assert that a recently written event arrived unchanged."""
     pid = event.persistence_id
     assert row.persistence_id == (f"a~1b~0/{pid}" if layout.name == "custom" else pid)
     if layout.numbered:

@@ -9,14 +9,14 @@ __all__ = ["KeptHeads"]
 
 
 class KeptHeads:
-    """See :class:`bridge.journals.watermark.store.HeadsView`; `commit` is what a relay does."""
+    """An in-memory `HeadsView`; `commit` stands in for the relay."""
 
     def __init__(self) -> None:
         self._committed: dict[str, PublishedHead] = {}
         self._known: dict[str, PublishedHead] = {}
 
     def commit(self, rows: Sequence[JournalRow]) -> None:
-        """Commit the heads behind rows."""
+        """Commit the heads that result from these rows."""
         for row in rows:
             self._committed[row.persistence_id] = PublishedHead.at(row.place)
 

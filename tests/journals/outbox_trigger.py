@@ -1,4 +1,4 @@
-"""What the outbox trigger and its readers must do on SQLite, MariaDB and MySQL alike."""
+"""Contract tests for the outbox trigger and its readers on SQLite, MariaDB and MySQL."""
 
 import random
 import tracemalloc
@@ -99,7 +99,7 @@ def _reanchored(subject: TriggerSubject, reading: Reading) -> list[JournalRow]:
 
 
 class TriggerContract:
-    """Subclasses give the fixture `subject`."""
+    """Subclasses provide the fixture `subject`."""
 
     def test_any_value_is_accepted_and_then_delivered_once(self, subject: TriggerSubject) -> None:
         subject.loosen()

@@ -1,4 +1,4 @@
-"""Watching, changing and refusing the requests of all clients of boto3."""
+"""Record, modify and reject the requests of all boto3 clients."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 __all__ = ["Send", "intercepted", "recorded", "refused"]
 
 Send = Callable[..., Any]
-"""Sends a request with the parameters that it is given, and returns the answer."""
+"""Sends a request with the given parameters, and returns the response."""
 
 
 @contextmanager
@@ -31,7 +31,7 @@ def intercepted(operation: str, instead: Callable[[Send, dict[str, Any]], Any]) 
 
 @contextmanager
 def recorded(operation: str) -> Iterator[list[dict[str, Any]]]:
-    """The requests of one kind."""
+    """Yield a list that collects the requests of one operation."""
     requests = []
 
     def record(send: Send, request: dict[str, Any]) -> Any:
@@ -44,7 +44,7 @@ def recorded(operation: str) -> Iterator[list[dict[str, Any]]]:
 
 @contextmanager
 def refused(operation: str, code: str, key_has: str = "") -> Iterator[None]:
-    """Answer requests of one kind with an error; if so wished, only those for some objects."""
+    """Fail the requests of one operation, optionally only for keys that contain `key_has`."""
 
     def refuse(send: Send, request: dict[str, Any]) -> Any:
         if key_has in str(request.get("Key")):

@@ -1,4 +1,4 @@
-"""Transactions of writers in SQL, for the journal suite."""
+"""SQL writer transactions for the journal suite."""
 
 import json
 from collections.abc import Callable, Sequence
@@ -14,7 +14,7 @@ Values = Callable[[str, int, bytes | None, Sequence[str], int], tuple[Any, ...]]
 
 
 class SqlConnection(Protocol):
-    """What psycopg and sqlite3 have in common."""
+    """The interface that psycopg and sqlite3 connections share."""
 
     def execute(self, query: Any, params: Any = ..., /) -> Any:
         """Execute a statement."""
@@ -26,7 +26,7 @@ class SqlConnection(Protocol):
 def actor_ts_values(
     pid: str, nr: int, payload: bytes | None, tags: Sequence[str], timestamp_ms: int
 ) -> tuple[Any, ...]:
-    """Values of ``events(persistence_id, sequence_nr, payload, tags, timestamp)``."""
+    """Return values for ``events(persistence_id, sequence_nr, payload, tags, timestamp)``."""
     text = None if payload is None else payload.decode()
     return (pid, nr, text, ",".join(tags) or None, timestamp_ms)
 
@@ -34,12 +34,14 @@ def actor_ts_values(
 def bridge_values(
     pid: str, nr: int, payload: bytes | None, tags: Sequence[str], timestamp_ms: int
 ) -> tuple[Any, ...]:
-    """Values of ``bridge_events(…, event_type, payload, tags, timestamp_ms)``; tags as JSON."""
+    """Return values for ``bridge_events(…, event_type, payload, tags, timestamp_ms)``; tags as
+    JSON.
+    """
     return (pid, nr, "Done", payload, json.dumps(list(tags), ensure_ascii=False), timestamp_ms)
 
 
 class SqlWriting:
-    """One transaction on a connection of its own, which it closes; see the contract's `Writing`."""
+    """A `Writing` on its own connection, which it closes when the transaction ends."""
 
     def __init__(self, conn: SqlConnection, insert: str, values: Values) -> None:
         self._conn = conn
@@ -56,23 +58,18 @@ class SqlWriting:
         tags: Sequence[str] = ("a",),
         timestamp_ms: int = 1_000,
     ) -> None:
-        """Insert an event."""
         self._conn.execute(self._insert, self._values(pid, nr, payload, tags, timestamp_ms))
 
     def savepoint(self) -> None:
-        """Set the savepoint."""
         self._conn.execute("SAVEPOINT here")
 
     def rollback_to_savepoint(self) -> None:
-        """Undo what was inserted since."""
         self._conn.execute("ROLLBACK TO SAVEPOINT here")
 
     def commit(self) -> None:
-        """End, with rows."""
         self._conn.execute("COMMIT")
         self._conn.close()
 
     def rollback(self) -> None:
-        """End, without rows."""
         self._conn.execute("ROLLBACK")
         self._conn.close()

@@ -1,7 +1,7 @@
-"""How many rows the statements of a relay look at in a long journal: few, so an index tells which.
+"""The relay's statements read few rows of a long journal, which shows that they use an index.
 
-That is counted by the database itself, whatever the statements are. A scan or a sort of the table
-would look at every row.
+The database itself counts the rows, whatever the statements are. A table scan or sort would read
+every row.
 """
 
 import sqlite3
@@ -69,7 +69,7 @@ _SQLITE = {
 }
 
 Made = tuple[ForeignSubject, str, Callable[[], int]]
-"""A journal, the statement that fills it, and how many rows were looked at in its database."""
+"""A journal, the statement that fills it, and a counter of the rows read in its database."""
 
 
 def _postgres(table: JournalTable, request: pytest.FixtureRequest) -> Made:
@@ -96,7 +96,7 @@ def _mysql(product: str, table: MysqlTable, request: pytest.FixtureRequest) -> M
 
 
 def _sqlite(layout: str, request: pytest.FixtureRequest) -> Made:
-    """It counts steps of SQLite's machine, by thousands; a row takes several."""
+    """Count SQLite's virtual machine steps, in thousands; a row takes several steps."""
     path: Path = request.getfixturevalue("tmp_path") / "journal.db"
     ours = layout == "bridge"
     subject = SqliteSubject(path, SQLITE_BRIDGE) if ours else OutboxFile(path, SQLITE_ACTOR_TS)
@@ -155,14 +155,14 @@ def made(request: pytest.FixtureRequest) -> Iterator[Made]:
 
 @pytest.mark.servers
 @pytest.mark.parametrize("made", ["postgres snapshot", "mariadb gaps"], indirect=True)
-def test_polls_of_a_journal_look_at_few_rows(made: Made) -> None:
+def test_polls_read_few_rows(made: Made) -> None:
     _hold(*made, rows=_SHORT)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("made", _JOURNALS, indirect=True)
-def test_a_relay_on_a_million_rows_looks_at_few_of_them(made: Made) -> None:
+def test_a_relay_reads_few_of_a_million_rows(made: Made) -> None:
     attaching = _hold(*made, rows=_LONG)
     assert attaching < _LONG // 4, "it needs the newest 20,000 events"
 
@@ -171,7 +171,7 @@ def test_a_relay_on_a_million_rows_looks_at_few_of_them(made: Made) -> None:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("published", [True, False], ids=["published", "waiting"])
 @pytest.mark.parametrize("made", [name for name in _JOURNALS if "outbox" in name], indirect=True)
-def test_a_step_of_the_purge_looks_at_few_of_a_million_rows(made: Made, published: bool) -> None:
+def test_a_purge_step_reads_few_of_a_million_rows(made: Made, published: bool) -> None:
     subject, fill, looked_at = made
     assert isinstance(subject, OutboxSubject)
     subject.commit(("first", 1))
@@ -201,16 +201,16 @@ def _fill(subject: ForeignSubject, fill: str, rows: int) -> None:
 
 
 def _hold(subject: ForeignSubject, fill: str, looked_at: Callable[[], int], rows: int) -> int:
-    """Check what polls look at; how many rows attaching does."""
+    """Check the rows that polls read, and return the number that attaching reads."""
     _fill(subject, fill, rows)
     reading = Reading(subject, start="now")
-    while not reading.page().drained:  # a log is read from where it was at the installation
+    while not reading.page().drained:  # a log is read from its position at installation
         pass
     reading.journal.close()
     number = 0
 
     def session(*, polls: int) -> int:
-        """One life of a relay; the rows that it looked at."""
+        """Run one relay session and return the number of rows it read."""
         nonlocal number
         before = looked_at()
         reading.restart()
@@ -225,13 +225,13 @@ def _hold(subject: ForeignSubject, fill: str, looked_at: Callable[[], int], rows
         return looked_at() - before
 
     attaching = session(polls=0)
-    # Were one statement of a poll to look at every row, it would be five times as many.
+    # If one statement of a poll read every row, the count would be five times as high.
     assert session(polls=5) - attaching < rows
     return attaching
 
 
 def _by_postgres(url: str) -> int:
-    """Told by each session when it ends."""
+    """Return the rows read; each session reports its count when it ends."""
     with psycopg.connect(url, autocommit=True) as conn:
 
         def alone() -> bool:

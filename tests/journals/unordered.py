@@ -1,4 +1,4 @@
-"""What subjects of stores without an order share: writers without transactions, kept heads."""
+"""Shared fixtures for unordered stores: writers without transactions, and in-memory heads."""
 
 from abc import abstractmethod
 from collections.abc import Sequence
@@ -22,14 +22,14 @@ AT_ONCE = WatermarkSettings(
     sweep_share=1.0,
     index_period_ms=0,
 )
-"""Everything is looked at with each page."""
+"""Settings under which every page scans everything."""
 
 Row = tuple[str, int, bytes | None, tuple[str, ...], int]
-"""Persistence id, number, payload, tags, time in ms."""
+"""Persistence id, sequence number, payload, tags, time in ms."""
 
 
 class Writer:
-    """Events that are written when it is committed: these stores have no transactions."""
+    """Buffers events until `commit`, because these stores have no transactions."""
 
     def __init__(self, subject: "UnorderedSubject") -> None:
         self._subject = subject
@@ -72,14 +72,16 @@ class UnorderedSubject(JournalSubject):
 
     @abstractmethod
     def make_store(self) -> UnorderedStore:
-        """A new store, not connected."""
+        """Create a store, not connected."""
 
     @abstractmethod
     def write(self, row: Row) -> None:
         """Write one event."""
 
     def claim(self, pid: str, last: int) -> None:
-        """A writer takes numbers up to this one, where it does so before it writes."""
+        """Reserve sequence numbers up to `last`, in layouts whose writers do so before they
+        write.
+        """
 
     def make_journal(self, limits: PageLimits, start: str) -> JournalReader:  # noqa: ARG002
         return WatermarkJournal(self.make_store(), self._heads, limits, AT_ONCE, Shard(0, 1))

@@ -1,4 +1,4 @@
-"""A journal and its topics, recorded from the release that wrote format 1, are carried on.
+"""This code resumes from a journal and topics recorded with the release that wrote format 1.
 
 Event a/1 is from before `init`; a/1 and a/2 are published; parked/1 has no payload and holds
 parked/2; a/3, parked/3 and b/1 wait in the outbox.
@@ -41,7 +41,7 @@ def _restore_topics(bridge, servers, app):
             assert producer.flush(30) == 0
 
 
-def test_cursor_trigger_waiting_rows_and_parked_entities_are_carried_on(tmp_path, kafka):
+def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(tmp_path, kafka):
     app, file, servers = f"u{secrets.token_hex(6)}"[:12], tmp_path / "j.db", kafka.bootstrap_servers
     bridge = Bridge(tmp_path / "bridge.yaml", tmp_path / "relay.log")
     journal = {"url": f"sqlite:///{file}", "layout": "actor-ts"}

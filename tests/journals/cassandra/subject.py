@@ -1,4 +1,4 @@
-"""Journals in Cassandra, written to as applications do it, and worse."""
+"""Cassandra journals for tests, with normal and faulty writers."""
 
 from collections.abc import Mapping
 from math import copysign
@@ -43,10 +43,11 @@ _PEKKO_TABLES = (
 
 
 class CassandraSubject(UnorderedSubject):
-    """An empty journal in a keyspace of its own.
+    """An empty journal in its own keyspace.
 
     Args:
-        again: the keyspace has served one like this: its tables are emptied, not made.
+        again: the keyspace already has this layout's tables, so empty them instead of creating
+            them.
     """
 
     layout: ClassVar[str]
@@ -82,7 +83,7 @@ class CassandraSubject(UnorderedSubject):
         return CassandraStore((APP, NAME), self.url, self.table)
 
     def run(self, statement: str, *params: object) -> Any:
-        """A statement; ``{}`` stands for the keyspace."""
+        """Execute a statement; ``{}`` stands for the keyspace."""
         return self._server.run(statement.replace("{}", self._keyspace), *params)
 
     def insert(self, table: str, /, **columns: object) -> None:
@@ -93,7 +94,7 @@ class CassandraSubject(UnorderedSubject):
         )
 
     def save_copy(self) -> None:
-        """Of what relays keep: it is all that tells an old copy from a new one."""
+        """Back up only the relay's state, which alone distinguishes an old copy from a new one."""
         self._copy["state"] = self.run("SELECT app, journal, key, value FROM {}.bridge_state")
 
     def restore_copy(self) -> None:
@@ -103,7 +104,7 @@ class CassandraSubject(UnorderedSubject):
             self.run("INSERT INTO {}.bridge_state " + columns, *row)
 
     def _raise_to(self, table: str, column: str, pid: str, number: int) -> None:
-        """With the number as the time of the write, the highest one wins."""
+        """Use the number as the write timestamp, so that the highest one wins."""
         update = f"UPDATE {{}}.{table} USING TIMESTAMP %s SET {column} = %s"
         self.run(f"{update} WHERE persistence_id = %s", number, number, pid)
 
@@ -124,13 +125,13 @@ class BridgeSubject(CassandraSubject):
 
 
 class ActorTsSubject(CassandraSubject):
-    """Layout `actor-ts`, as its own application makes it."""
+    """Layout `actor-ts`, as the framework creates it."""
 
     layout, events, tables = "actor-ts", "events", _ACTOR_TS_TABLES
     comma_tags = tag_order = False
 
     def claim(self, pid: str, last: int) -> None:
-        """A writer takes numbers up to this one."""
+        """Reserve sequence numbers up to `last`, as a writer does."""
         self._raise_to("metadata", "max_sequence_nr", pid, last)
 
     def write(self, row: Row) -> None:
@@ -143,7 +144,7 @@ class ActorTsSubject(CassandraSubject):
 
 
 class TaggedActorTsSubject(ActorTsSubject):
-    """The same with its optional table of events by tag."""
+    """Layout `actor-ts` with its optional events-by-tag table."""
 
     tables = (*_ACTOR_TS_TABLES, _EVENTS_BY_TAG)
 

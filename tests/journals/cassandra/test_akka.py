@@ -1,4 +1,4 @@
-"""What is special about the journals of Akka and Pekko."""
+"""Behaviour specific to Akka and Pekko journals."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -28,7 +28,7 @@ def test_events_that_the_application_has_deleted_are_not_waited_for(journal: Pek
     assert keys(wait_until(Reading(journal).poll, 60, "an event")) == [("compacted", 8)]
 
 
-def test_of_two_events_with_one_number_the_earlier_is_taken_and_that_is_said(
+def test_the_earlier_of_two_events_with_one_number_wins_and_is_reported(
     journal: PekkoSubject,
 ) -> None:
     journal.write(("p", 1, b"first", (), 1))
@@ -38,7 +38,7 @@ def test_of_two_events_with_one_number_the_earlier_is_taken_and_that_is_said(
     assert "number_used_twice" in [line["event"] for line in logs]
 
 
-def test_another_size_of_partitions_stops_the_relay(journal: PekkoSubject) -> None:
+def test_a_different_partition_size_stops_the_relay(journal: PekkoSubject) -> None:
     journal.commit(("p", 10))
     journal.table = replace(journal.table, partition_size=500_000)
     with pytest.raises(SetupError, match="partition_size"):

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.timeout(400)  # a node may have to start first, on a bu
     params=[pytest.param(n, marks=() if n == "bridge" else pytest.mark.slow) for n in SUBJECTS],
 )
 def first(request: pytest.FixtureRequest, cassandra: CassandraServer) -> Iterator[CassandraSubject]:
-    """Makes the tables of a layout: that takes longer than most tests."""
+    """Create a layout's tables, which takes longer than most tests."""
     url = cassandra.create_keyspace()
     yield SUBJECTS[request.param](cassandra, url)
     cassandra.drop_keyspace(url)

@@ -1,4 +1,4 @@
-"""The indexes by time by themselves: in the journal suite the sweep makes up for their faults."""
+"""The time indexes in isolation: in the journal suite the sweep would mask their faults."""
 
 from contextlib import closing
 
@@ -50,7 +50,7 @@ def test_keys_come_once_and_in_order_across_pages_tags_and_buckets(
     assert _keys(journal, until_ms) == written[:-3]
 
 
-def test_a_tag_full_of_tombstones_is_left_to_the_sweep_and_that_is_said(
+def test_a_tag_full_of_tombstones_is_reported_and_left_to_the_sweep(
     cassandra: CassandraServer, cassandra_url: str
 ) -> None:
     journal = SUBJECTS["actor-ts-by-tag"](cassandra, cassandra_url)

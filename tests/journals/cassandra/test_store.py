@@ -1,4 +1,4 @@
-"""What only a real Cassandra shows: dead writers, partitions, entities that cannot be read."""
+"""Cases that need a real Cassandra: crashed writers, partitions, unreadable entities."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import closing
@@ -59,7 +59,7 @@ def test_a_range_is_read_across_the_boundaries_of_partitions(
     assert (keys(found.rows), found.more) == (events[1:6], True)
 
 
-def test_every_entity_is_in_a_sweep_however_it_is_cut(
+def test_a_sweep_covers_every_entity_however_it_is_split(
     journal: ActorTsSubject, store: CassandraStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.journals.cassandra.sweep._LISTED", 3)
@@ -76,7 +76,7 @@ def test_every_entity_is_in_a_sweep_however_it_is_cut(
 
 
 @pytest.mark.parametrize(("configured", "first", "last"), [(2, 3, 4), (4, 2, 4), (500_000, 1, 6)])
-def test_another_partition_size_than_the_applications_is_not_taken_for_missing_events(
+def test_a_wrong_partition_size_is_not_mistaken_for_missing_events(
     journal: ActorTsSubject, configured: int, first: int, last: int
 ) -> None:
     pid = f"sized-{configured}"
@@ -105,7 +105,7 @@ def test_a_journal_beside_another_one_is_swept_by_its_own_table(journal: ActorTs
         ("?consistency=QUORUM", ConsistencyLevel.QUORUM, ConsistencyLevel.SERIAL),
     ],
 )
-def test_events_are_read_by_a_quorum_and_doubted_ones_serially(
+def test_events_are_read_at_quorum_and_holes_at_serial_consistency(
     journal: ActorTsSubject, option: str, usual: int, thorough: int
 ) -> None:
     levels: list[int] = []
@@ -143,7 +143,7 @@ def _pages(journal: WatermarkJournal, heads: KeptHeads, count: int) -> list[Jour
     return rows
 
 
-def test_numbers_claimed_by_a_writer_that_died_hold_their_entity_for_a_while_only(
+def test_numbers_reserved_by_a_crashed_writer_block_their_entity_only_temporarily(
     journal: ActorTsSubject,
 ) -> None:
     journal.commit(("claimed", 1))
@@ -171,10 +171,10 @@ def test_numbers_claimed_by_a_writer_that_died_hold_their_entity_for_a_while_onl
     reader.close()
 
 
-def test_an_entity_that_cannot_be_read_holds_up_nobody(
+def test_an_unreadable_entity_blocks_no_other(
     journal: ActorTsSubject, store: CassandraStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its partition is damaged, say."""
+    """For example, its partition is corrupt."""
     journal.commit(("broken", 1), ("sound", 1))
     of_slice = CassandraEventReader._of_slice
 
@@ -193,7 +193,7 @@ def test_an_entity_that_cannot_be_read_holds_up_nobody(
     assert read("broken") == [[]], "the store answers: it is not taken for lost"
 
 
-def test_a_store_that_does_not_answer_is_no_empty_one(store: CassandraStore) -> None:
+def test_an_unresponsive_store_is_not_mistaken_for_empty(store: CassandraStore) -> None:
     wanted = [EventRange("any", 1, 1)]
     store.read(wanted, _LIMITS, thorough=False)
     store._connected().shutdown()
@@ -202,7 +202,7 @@ def test_a_store_that_does_not_answer_is_no_empty_one(store: CassandraStore) -> 
 
 
 @pytest.mark.parametrize("thorough", [False, True])
-def test_events_behind_more_tombstones_than_a_read_may_pass_are_read(
+def test_events_after_more_tombstones_than_the_read_limit_are_read(
     cassandra: CassandraServer, cassandra_url: str, thorough: bool
 ) -> None:
     journal = ActorTsSubject(cassandra, cassandra_url)

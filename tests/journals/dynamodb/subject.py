@@ -46,7 +46,7 @@ class DynamodbSubject(UnorderedSubject):
         self._copy = self.client.scan(TableName=self.table.name)["Items"]
 
     def restore_copy(self) -> None:
-        """DynamoDB restores a backup into a table that it makes."""
+        """DynamoDB restores a backup into a new table."""
         self.client.delete_table(TableName=self.table.name)
         self.create()
         for item in self._copy:
@@ -80,7 +80,7 @@ class BridgeSubject(DynamodbSubject):
 
 
 class ActorTsSubject(DynamodbSubject):
-    """Layout `actor-ts`, as its own application makes it: without a stream."""
+    """Layout `actor-ts`, as the framework creates it: without a stream."""
 
     layout = "actor-ts"
     comma_tags = tag_order = False
@@ -110,7 +110,9 @@ class ActorTsSubject(DynamodbSubject):
         self.put(item)
 
     def compact(self, pid: str, last: int) -> None:
-        """Delete an entity's events up to a number, as the application does behind a snapshot."""
+        """Delete an entity's events up to a sequence number, as the application does after a
+        snapshot.
+        """
         for number in range(1, last + 1):
             self.client.delete_item(TableName=self.table.name, Key=self.table.key_of(pid, number))
         self.put({**self.table.key_of(pid, 0), "deletedTo": {"N": str(last)}})

@@ -1,4 +1,4 @@
-"""The journal suite on DynamoDB as moto plays it."""
+"""The journal suite on DynamoDB, emulated by moto."""
 
 import pytest
 
@@ -10,24 +10,24 @@ from tests.journals.dynamodb.subject import ActorTsSubject, BridgeSubject
 from tests.services.dynamodb import DynamodbServer
 
 _OF_WHOLE_PAGES = {
-    "test_pages_keep_to_their_bytes_but_a_single_row_may_exceed_them",
-    "test_pages_keep_to_their_rows_and_a_restart_between_them_changes_nothing",
-    "test_rows_of_a_transaction_come_together_in_the_order_of_their_insertion",
+    "test_pages_respect_the_byte_limit_except_for_a_single_row",
+    "test_pages_respect_the_row_limit_across_restarts",
+    "test_rows_of_a_transaction_arrive_together_in_insertion_order",
 }
 
 
 class DynamodbContract(UnorderedJournalContract):
-    """A restored table is another one for DynamoDB itself: nothing is written into it."""
+    """DynamoDB gives a restored table a new identity, so no witness is written to it."""
 
     @pytest.fixture(autouse=True)
     def _pages_come_from_one_look(
         self, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        """The stream tells by whole seconds: it would cut a page where one of them ends."""
+        """Stream times are whole seconds, so the stream would cut a page at a second's boundary."""
         if request.function.__name__ in _OF_WHOLE_PAGES:
             monkeypatch.setattr(StreamFeed, "_hear", lambda *_: None)
 
-    def test_the_cursor_of_the_last_witness_stays_valid_beside_the_fresh_one(
+    def test_the_previous_witness_stays_valid_alongside_the_new_one(
         self, subject: JournalSubject
     ) -> None:
         """There is no witness."""
@@ -37,7 +37,7 @@ class DynamodbContract(UnorderedJournalContract):
         assert reading.cursor.identity == before.identity
         reading.restart()
 
-    def test_a_restored_old_copy_is_detected_though_it_was_written_to_since(
+    def test_a_restored_backup_is_detected_even_after_new_writes(
         self, subject: JournalSubject
     ) -> None:
         reading = Reading(subject)

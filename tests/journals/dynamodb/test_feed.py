@@ -1,4 +1,4 @@
-"""Following a stream, by answers as DynamoDB gives them: moto has one shard for ever."""
+"""Following a stream, against fake DynamoDB responses: moto only ever has one shard."""
 
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -20,7 +20,7 @@ _BOUND = 2**62
 
 
 class Shard:
-    """A shard of the stream that a test makes up; `None` at the end of its records closes it."""
+    """A fake stream shard; `None` at the end of its records closes it."""
 
     def __init__(self, parent: str | None, *records: tuple[str, int, int] | None) -> None:
         self.parent = parent
@@ -30,11 +30,11 @@ class Shard:
 
 
 class Streams:
-    """What boto3's client for streams answers.
+    """A fake of boto3's DynamoDB Streams client.
 
     Attributes:
-        failures: error codes with which the next requests for records are refused.
-        asked: shards in the order in which records of theirs were read.
+        failures: error codes for the next `get_records` requests.
+        asked: shards in the order in which their records were read.
     """
 
     def __init__(self, **shards: Shard) -> None:
@@ -44,7 +44,7 @@ class Streams:
         self.status = "ENABLED"
 
     def describe_stream(self, **request: Any) -> Any:
-        """One shard in each answer."""
+        """Return one shard per response."""
         names = list(self.shards)
         last = request.get("ExclusiveStartShardId")
         name = names[names.index(last) + 1 if last else 0]
@@ -62,7 +62,7 @@ class Streams:
         return {"ShardIterator": f"{request['ShardId']}/{place}"}
 
     def get_records(self, **request: Any) -> Any:
-        """Two records at a time."""
+        """Return two records at a time."""
         name, place = request["ShardIterator"].split("/")
         if self.failures:
             raise ClientError({"Error": {"Code": self.failures.pop(0)}}, "GetRecords")
@@ -95,7 +95,7 @@ def _record(place: int, pid: str, number: int, age_ms: int) -> Any:
 
 @pytest.fixture
 def follow(monkeypatch: pytest.MonkeyPatch) -> Iterator[Follow]:
-    """Makes a feed whose clock goes on by a second with each look."""
+    """Yield a factory for feeds whose clock advances one second each time it is read."""
     monkeypatch.setattr("bridge.journals.dynamodb.stream_index.time.sleep", lambda _: None)
     clock_ms = iter(range(NOW_MS, _BOUND, 1_000))
 
@@ -112,7 +112,7 @@ def follow(monkeypatch: pytest.MonkeyPatch) -> Iterator[Follow]:
 def _read_all(
     feed: StreamFeed, after: IndexKey | None = None, until_ms: int = _BOUND
 ) -> list[tuple[str, int]]:
-    """Events up to the present, in the order in which a relay comes upon them."""
+    """Return the events up to the present, in the order in which a relay finds them."""
     found: list[tuple[str, int]] = []
     for _ in range(100):
         answer = feed.read(after, until_ms, 3)
@@ -124,7 +124,7 @@ def _read_all(
     raise AssertionError("it never came to the end")
 
 
-def test_children_are_read_behind_their_parents(follow: Follow) -> None:
+def test_child_shards_are_read_after_their_parents(follow: Follow) -> None:
     streams = Streams(
         child=Shard("parent", ("p", 4, 50_000), ("p", 5, 40_000)),
         parent=Shard("forgotten", ("p", 1, 90_000), ("p", 2, 80_000), ("p", 3, 70_000), None),
@@ -143,7 +143,7 @@ def test_children_are_read_behind_their_parents(follow: Follow) -> None:
     )
 
 
-def test_events_from_before_the_cursor_are_left_out(follow: Follow) -> None:
+def test_events_before_the_cursor_are_skipped(follow: Follow) -> None:
     streams = Streams(one=Shard(None, *(("p", nr, 100_000 - 10_000 * nr) for nr in range(1, 9))))
     assert _read_all(follow(streams), (NOW_MS - 50_000, "", 0)) == [
         ("p", 5),
@@ -156,7 +156,7 @@ def test_events_from_before_the_cursor_are_left_out(follow: Follow) -> None:
 @pytest.mark.parametrize(
     "code", ["ExpiredIteratorException", "LimitExceededException", "ThrottlingException"]
 )
-def test_a_refused_request_is_repeated_from_the_same_place(follow: Follow, code: str) -> None:
+def test_a_failed_request_is_retried_from_the_same_position(follow: Follow, code: str) -> None:
     streams = Streams(one=Shard(None, *(("p", nr, 90_000) for nr in range(1, 6))))
     feed = follow(streams)
     first = feed.read(None, _BOUND, 10)
@@ -164,7 +164,7 @@ def test_a_refused_request_is_repeated_from_the_same_place(follow: Follow, code:
     assert _read_all(feed, first.end) == [("p", nr) for nr in range(1, 6)]
 
 
-def test_what_was_trimmed_is_left_to_the_sweep(follow: Follow) -> None:
+def test_trimmed_records_are_left_to_the_sweep(follow: Follow) -> None:
     streams = Streams(one=Shard(None, *(("p", nr, 90_000) for nr in range(1, 9))))
     feed = follow(streams)
     first = feed.read(None, _BOUND, 10)
@@ -175,7 +175,7 @@ def test_what_was_trimmed_is_left_to_the_sweep(follow: Follow) -> None:
     assert [log["event"] for log in logs] == ["stream_trimmed"]
 
 
-def test_a_relay_that_was_away_for_longer_than_a_day_is_told(follow: Follow) -> None:
+def test_downtime_of_more_than_a_day_is_reported(follow: Follow) -> None:
     for age_ms, told in ((80_000_000, False), (90_000_000, True)):
         streams = Streams(one=Shard(None, ("p", 1, 0)))
         with capture_logs() as logs:
@@ -201,13 +201,13 @@ def test_a_stream_that_may_not_be_read_is_an_error(follow: Follow) -> None:
         follow(streams).read(None, _BOUND, 10)
 
 
-def test_an_empty_answer_is_not_the_end_of_a_closed_shard(follow: Follow) -> None:
+def test_an_empty_response_is_not_the_end_of_a_closed_shard(follow: Follow) -> None:
     streams = Streams(old=Shard(None, ("p", 1, 90_000), None), new=Shard("old", ("p", 2, 80_000)))
     streams.shards["old"].empty_answers = 3
     assert _read_all(follow(streams)) == [("p", 1), ("p", 2)]
 
 
-def test_what_a_shard_tells_late_is_not_left_behind_the_relay(follow: Follow) -> None:
+def test_late_records_of_a_shard_are_not_skipped(follow: Follow) -> None:
     streams = Streams(one=Shard(None, ("old", 1, 900_000), ("p", 1, 500_000)))
     streams.shards["one"].empty_answers = 1
     feed = follow(streams)
@@ -216,7 +216,7 @@ def test_what_a_shard_tells_late_is_not_left_behind_the_relay(follow: Follow) ->
 
 
 @pytest.mark.parametrize("throttled", [False, True])
-def test_a_start_waits_only_so_long_for_the_stream(follow: Follow, throttled: bool) -> None:
+def test_startup_waits_for_the_stream_with_a_timeout(follow: Follow, throttled: bool) -> None:
     """Sweeps begin when the index has come to its end."""
     day = [("p", nr, 80_000_000 - nr) for nr in range(1, 1_000)]
     streams = Streams(old=Shard(None, *day, None), new=Shard("old", *day))
@@ -230,7 +230,7 @@ def test_a_start_waits_only_so_long_for_the_stream(follow: Follow, throttled: bo
     assert _read_all(feed, (NOW_MS + 1, "", 0)) == [("q", 1)]
 
 
-def test_a_shard_that_is_behind_is_read_though_another_has_filled_the_memory(
+def test_a_lagging_shard_is_read_even_if_another_has_filled_the_buffer(
     follow: Follow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.journals.dynamodb.stream_index._KEPT", 2)
@@ -241,7 +241,7 @@ def test_a_shard_that_is_behind_is_read_though_another_has_filled_the_memory(
     assert streams.asked[:7].count("late") == 1
 
 
-def test_a_stream_that_was_switched_off_asks_for_a_new_connection(follow: Follow) -> None:
+def test_a_disabled_stream_requires_a_reconnect(follow: Follow) -> None:
     streams = Streams(one=Shard(None, None))
     streams.status = "DISABLED"
     with pytest.raises(UnavailableError, match="switched off"):

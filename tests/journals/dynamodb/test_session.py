@@ -1,4 +1,4 @@
-"""Addresses of tables, and DynamoDB's clock."""
+"""Table URLs, and DynamoDB's clock."""
 
 from email.utils import formatdate
 
@@ -9,7 +9,7 @@ from bridge.journals.aws.session import StoreClock
 from bridge.journals.dynamodb.session import DynamodbUrl
 
 
-def test_an_address_has_no_credentials() -> None:
+def test_a_url_has_no_credentials() -> None:
     assert DynamodbUrl.of("dynamodb://eu-west-1/events") == DynamodbUrl("eu-west-1", "events", None)
     for url in ("dynamodb://me:secret@eu-west-1/events", "dynamodb://eu-west-1/events?role=x"):
         with pytest.raises(ConfigError) as refused:
@@ -17,7 +17,7 @@ def test_an_address_has_no_credentials() -> None:
         assert "secret" not in str(refused.value)
 
 
-def test_the_clock_is_never_ahead_and_soon_close() -> None:
+def test_the_clock_is_never_ahead_and_converges_quickly() -> None:
     here_ms = [5_000.0]
     clock = StoreClock(lambda: here_ms[0])
     behind_ms = []
@@ -34,6 +34,6 @@ def test_the_clock_does_not_keep_an_estimate_for_ever() -> None:
     here_ms = [0.0]
     clock = StoreClock(lambda: here_ms[0])
     clock.on_response(formatdate(1_700_000_000, usegmt=True))
-    here_ms[0] = 1_000_000.0  # this clock goes too fast
+    here_ms[0] = 1_000_000.0  # the local clock runs fast
     clock.on_response(formatdate(1_700_000_990, usegmt=True))
     assert clock.now_ms() == 1_700_000_990_000

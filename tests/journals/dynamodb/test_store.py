@@ -1,4 +1,4 @@
-"""What is particular to DynamoDB: sweeps, streams, throttling, items that are no events."""
+"""Behaviour specific to DynamoDB: sweeps, streams, throttling, items that are not events."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -48,7 +48,7 @@ def _sweep(store: DynamodbStore) -> dict[str, int]:
     return found | dict(listed.entities)
 
 
-def test_every_entity_is_in_a_sweep_however_it_is_cut(
+def test_a_sweep_covers_every_entity_however_it_is_split(
     journal: DynamodbSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.journals.dynamodb.sweep._LISTED", 3)
@@ -58,7 +58,7 @@ def test_every_entity_is_in_a_sweep_however_it_is_cut(
     assert _sweep(_connected(journal)) == sizes
 
 
-def test_a_throttled_sweep_goes_on_where_it_was(
+def test_a_throttled_sweep_resumes_where_it_stopped(
     journal: DynamodbSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.journals.dynamodb.sweep._LISTED", 1)
@@ -77,7 +77,7 @@ def test_a_throttled_sweep_goes_on_where_it_was(
         store.entities("")
 
 
-def test_a_store_is_connected_anew(journal: DynamodbSubject) -> None:
+def test_a_store_reconnects(journal: DynamodbSubject) -> None:
     journal.commit(("a", 1))
     store = _connected(journal)
     store.close()
@@ -88,14 +88,16 @@ def test_a_store_is_connected_anew(journal: DynamodbSubject) -> None:
     assert keys(found.rows) == [("a", 1)]
 
 
-def test_throttled_reads_say_so(journal: DynamodbSubject, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_throttled_reads_are_reported(
+    journal: DynamodbSubject, monkeypatch: pytest.MonkeyPatch
+) -> None:
     store = _connected(journal)
     monkeypatch.setattr(store._events, "_items", _throttled)
     with pytest.raises(UnavailableError, match="throttled"):
         store.read([EventRange("a", 1, 1)], _LIMITS, thorough=False)
 
 
-def test_an_item_that_is_no_event_is_read_as_one_to_park(
+def test_a_malformed_item_is_read_as_an_event_to_park(
     journal: DynamodbSubject,
 ) -> None:
     journal.commit(("a", 1), ("a", 3), ("b", 1))
@@ -138,10 +140,10 @@ def test_the_stream_is_switched_on_and_off_again(dynamodb: DynamodbServer) -> No
     journal.close()
 
 
-def test_the_last_event_of_an_entity_is_found_though_the_stream_kept_silent(
+def test_the_last_event_of_an_entity_is_found_even_if_the_stream_omits_it(
     dynamodb: DynamodbServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Nothing that comes after it reveals it."""
+    """No later event reveals it."""
     journal = ActorTsSubject(dynamodb)
     reading = Reading(journal)
     journal.commit(("p", 1), ("q", 1))
@@ -153,8 +155,8 @@ def test_the_last_event_of_an_entity_is_found_though_the_stream_kept_silent(
     journal.close()
 
 
-def test_a_compacted_entity_goes_on(dynamodb: DynamodbServer) -> None:
-    """The item of its compaction is no event."""
+def test_a_compacted_entity_continues(dynamodb: DynamodbServer) -> None:
+    """The compaction item is not an event."""
     journal = ActorTsSubject(dynamodb)
     journal.commit(("p", 3))  # the others were deleted before the stream began
     journal.compact("p", 2)
@@ -189,7 +191,7 @@ def test_a_table_of_another_layout_is_refused(dynamodb: DynamodbServer) -> None:
         other.installer().uninstall(None, drop_events=True)
 
 
-def test_the_stream_tells_of_events_and_of_nothing_else(journal: DynamodbSubject) -> None:
+def test_the_stream_reports_only_events(journal: DynamodbSubject) -> None:
     table = journal.client.describe_table(TableName=journal.table.name)["Table"]
     assert table["StreamSpecification"]["StreamViewType"] == "NEW_IMAGE"
     journal.commit(("p", 1), ("p", 2))
@@ -201,7 +203,7 @@ def test_the_stream_tells_of_events_and_of_nothing_else(journal: DynamodbSubject
 
 
 def test_events_are_read_consistently_and_no_more_than_a_page(journal: DynamodbSubject) -> None:
-    """It is the request that shows it: moto is always consistent."""
+    """Check the request, because moto is always consistent."""
     journal.commit(*((pid, nr) for pid in "abc" for nr in (1, 2)))
     store = _connected(journal)
     with recorded("Query") as queries:
@@ -210,7 +212,7 @@ def test_events_are_read_consistently_and_no_more_than_a_page(journal: DynamodbS
 
 
 @pytest.mark.parametrize("name", ["payload", "tags"])
-def test_an_attribute_of_another_type_does_not_pass_for_none(
+def test_an_attribute_of_the_wrong_type_is_not_treated_as_absent(
     journal: DynamodbSubject, name: str
 ) -> None:
     journal.commit(("p", 1))

@@ -1,4 +1,4 @@
-"""What the gaps adapter does at its bounds, on a database in memory."""
+"""The gaps reader at its limits, on an in-memory database."""
 
 from itertools import count
 
@@ -22,7 +22,7 @@ def database() -> MemoryDatabase:
 
 
 def _journal(database: MemoryDatabase) -> GapsJournal:
-    """Its clock moves on by a second at each look."""
+    """Return a reader whose clock advances one second each time it is read."""
     clock = count(0.0, 1_000.0).__next__
     return GapsJournal(MemoryGaps("shop", "orders", database), LIMITS, clock_ms=clock)
 
@@ -33,7 +33,7 @@ def _append(database: MemoryDatabase, pid: str, nr: int) -> MemoryTransaction:
     return writing
 
 
-def test_at_the_bound_it_waits_until_an_id_is_there_or_given_up(
+def test_at_the_limit_it_waits_until_a_gap_is_filled_or_expires(
     database: MemoryDatabase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(gaps, "MAX_MISSING", 2)
@@ -64,7 +64,7 @@ def test_at_the_bound_it_waits_until_an_id_is_there_or_given_up(
     assert (page.drained, page.stalled) == (True, None)
 
 
-def test_a_shard_that_is_brought_up_marks_what_came_late(database: MemoryDatabase) -> None:
+def test_a_shard_that_catches_up_marks_late_rows(database: MemoryDatabase) -> None:
     for nr in (1, 2, 3):
         _append(database, "p", nr).commit()
     behind = GapsPosition(3, retired=GapsPosition(0).after_ids([2]).missing)

@@ -20,7 +20,7 @@ __all__ = ["CountedSubject", "GenericSubject", "PostgresGenericSubject", "Sqlite
 
 
 class GenericWriting:
-    """See the contract's `Writing`; `counted`: ids come from the counter."""
+    """A `Writing`; with `counted`, ids come from the counter."""
 
     def __init__(self, engine: Engine, *, counted: bool) -> None:
         self._connection: Connection = engine.connect()
@@ -104,7 +104,7 @@ class GenericSubject(ForeignSubject):
             self._copy = [row._asdict() for row in connection.execute(select(self._tables.state))]
 
     def restore_copy(self) -> None:
-        """A restored volume is the same server; what differs is what was written since."""
+        """A restored volume keeps the server's identity; it only lacks the later writes."""
         with self.engine.begin() as connection:
             connection.execute(delete(self._tables.state))
             connection.execute(insert(self._tables.state), self._copy)
@@ -122,7 +122,7 @@ class PostgresGenericSubject(GenericSubject):
 
 
 class SqliteGenericSubject(GenericSubject):
-    """In a file, with writers that do not wait for each other for long."""
+    """A SQLite file whose writers have a short lock timeout."""
 
     concurrent = False
 

@@ -1,4 +1,4 @@
-"""Many missing ids: looked for by several statements, given in one order, bounded."""
+"""Many missing ids: queried in several statements, delivered in id order, and bounded."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -25,7 +25,7 @@ def subject(tmp_path: Path) -> Iterator[GenericSubject]:
 
 
 def _insert(subject: GenericSubject, numbers: range) -> None:
-    """Events whose id is twice their number."""
+    """Insert events whose id is twice their sequence number."""
     values = ", ".join(
         f"({2 * nr}, 'p', {nr}, 'Done', 'text/plain', x'', '[]', '{{}}', 0)" for nr in numbers
     )
@@ -65,7 +65,7 @@ def test_a_row_that_cannot_be_read_is_delivered_in_its_place(
     assert [row.sequence_nr for row in rows if isinstance(row, UnreadableRow)] == [9]
 
 
-def test_at_the_bound_it_reads_no_further_and_says_why(
+def test_at_the_limit_reading_stops_and_the_reason_is_reported(
     subject: GenericSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(gaps, "MAX_MISSING", 3)

@@ -1,4 +1,4 @@
-"""The database in memory does what PostgreSQL does, crashes included."""
+"""The in-memory database behaves like PostgreSQL, crashes included."""
 
 import pytest
 
@@ -21,7 +21,7 @@ def _journal(database: MemoryDatabase) -> MemoryJournal:
     return MemoryJournal(app="a", name="j", database=database, limits=LIMITS)
 
 
-def test_a_snapshot_lists_what_was_open_below_the_last_that_ended(
+def test_a_snapshot_lists_open_transactions_below_the_last_completed_one(
     database: MemoryDatabase,
 ) -> None:
     first, second, third = database.begin(), database.begin(), database.begin()
@@ -38,7 +38,7 @@ def test_a_transaction_without_writes_takes_no_id(database: MemoryDatabase) -> N
     assert database.snapshot() == before
 
 
-def test_a_crash_loses_open_transactions_and_what_was_not_flushed(
+def test_a_crash_loses_open_transactions_and_unflushed_commits(
     database: MemoryDatabase,
 ) -> None:
     kept, lost, open_ = database.begin(), database.begin(), database.begin()
@@ -57,7 +57,7 @@ def test_a_crash_loses_open_transactions_and_what_was_not_flushed(
     assert [stored.row.place[0] for stored in database.rows()] == [1, 4]
 
 
-def test_what_was_delivered_survives_a_crash_and_its_ids_are_not_handed_out_again(
+def test_delivered_rows_survive_a_crash_and_their_ids_are_not_reused(
     database: MemoryDatabase,
 ) -> None:
     journal = _journal(database)
@@ -77,7 +77,7 @@ def test_what_was_delivered_survives_a_crash_and_its_ids_are_not_handed_out_agai
     assert not page.end.old.sees(later.take_id())
 
 
-def test_an_unsettled_empty_position_may_be_taken_back_a_settled_one_not(
+def test_an_empty_position_can_be_rolled_back_only_until_it_is_settled(
     database: MemoryDatabase,
 ) -> None:
     for settle, same in ((False, True), (True, False)):

@@ -38,7 +38,7 @@ class MongodbSubject(UnorderedSubject):
         return MongodbStore((APP, NAME), self.url, self.collection, ordering=self.ordering)
 
     def save_copy(self) -> None:
-        """Of what relays keep: it is all that tells an old copy from a new one."""
+        """Back up only the relay's state, which alone distinguishes an old copy from a new one."""
         self._copy = list(self.database["bridge_state"].find())
 
     def restore_copy(self) -> None:
@@ -66,7 +66,7 @@ class BridgeSubject(MongodbSubject):
 
 
 class ActorTsSubject(MongodbSubject):
-    """Layout `actor-ts`, as its own application makes it."""
+    """Layout `actor-ts`, as the framework creates it."""
 
     layout, events = "actor-ts", "events"
 

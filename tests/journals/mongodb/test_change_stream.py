@@ -1,4 +1,4 @@
-"""Change streams of a real replica set: transactions, tokens that die, primaries that step down."""
+"""Change streams on a real replica set: transactions, lost resume tokens, primary step-downs."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -38,7 +38,9 @@ def _following(journal: MongodbSubject) -> Reading:
 
 
 def _recovers(journal: MongodbSubject, reading: Reading, why: str) -> None:
-    """Event 1 of `p` is behind a lost token: it is found, that is said, the stream is followed."""
+    """Assert that event 1 of `p` is found despite a lost resume token, that the loss is reported,
+    and that the stream is followed again.
+    """
     with capture_logs() as logs:
         assert keys(reading.poll()) == [("p", 1)]
     [said] = [line for line in logs if line["event"] == "change_stream_lost"]
@@ -49,7 +51,7 @@ def _recovers(journal: MongodbSubject, reading: Reading, why: str) -> None:
     assert (tally.feeds_lost, tally.found[FoundBy.FEED]) == (1, 1)
 
 
-def test_transactions_come_as_they_commit_and_an_open_one_delays_nobody(
+def test_transactions_arrive_in_commit_order_and_an_open_one_delays_no_other(
     mongodb: MongodbServer, mongodb_url: str
 ) -> None:
     with (
@@ -84,7 +86,7 @@ def test_the_token_of_an_idle_journal_moves_with_the_oplog(journal: ActorTsSubje
     assert _position(reading).feed > before
 
 
-def test_an_invalidated_stream_is_made_up_for(journal: ActorTsSubject) -> None:
+def test_the_reader_recovers_from_an_invalidated_stream(journal: ActorTsSubject) -> None:
     reading = _following(journal)
     journal.database["events"].rename("away")
     journal.database["away"].rename("events")
@@ -92,7 +94,7 @@ def test_an_invalidated_stream_is_made_up_for(journal: ActorTsSubject) -> None:
     _recovers(journal, reading, "invalidated")
 
 
-def test_a_collection_that_was_made_anew_stops_the_reader(journal: ActorTsSubject) -> None:
+def test_a_recreated_collection_stops_the_reader(journal: ActorTsSubject) -> None:
     reading = _following(journal)
     journal.database["events"].drop()
     journal.commit(("p", 1))
@@ -114,14 +116,14 @@ def test_the_ordering_can_be_changed_both_ways(journal: ActorTsSubject) -> None:
 
 @pytest.fixture(scope="module")
 def forgetful() -> Iterator[MongodbServer]:
-    """Its oplog is 1 MB, and is cut back at each checkpoint: every second."""
+    """A server whose 1 MB oplog is truncated at each checkpoint, once a second."""
     with local_mongodb(options=["--oplogSize=1", "--syncdelay=1"]) as server:
         yield server
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("away", [False, True])
-def test_an_oplog_that_rolls_over_costs_the_token_only_of_a_reader_that_is_away(
+def test_an_oplog_rollover_invalidates_only_a_stopped_readers_token(
     forgetful: MongodbServer, away: bool
 ) -> None:
     with closing(ActorTsSubject(forgetful, forgetful.new_url())) as journal:
@@ -147,7 +149,7 @@ def test_an_oplog_that_rolls_over_costs_the_token_only_of_a_reader_that_is_away(
 
 
 @pytest.mark.slow
-def test_a_token_behind_which_no_answer_comes_is_not_tried_for_ever() -> None:
+def test_a_resume_token_that_gets_no_response_is_not_retried_forever() -> None:
     with local_mongodb() as server, closing(ActorTsSubject(server, server.new_url())) as journal:
         journal.url += "?socketTimeoutMS=5000&retryReads=false"
         store = journal.closed_later(journal.make_store())
@@ -180,7 +182,7 @@ def _stop_replication(server: MongodbServer, mode: str) -> None:
 
 
 @pytest.mark.slow
-def test_a_write_is_told_once_a_majority_has_it_though_the_stream_began_later(
+def test_a_write_arrives_once_majority_committed_even_if_the_stream_started_later(
     three: MongodbServer,
 ) -> None:
     with closing(ActorTsSubject(three, three.new_url())) as journal:
@@ -196,7 +198,7 @@ def test_a_write_is_told_once_a_majority_has_it_though_the_stream_began_later(
 
 
 @pytest.mark.slow
-def test_the_stream_goes_on_when_the_primary_steps_down(three: MongodbServer) -> None:
+def test_the_stream_continues_when_the_primary_steps_down(three: MongodbServer) -> None:
     def poll() -> bool:
         try:
             found.extend(keys(reading.page().rows))

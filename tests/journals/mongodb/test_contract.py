@@ -34,7 +34,7 @@ class TestWithoutChangeStreams(UnorderedJournalContract):
         with standalone_mongodb.scratch_url() as url:
             yield SUBJECTS[request.param](standalone_mongodb, url)
 
-    def test_asking_for_a_change_stream_is_refused(self, subject: MongodbSubject) -> None:
+    def test_requesting_a_change_stream_is_refused(self, subject: MongodbSubject) -> None:
         subject.ordering = "change_stream"
         with pytest.raises(SetupError, match="no change streams"):
             subject.journal().attach(None)

@@ -1,4 +1,4 @@
-"""What is special about MongoDB: partial appends, foreign documents, long entities, restores."""
+"""Behaviour specific to MongoDB: partial appends, foreign documents, long entities, restores."""
 
 from contextlib import closing
 from dataclasses import replace
@@ -54,7 +54,7 @@ def test_the_first_events_of_an_append_that_failed_are_published_once(
     assert keys(reading.poll()) == [("p", 5), ("p", 6)]
 
 
-def test_nothing_is_waited_for_that_the_application_has_deleted(journal: ActorTsSubject) -> None:
+def test_deleted_events_are_not_waited_for(journal: ActorTsSubject) -> None:
     journal.database["events_meta"].insert_one({"_id": "p", "deletedTo": 3.0})
     journal.commit(("p", 4), ("q", 2))
     reading = Reading(journal)
@@ -62,7 +62,7 @@ def test_nothing_is_waited_for_that_the_application_has_deleted(journal: ActorTs
     assert found == [("p", 4)]
 
 
-def test_what_another_journal_has_deleted_does_not_count(journal: ActorTsSubject) -> None:
+def test_deletions_in_another_journal_are_ignored(journal: ActorTsSubject) -> None:
     journal.database["events_meta"].insert_one({"_id": "p", "deletedTo": 3.0})
     journal.database["own"].insert_one({"_id": "p", "deletedTo": 1.0})
     journal.collection = replace(journal.collection, metadata_name="own")
@@ -72,7 +72,7 @@ def test_what_another_journal_has_deleted_does_not_count(journal: ActorTsSubject
     assert found.deleted_to == 1
 
 
-def test_every_entity_is_in_a_sweep_however_it_is_cut(
+def test_a_sweep_covers_every_entity_however_it_is_split(
     journal: ActorTsSubject, store: MongodbStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.journals.mongodb.store._LISTED", 3)
@@ -99,7 +99,7 @@ def test_every_entity_is_in_a_sweep_however_it_is_cut(
     ],
     ids=str,
 )
-def test_a_document_that_is_no_event_is_read_as_one_to_park(journal: ActorTsSubject, wrong) -> None:
+def test_a_malformed_document_is_read_as_an_event_to_park(journal: ActorTsSubject, wrong) -> None:
     journal.commit(("broken", 1), ("sound", 1))
     document = {"persistenceId": "broken", "sequenceNr": 2, "payload": "{}", "timestamp": 1}
     raw = bson.encode({"_id": 1} | document | wrong).replace(b"INVALID", b"\xffNVALID")
@@ -110,7 +110,7 @@ def test_a_document_that_is_no_event_is_read_as_one_to_park(journal: ActorTsSubj
     assert keys([row for row in rows if isinstance(row, UnreadableRow)]) == [("broken", 2)]
 
 
-def test_without_its_index_by_time_events_are_found_all_the_same(journal: ActorTsSubject) -> None:
+def test_events_are_found_without_the_time_index(journal: ActorTsSubject) -> None:
     journal.database["events"].drop_index("bridge_by_time")
     journal.database["events"].create_index([("persistenceId", "hashed")])
     [warned, _] = journal.installer().inspect().warnings
@@ -120,7 +120,7 @@ def test_without_its_index_by_time_events_are_found_all_the_same(journal: ActorT
     assert keys(reading.poll()) == [("p", 1), ("q", 1)]
 
 
-def test_what_init_made_is_removed_and_nothing_else(journal: ActorTsSubject) -> None:
+def test_uninstall_removes_only_the_objects_that_init_created(journal: ActorTsSubject) -> None:
     journal.commit(("p", 1))
     installer = journal.installer()
     assert installer.plan(None) == []
@@ -144,13 +144,15 @@ def test_errors_hold_no_password() -> None:
         client.close()
 
 
-def test_a_document_of_no_entity_is_named(journal: ActorTsSubject, store: MongodbStore) -> None:
+def test_a_document_without_an_entity_is_reported(
+    journal: ActorTsSubject, store: MongodbStore
+) -> None:
     journal.database["events"].insert_one({"sequenceNr": 77})
     with pytest.raises(OperatorError, match=r"without a valid id .* in persistenceId.*77"):
         store.entities("")
 
 
-def test_the_beginning_of_a_long_entity_is_read_without_a_look_at_the_rest(
+def test_the_start_of_a_long_entity_is_read_without_scanning_the_rest(
     mongodb: MongodbServer, mongodb_url: str
 ) -> None:
     journal, events = BridgeSubject(mongodb, mongodb_url), [Event(type="T", payload={})] * 2

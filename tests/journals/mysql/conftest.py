@@ -10,7 +10,7 @@ from tests.journals.mysql.subject import ACTOR_TS, ACTOR_TS_LOG, BRIDGE, MysqlSu
 
 @pytest.fixture(autouse=True)
 def _whole_pages(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Readers of the log do not cut their work short because the machine is busy."""
+    """Keep binlog readers from cutting a page short when the machine is busy."""
     for limit in ("READ_S", "RECENT_READ_S"):
         monkeypatch.setattr(f"bridge.journals.mysql.binlog.reader.{limit}", 60.0)
 
@@ -32,7 +32,7 @@ def foreign(mysql_url: str) -> Iterator[MysqlSubject]:
 
 @pytest.fixture
 def journal(logged_url: str) -> Iterator[MysqlSubject]:
-    """An actor-ts journal that is read from the log, with two events in its history."""
+    """An actor-ts journal that is read from the binlog, with two events to backfill."""
     with closing(MysqlSubject(logged_url, ACTOR_TS_LOG)) as subject:
         subject.commit(("old", 1), ("old", 2))
         subject.installer().install(None)

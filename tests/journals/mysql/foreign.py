@@ -1,4 +1,4 @@
-"""Journals of other frameworks as they are found on MariaDB and MySQL."""
+"""Journal tables of other frameworks on MariaDB and MySQL."""
 
 from tests.journals.foreign_layouts import ForeignLayout
 

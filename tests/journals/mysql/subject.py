@@ -54,13 +54,13 @@ class Client:
         (self.id,) = self.execute("SELECT CONNECTION_ID()")[0]
 
     def execute(self, statement: str, params: Any = ()) -> tuple[tuple[Any, ...], ...]:
-        """Execute a statement; its rows."""
+        """Execute a statement and return its rows."""
         with self._connection.cursor() as cursor:
             cursor.execute(statement, params)
             return tuple(cursor.fetchall())
 
     def close(self) -> None:
-        """End it; an open transaction is rolled back."""
+        """Close the session; an open transaction is rolled back."""
         self._connection.close()
 
 
@@ -76,7 +76,7 @@ class MysqlSubject(ForeignSubject):
             self.run(ACTOR_TS_TABLE)
 
     def run(self, statement: str, *params: object) -> tuple[tuple[Any, ...], ...]:
-        """One statement in a session of its own."""
+        """Execute a statement in its own session."""
         client = Client(self.url)
         try:
             return client.execute(statement, params)
@@ -84,7 +84,7 @@ class MysqlSubject(ForeignSubject):
             client.close()
 
     def rows_looked_at(self) -> int:
-        """By the whole server, since its start."""
+        """Return the number of rows that the whole server has read since it started."""
         return sum(int(rows) for _, rows in self.run("SHOW GLOBAL STATUS LIKE 'Handler_read%%'"))
 
     def installer(self) -> MysqlInstaller:
@@ -110,6 +110,6 @@ class MysqlSubject(ForeignSubject):
         self.run("CREATE TABLE saved_state AS SELECT * FROM bridge_state")
 
     def restore_copy(self) -> None:
-        """A restored volume is the same server; what differs is what was written since."""
+        """A restored volume keeps the server's identity; it only lacks the later writes."""
         self.run("DELETE FROM bridge_state")
         self.run("INSERT INTO bridge_state SELECT * FROM saved_state")

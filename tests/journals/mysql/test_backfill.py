@@ -1,4 +1,4 @@
-"""Rows from before the installation on MariaDB or MySQL."""
+"""Backfill on MariaDB or MySQL."""
 
 from tests.contracts.journal_backfill import HistoryContract
 

@@ -48,8 +48,8 @@ class TestMysqlOutbox(JournalContract):
 
 
 class BinlogContract(JournalContract):
-    def test_start_now_leaves_out_what_was_committed_before(self, subject: JournalSubject) -> None:
-        """What counts is when the beginning was made, whichever shard starts when."""
+    def test_start_now_skips_earlier_commits(self, subject: JournalSubject) -> None:
+        """The start position is fixed when it is created, regardless of when each shard starts."""
         subject.commit(("old", 1))
         reading = Reading(subject, start="now")
         assert keys(reading.poll()) == [("old", 1)]
@@ -99,7 +99,7 @@ def test_mysql_delivers_a_late_commit(logged_url: str, table: MysqlTable) -> Non
 
 @pytest.mark.slow
 class TestMysqlOtherLockMode(TestMysqlBridge):
-    """Not the server's default. In mode 2, ids of statements that run side by side are mixed."""
+    """Not the server's default. In mode 2, concurrent statements get interleaved ids."""
 
     @pytest.fixture
     def mysql_url(self, mysql_database: Callable[..., str], mysql_product: str) -> str:

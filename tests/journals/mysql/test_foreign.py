@@ -1,4 +1,4 @@
-"""Journals of other frameworks on MariaDB or MySQL arrive whole."""
+"""Journals of other frameworks on MariaDB or MySQL are delivered intact."""
 
 import json
 from collections.abc import Iterator
@@ -40,13 +40,13 @@ class _Subject(MysqlSubject):
             self.run(statement)
 
     def write(self, *events: Event) -> None:
-        """Write them in one transaction."""
+        """Write the events in one transaction."""
         with closing(Client(self.url)) as client:
             self.write_over(client, *events)
             client.execute("COMMIT")
 
     def write_over(self, client: Client, *events: Event) -> None:
-        """Write them in a transaction that stays open."""
+        """Write the events in a transaction that stays open."""
         client.execute("BEGIN")
         for event in events:
             values = event.values(binary=self.layout.shape.binary)
@@ -62,13 +62,13 @@ def subject(request: pytest.FixtureRequest, mysql_url: str) -> Iterator[_Subject
 
 @pytest.fixture
 def outbox_table(mysql_url: str) -> Iterator[_Subject]:
-    """Of Debezium's kind."""
+    """A Debezium-style outbox table."""
     with closing(_Subject(mysql_url, DEBEZIUM)) as made:
         yield made
 
 
-def test_a_journal_arrives_whole(subject: _Subject) -> None:
-    """Ids, numbers, tags, types, times and payloads; some of it from before the installation."""
+def test_a_journal_is_delivered_intact(subject: _Subject) -> None:
+    """Check ids, sequence numbers, tags, types, times and payloads, including backfilled rows."""
     layout = subject.layout
     written = events_of(["order-1", _LONG_ID])
     subject.write(*written[:2])
@@ -98,8 +98,8 @@ def test_a_journal_arrives_whole(subject: _Subject) -> None:
         assert set(health.tags(100, 10)) == set(layout.tags or TAGS)
 
 
-def test_transactions_hold_up_each_other_no_more_than_without_bridge(subject: _Subject) -> None:
-    """Several events of one transaction, with the tags of each, while another one is open."""
+def test_bridge_adds_no_blocking_between_transactions(subject: _Subject) -> None:
+    """One transaction writes several tagged events while another one is open."""
     subject.installer().install(None)
     with closing(Client(subject.url)) as slow, closing(Client(subject.url)) as fast:
         for client in (slow, fast):
@@ -117,7 +117,7 @@ def test_transactions_hold_up_each_other_no_more_than_without_bridge(subject: _S
     assert all(set(row.tags) == set(subject.layout.tags or TAGS) for row in late)
 
 
-def test_a_journal_is_left_as_it_was_found(subject: _Subject) -> None:
+def test_uninstall_restores_the_original_schema(subject: _Subject) -> None:
     found = schema_dump(subject.url)
     for _ in range(2):
         subject.installer().install(None)
@@ -128,7 +128,9 @@ def test_a_journal_is_left_as_it_was_found(subject: _Subject) -> None:
 
 
 def test_tags_outlast_their_event_until_its_copy_is_purged(mysql_url: str) -> None:
-    """Deleted before it was relayed, as after a snapshot; a mark keeps the highest number."""
+    """The event is deleted before it is relayed, as after a snapshot; a marker row keeps the
+    highest sequence number.
+    """
     with closing(_Subject(mysql_url, PEKKO)) as subject:
         subject.installer().install(None)
         subject.write(*(Event("a", nr, "{}", 0) for nr in (1, 2, 3)))
@@ -152,8 +154,8 @@ def test_tags_outlast_their_event_until_its_copy_is_purged(mysql_url: str) -> No
         assert left == (("3", len(TAGS)),)
 
 
-def test_an_outbox_table_is_numbered_as_it_comes_in(outbox_table: _Subject) -> None:
-    """What is there already comes first, and once; the application may delete its rows at once."""
+def test_outbox_table_rows_are_numbered_on_insert(outbox_table: _Subject) -> None:
+    """Existing rows arrive first, and once; the application may delete its rows immediately."""
     subject = outbox_table
     subject.write(Event("a", 0, "1", 0), Event("b", 0, "2", 0))
     for _ in range(2):
@@ -182,10 +184,10 @@ def test_an_outbox_table_is_numbered_as_it_comes_in(outbox_table: _Subject) -> N
 def test_an_outbox_table_is_copied_once_open_transactions_have_ended(
     outbox_table: _Subject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Whoever writes meanwhile is neither lost nor published twice."""
+    """Concurrent writes are neither lost nor published twice."""
     monkeypatch.setattr(
         "bridge.journals.mysql.setup.lock_retry._IDLE_WAIT_S", 0
-    )  # no unused moment will come
+    )  # the table will never be idle
     subject = outbox_table
     with closing(Client(subject.url)) as client, ThreadPoolExecutor(1) as pool:
         subject.write_over(client, Event("a", 0, "1", 0))

@@ -1,4 +1,4 @@
-"""Ids that are missing are given up when no transaction can hold them any more, and not before."""
+"""A gap expires when no transaction can hold its id any more, and not before."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -22,8 +22,8 @@ from tests.journals.mysql.subject import Client, MysqlSubject
 from tests.services.mysql import database_of
 from tests.waiting import wait_until
 
-_PATIENCE_S = 1.0
-"""A fence with nobody in the way passes in half of it."""
+_WAIT_S = 1.0
+"""With no open transaction, the in-flight transaction horizon passes in half this time."""
 
 _INSERT = (
     "INSERT INTO bridge_events (persistence_id, sequence_nr, event_type, payload, timestamp_ms)"
@@ -32,7 +32,7 @@ _INSERT = (
 
 
 class _Reader:
-    """Reads, and lets much time pass from one look at the clock to the next."""
+    """A reader whose clock jumps far ahead each time it is read."""
 
     def __init__(self, subject: MysqlSubject) -> None:
         self._journal = GapsJournal(subject.database(), WIDE, clock_ms=count(0, 1_000).__next__)
@@ -49,7 +49,7 @@ class _Reader:
         return self._position.missing.size
 
     def keeps(self, missing: int) -> bool:
-        """Whether so many ids stay missing, however often it is looked for them."""
+        """Return whether exactly `missing` ids stay missing over repeated polls."""
         return _stays(lambda: not self.read().rows and self.missing == missing)
 
     def close(self) -> None:
@@ -57,8 +57,8 @@ class _Reader:
 
 
 def _stays(condition: Callable[[], bool]) -> bool:
-    """Whether it holds for as long as patience lasts."""
-    end_s = time.monotonic() + _PATIENCE_S
+    """Return whether the condition holds for all of `_WAIT_S`."""
+    end_s = time.monotonic() + _WAIT_S
     while condition():
         if time.monotonic() > end_s:
             return True
@@ -84,7 +84,7 @@ def _client(subject: MysqlSubject) -> Iterator[Client]:
         yield client
 
 
-def test_ids_of_rolled_back_events_are_given_up_and_those_of_open_ones_are_kept(
+def test_ids_of_rolled_back_events_expire_and_those_of_open_transactions_do_not(
     ours: MysqlSubject, reader: _Reader
 ) -> None:
     open_, undone = ours.begin(), ours.begin()
@@ -134,7 +134,7 @@ def test_the_id_of_a_prepared_transaction_is_kept_when_its_session_has_ended(
 def test_a_statement_that_has_taken_an_id_and_changed_nothing_yet_is_waited_for(
     ours: MysqlSubject, session: MysqlSession
 ) -> None:
-    """It waits for the end of the table, which somebody else has locked."""
+    """It waits for the gap at the end of the table, which another session has locked."""
     ours.commit(("q", 1))
     with _client(ours) as locker, _client(ours) as writer, ThreadPoolExecutor(1) as pool:
         locker.execute("BEGIN")
@@ -152,15 +152,13 @@ def test_a_statement_that_has_taken_an_id_and_changed_nothing_yet_is_waited_for(
 
 
 def _waits(subject: MysqlSubject, thread: int) -> bool:
-    time.sleep(0.15)  # whoever asks more often is answered from the same old list for ever
+    time.sleep(0.15)  # more frequent queries get the same cached list forever
     state = "SELECT trx_state, trx_rows_modified FROM information_schema.innodb_trx"
     return subject.run(f"{state} WHERE trx_mysql_thread_id = %s", thread) == (("LOCK WAIT", 0),)
 
 
-def test_a_list_of_transactions_that_is_not_renewed_is_not_believed(
-    ours: MysqlSubject, session: MysqlSession
-) -> None:
-    """The server keeps it as long as somebody asks for it more often than every 0.1 s."""
+def test_a_stale_transaction_list_is_not_trusted(ours: MysqlSubject, session: MysqlSession) -> None:
+    """The server keeps its cached list while any session queries it more often than every 0.1 s."""
     with _asked_all_the_time(ours) as frozen, _client(ours) as writer:
         writer.execute("BEGIN")
         writer.execute(_INSERT, (1,))
@@ -191,10 +189,10 @@ def _asked_all_the_time(subject: MysqlSubject) -> Iterator[Event]:
             asking.result(timeout=30)
 
 
-def test_a_session_that_waits_for_a_lock_of_applications_holds_nobody_up(
+def test_a_session_waiting_for_an_advisory_lock_does_not_delay_expiry(
     ours: MysqlSubject, session: MysqlSession
 ) -> None:
-    """Whoever stands by for a leader waits like this for months."""
+    """A standby in a leader election waits like this for months."""
     lock = "/* leader */ SELECT GET_LOCK(%s, 600)"
     with _client(ours) as leader, _client(ours) as other, ThreadPoolExecutor(1) as pool:
         leader.execute(lock, (database_of(ours.url),))
@@ -227,7 +225,7 @@ def test_a_query_whose_function_inserts_is_waited_for(
 
 
 class _Listed:
-    """A session to which the server lists one writer, each time as the next of these commands."""
+    """A fake session that lists one writer, with the next of these commands on each query."""
 
     id = 1
 
@@ -244,8 +242,8 @@ class _Listed:
         return frozenset()
 
 
-def test_a_writer_whose_statement_the_server_cannot_tell_is_waited_for() -> None:
-    """MariaDB says `Busy` of a session that it cannot look at for a moment."""
+def test_a_writer_with_an_unknown_statement_is_waited_for() -> None:
+    """MariaDB reports `Busy` for a session that it briefly cannot inspect."""
     insert, busy, idle = ("Query", _INSERT), ("Busy", None), ("Sleep", None)
     for seen in ((insert, busy, insert, idle), (busy, insert, busy, idle)):
         server = _Listed(*seen)
@@ -258,7 +256,7 @@ def _state(subject: MysqlSubject, thread: int) -> object:
     return subject.run(statement, thread)[0][0]
 
 
-def test_whoever_only_reads_or_comes_later_holds_nobody_up(
+def test_read_only_and_later_transactions_do_not_delay_expiry(
     ours: MysqlSubject, session: MysqlSession
 ) -> None:
     with _client(ours) as reading, _client(ours) as later:

@@ -1,4 +1,4 @@
-"""Preparing a database while others write to it, looking it over, cleaning it up again."""
+"""Installing, inspecting and uninstalling while other sessions write to the database."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -35,7 +35,7 @@ def test_installing_again_changes_nothing(foreign: MysqlSubject) -> None:
     ) == before
 
 
-def test_the_plans_are_what_is_done_and_leave_the_journal_as_it_was(foreign: MysqlSubject) -> None:
+def test_plans_match_the_executed_statements_and_restore_the_journal(foreign: MysqlSubject) -> None:
     before = schema_dump(foreign.url)
     plan = foreign.installer().plan(None)
     assert schema_dump(foreign.url) == before
@@ -64,7 +64,7 @@ def test_a_table_may_have_any_name(foreign: MysqlSubject) -> None:
     assert len(foreign.run("SHOW TABLES")) == 1
 
 
-def test_a_database_has_room_for_one_foreign_journal(foreign: MysqlSubject) -> None:
+def test_a_database_supports_only_one_foreign_journal(foreign: MysqlSubject) -> None:
     foreign.installer().install(None)
     foreign.run("CREATE TABLE others LIKE events")
     others = MysqlInstaller(APP, "others", foreign.url, MysqlTable("actor-ts", "outbox", "others"))
@@ -75,7 +75,7 @@ def test_a_database_has_room_for_one_foreign_journal(foreign: MysqlSubject) -> N
     assert "is on table events" in others.inspect().errors[0].what
 
 
-def test_events_of_our_own_are_dropped_only_when_told_so(ours: MysqlSubject) -> None:
+def test_bridge_events_is_dropped_only_on_request(ours: MysqlSubject) -> None:
     ours.commit(("p", 1))
     with pytest.raises(SetupError, match="holds rows"):
         ours.installer().uninstall(None, drop_events=False)
@@ -85,9 +85,9 @@ def test_events_of_our_own_are_dropped_only_when_told_so(ours: MysqlSubject) -> 
 
 @contextmanager
 def _writing(subject: MysqlSubject, *entities: str) -> Iterator[dict[str, int]]:
-    """A writer for each entity, who has a transaction open nearly all the time.
+    """Run one writer per entity, each with a transaction open nearly all the time.
 
-    Afterwards the result has the last number of each.
+    Afterwards the yielded dict holds each entity's last sequence number.
     """
     heads = dict.fromkeys(entities, 0)
     done = Event()
@@ -124,7 +124,7 @@ def test_it_is_installed_and_removed_while_others_write(foreign: MysqlSubject) -
     assert schema_dump(foreign.url) == before
 
 
-def test_rows_written_past_the_trigger_are_counted(foreign: MysqlSubject) -> None:
+def test_bypassed_rows_are_counted(foreign: MysqlSubject) -> None:
     foreign.commit(("p", 1), timestamp_ms=5)
     foreign.installer().install(None)
     foreign.run("DROP TRIGGER bridge_outbox_copy")
@@ -158,7 +158,7 @@ def test_a_journal_in_another_character_set_is_read_as_utf_8(mysql_url: str) -> 
     subject.close()
 
 
-def test_a_relay_with_the_rights_that_init_grants_can_do_all_and_one_without_process_says_so(
+def test_the_privileges_that_init_grants_suffice_and_missing_process_is_reported(
     foreign: MysqlSubject, mysql: MysqlServer
 ) -> None:
     foreign.commit(("old", 1))
@@ -203,7 +203,7 @@ _SOUND = {
         ("innodb_flush_log_at_trx_commit", "2", "warning", "later"),
     ],
 )
-def test_settings_of_the_server_are_judged(
+def test_server_settings_are_checked(
     setting: str, value: str, severity: str | None, what: str
 ) -> None:
     found = list(check_server({**_SOUND, setting: value}, reports_flushed=True))
@@ -211,12 +211,12 @@ def test_settings_of_the_server_are_judged(
     assert all(what in finding.what for finding in found)
 
 
-def test_a_server_that_neither_flushes_nor_tells_is_refused() -> None:
+def test_a_server_that_neither_flushes_nor_reports_its_flushes_is_refused() -> None:
     settings = {**_SOUND, "version": "8.4.2", "innodb_flush_log_at_trx_commit": "2"}
     assert [f.severity for f in check_server(settings, reports_flushed=False)] == ["error"]
 
 
-def test_what_cannot_be_installed_is_refused() -> None:
+def test_unsupported_installations_are_refused() -> None:
     with pytest.raises(ConfigError, match="columns"):
         MysqlTable("actor-ts", "columns", "events")
     with pytest.raises(ConfigError, match="bridge_events"):
@@ -224,10 +224,12 @@ def test_what_cannot_be_installed_is_refused() -> None:
 
 
 @pytest.mark.parametrize("removing", [False, True], ids=["init", "uninstall"])
-def test_a_writer_that_reads_first_is_not_rolled_back_for_the_sake_of_the_trigger(
+def test_installing_the_trigger_does_not_deadlock_a_writer_that_reads_first(
     foreign: MysqlSubject, removing: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Were the lock waited for, its insert would be a deadlock, and the server ends the writer."""
+    """If the installer queued for the lock, the insert would deadlock and the server would roll the
+    writer back.
+    """
     gave_way, written = Event(), Event()
 
     def pause(_seconds: float) -> None:

@@ -1,4 +1,4 @@
-"""A table on MariaDB or MySQL whose columns the configuration names arrives whole."""
+"""A table with configured column names on MariaDB or MySQL is delivered intact."""
 
 import json
 from dataclasses import replace

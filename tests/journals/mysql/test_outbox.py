@@ -1,4 +1,4 @@
-"""The outbox suite on MariaDB or MySQL, and what only a server with many writers can show."""
+"""The outbox suite on MariaDB or MySQL, plus tests with concurrent writers."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -51,7 +51,7 @@ class OutboxDatabase(MysqlSubject, OutboxSubject):
         return self.installer().bypassed(100)
 
     def size(self) -> int:
-        """Once InnoDB has removed the rows that were deleted."""
+        """Return the size after InnoDB has purged the deleted rows."""
         if "MariaDB" in self.run("SELECT VERSION()")[0][0]:
             self.run("SET GLOBAL innodb_max_purge_lag_wait = 0")
             files = "innodb_sys_tablespaces"
@@ -74,7 +74,7 @@ class TestMysqlOutbox(OutboxContract):
     """The journal is the fixture `subject`."""
 
 
-def test_a_purge_holds_up_no_writer_and_passes_rows_that_are_not_there_yet(
+def test_a_purge_blocks_no_writer_and_skips_uncommitted_rows(
     subject: OutboxDatabase, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     patient = (*session._SETTINGS, "SET SESSION innodb_lock_wait_timeout = 120")
@@ -103,10 +103,12 @@ def test_a_purge_holds_up_no_writer_and_passes_rows_that_are_not_there_yet(
 @ON_MYSQL
 @pytest.mark.slow
 @pytest.mark.parametrize(("level", "waits"), [("REPEATABLE READ", True), ("READ COMMITTED", False)])
-def test_an_undone_insert_holds_up_other_writers_unless_it_reads_committed(
+def test_a_rolled_back_insert_blocks_other_writers_except_under_read_committed(
     subject: OutboxDatabase, level: str, waits: bool
 ) -> None:
-    """The guide says so. The gap that stays locked is the outbox's end, none of the journal's."""
+    """This is documented. The remaining gap lock is at the end of the outbox, not in the
+    journal.
+    """
     subject.commit(("m", 1))
     insert = "INSERT INTO events VALUES ('{}', 1, '1', 'a', 1)".format
     with closing(Client(subject.url)) as undoing, closing(Client(subject.url)) as other:
@@ -119,7 +121,7 @@ def test_an_undone_insert_holds_up_other_writers_unless_it_reads_committed(
 
 
 def _deletes(subject: MysqlSubject) -> bool:
-    """Whether somebody is at it; he cannot end before the lock is gone."""
+    """Return whether a DELETE is running; it cannot finish until the lock is released."""
     listed = "SELECT 1 FROM information_schema.processlist WHERE db = DATABASE() AND info LIKE %s"
     return bool(subject.run(listed, "DELETE copied%"))
 

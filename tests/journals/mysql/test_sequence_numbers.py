@@ -1,4 +1,4 @@
-"""Ids that begin anew, and rows that a crash could take back: never passed over in silence."""
+"""Reused ids, and rows that a crash could roll back, never go unnoticed."""
 
 from collections.abc import Callable
 from contextlib import closing
@@ -29,7 +29,7 @@ def _renumber(subject: MysqlSubject) -> None:
 
 @pytest.mark.parametrize("reset", [_empty, _renumber])
 @pytest.mark.parametrize("rows", [3, 9])
-def test_ids_that_are_handed_out_again_stop_the_relay(
+def test_reused_ids_stop_the_relay(
     ours: MysqlSubject, reset: Callable[[MysqlSubject], None], rows: int
 ) -> None:
     """Three rows are below the cursor, and could never be read; of nine only four would be."""
@@ -48,7 +48,7 @@ def test_ids_that_are_handed_out_again_stop_the_relay(
     assert len(anew.poll()) == rows
 
 
-def test_rows_that_were_deleted_are_no_reason_to_stop(ours: MysqlSubject) -> None:
+def test_deleted_rows_do_not_stop_the_relay(ours: MysqlSubject) -> None:
     reading = Reading(ours)
     ours.commit(*_FIVE)
     reading.poll()
@@ -60,9 +60,7 @@ def test_rows_that_were_deleted_are_no_reason_to_stop(ours: MysqlSubject) -> Non
 
 
 @pytest.mark.parametrize("ranges", [0, 5, MAX_INLINE_GAPS, 5 * MAX_INLINE_GAPS])
-def test_a_poll_looks_at_few_rows_however_long_the_journal_is(
-    ours: MysqlSubject, ranges: int
-) -> None:
+def test_a_poll_reads_few_rows_however_long_the_journal_is(ours: MysqlSubject, ranges: int) -> None:
     rows = 20_000
     ours.run(
         "INSERT INTO bridge_events (ordering, persistence_id, sequence_nr, event_type, payload,"
@@ -82,18 +80,18 @@ def test_a_poll_looks_at_few_rows_however_long_the_journal_is(
 
 @pytest.fixture
 def careless(shared_mysql: Callable[..., MysqlServer], mysql_product: str) -> MysqlServer:
-    """A server of these tests alone that flushes as seldom as a relay can bear it."""
+    """A dedicated server that flushes as rarely as a relay tolerates."""
     settings = {
         "innodb-flush-log-at-trx-commit": "0" if mysql_product == "mariadb" else "1",
         "sync-binlog": "0",
-        "loose-gtid-mode": "OFF",  # as MySQL comes
+        "loose-gtid-mode": "OFF",  # MySQL's default
         "innodb-flush-log-at-timeout": "3",
         "binlog-format": "STATEMENT",
     }
     return shared_mysql(mysql_product, **settings)
 
 
-def test_what_was_delivered_survives_a_crash_of_a_server_that_does_not_flush_commits(
+def test_delivered_rows_survive_a_crash_of_a_server_that_does_not_flush_commits(
     careless: MysqlServer,
 ) -> None:
     subject = MysqlSubject(careless.create_database(), BRIDGE)
@@ -123,8 +121,10 @@ def test_mysql_that_does_not_flush_commits_is_refused(careless: MysqlServer) -> 
         careless.run("SET GLOBAL innodb_flush_log_at_trx_commit = 1")
 
 
-def test_a_relay_that_began_now_survives_a_restart_of_the_server(careless: MysqlServer) -> None:
-    """The statement takes seven ids for five rows; a restart goes on behind the fifth."""
+def test_a_relay_with_start_now_survives_a_server_restart(careless: MysqlServer) -> None:
+    """The statement reserves seven ids for five rows; after a restart, ids continue after the
+    fifth.
+    """
     subject = MysqlSubject(careless.create_database(), BRIDGE)
     subject.installer().install(None)
     subject.run(
@@ -141,7 +141,7 @@ def test_a_relay_that_began_now_survives_a_restart_of_the_server(careless: Mysql
     subject.close()
 
 
-def test_a_server_that_applies_what_another_one_commits_is_refused(careless: MysqlServer) -> None:
+def test_a_server_that_replicates_from_another_is_refused(careless: MysqlServer) -> None:
     subject = MysqlSubject(careless.create_database(), BRIDGE)
     subject.installer().install(None)
     careless.follow(port=1)

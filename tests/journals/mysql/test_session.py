@@ -1,4 +1,4 @@
-"""What becomes of an address, and of a server's answers."""
+"""Connection URLs and the handling of server errors."""
 
 import pytest
 
@@ -14,9 +14,7 @@ def _refused(url: str) -> str:
     return f"{type(caught.value).__name__}: {caught.value}"
 
 
-def test_a_user_with_any_password_gets_in_and_no_error_shows_it(
-    mysql: MysqlServer, mysql_url: str
-) -> None:
+def test_any_password_works_and_no_error_shows_it(mysql: MysqlServer, mysql_url: str) -> None:
     name = database_of(mysql_url)
     place = f"127.0.0.1:{mysql.port}/{name}"
     mysql.run("CREATE USER %s IDENTIFIED BY %s", name, "p@ss/w?rd%41#=:")
@@ -35,7 +33,7 @@ def test_a_user_with_any_password_gets_in_and_no_error_shows_it(
         mysql.run("DROP USER %s", name)
 
 
-def test_a_lock_that_takes_too_long_leaves_the_session_usable(mysql_url: str) -> None:
+def test_a_lock_timeout_leaves_the_session_usable(mysql_url: str) -> None:
     with connect(mysql_url, "one") as one, connect(mysql_url, "other") as other:
         one.rows("CREATE TABLE numbers (n INT PRIMARY KEY)")
         one.rows("INSERT INTO numbers VALUES (1)")

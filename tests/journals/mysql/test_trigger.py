@@ -346,7 +346,7 @@ def test_rows_that_a_lost_trigger_missed_get_numbers(outbox_table: _OutboxTable)
     assert outbox_table.relayed(Reading(outbox_table)) == [(1, 1), (2, 2), (3, 3)]
 
 
-def test_numbers_go_on_after_the_keys_were_dropped(outbox_table: _OutboxTable) -> None:
+def test_numbers_continue_after_the_keys_were_dropped(outbox_table: _OutboxTable) -> None:
     outbox_table.installer().install(None)
     outbox_table.write(1)
     reading = Reading(outbox_table)
@@ -376,7 +376,7 @@ def test_copies_of_format_1_get_keys_and_purged_ones_are_reported(
     assert "does not publish them" not in str(outbox_table.installer().inspect().warnings)
 
 
-def test_numbers_go_on_after_an_upgrade_of_an_empty_outbox(outbox_table: _OutboxTable) -> None:
+def test_numbers_continue_after_an_upgrade_of_an_empty_outbox(outbox_table: _OutboxTable) -> None:
     _install_format_1(outbox_table)
     outbox_table.write(1, 2)
     reading = Reading(outbox_table)

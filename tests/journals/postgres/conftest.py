@@ -1,4 +1,6 @@
-"""A journal of somebody else on a real server: an owner, a writer and a relay role, ugly names."""
+"""An application's journal on a real server, with owner, writer and relay roles and awkward
+names.
+"""
 
 import uuid
 from collections.abc import Iterator
@@ -28,7 +30,7 @@ def roles(postgres: PostgresServer) -> Iterator[tuple[str, str, str]]:
 
 @pytest.fixture
 def foreign(roles: tuple[str, str, str], database_url: str) -> Iterator[ForeignJournal]:
-    """An empty actor-ts journal in a schema of its owner's."""
+    """An empty actor-ts journal in its owner's schema."""
     journal = ForeignJournal(database_url, *roles)
     journal.create_schema()
     journal.create_table()
@@ -38,7 +40,7 @@ def foreign(roles: tuple[str, str, str], database_url: str) -> Iterator[ForeignJ
 
 @pytest.fixture
 def whole_pages(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Readers of the log do not cut a page short because the server has to wait for its turn."""
+    """Keep WAL readers from cutting a page short when the server is waiting for CPU time."""
     for limit in ("HELD_S", "READ_S"):
         monkeypatch.setattr(f"bridge.journals.postgres.wal.reader.{limit}", 60.0)
 

@@ -1,4 +1,4 @@
-"""An actor-ts journal that belongs to somebody else, and sessions of the roles around it."""
+"""An application's actor-ts journal, and sessions for the roles that use it."""
 
 import threading
 import time
@@ -36,7 +36,7 @@ class ForeignJournal:
         return JournalTable("actor-ts", how, SCHEMA, TABLE)
 
     def connect(self, role: str | None = None, application: str = "test") -> Connection:
-        """An autocommit session; without a role that of the superuser. Closed by `close`."""
+        """Open an autocommit session, as the superuser if no role is given. `close` closes it."""
         conn = psycopg.connect(self.url, autocommit=True, application_name=application)
         self._connections.append(conn)
         if role is not None:
@@ -45,7 +45,7 @@ class ForeignJournal:
         return conn
 
     def relay_url(self) -> str:
-        """Address for the relay's role, which may log in from now on."""
+        """Allow the relay's role to log in, and return its URL."""
         role = sql.Identifier(self.relay)
         self.connect().execute(sql.SQL("ALTER ROLE {} LOGIN").format(role))
         return self.url.replace("postgres@", f"{quote(self.relay)}@")
@@ -75,7 +75,7 @@ class ForeignJournal:
         )
 
     def make_partitioned(self) -> None:
-        """Create it again, with a partition for region a and, one level deeper, one for b."""
+        """Recreate the journal with a partition for region a and a nested one for b."""
         self.create_table("PARTITION BY LIST (region)", "persistence_id, sequence_nr, region")
         self.run(
             self.connect(self.owner),
@@ -90,7 +90,7 @@ class ForeignJournal:
         conn.execute(self.named(statement))
 
     def rows(self, conn: Connection, query: str) -> list[tuple[Any, ...]]:
-        """The rows of a query with the names of the journal filled in."""
+        """Return the rows of a query, with the journal's names filled in."""
         return conn.execute(self.named(query)).fetchall()
 
     def named(self, statement: str) -> bytes:
@@ -121,7 +121,9 @@ class ForeignJournal:
         uninstall(conn, self.table(how), pause=pause, limit_s=20.0, relay_role=relay_role)
 
     def positions(self, how: Install) -> dict[tuple[str, int], tuple[int | None, int | None]]:
-        """(txid, ordering) by (persistence id, sequence number), as the relay would find them."""
+        """Return (txid, ordering) by (persistence id, sequence number), as the relay would see
+        them.
+        """
         table = self.table(how)
         found = self.rows(
             self.connect(),

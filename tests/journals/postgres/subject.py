@@ -75,7 +75,7 @@ class PostgresSubject(ForeignSubject):
             self._copy = conn.execute("SELECT * FROM bridge_state").fetchall()
 
     def restore_copy(self) -> None:
-        """A restored volume is the same server; what differs is what was written since."""
+        """A restored volume keeps the server's identity; it only lacks the later writes."""
         with psycopg.connect(self.url, prepare_threshold=None) as conn:
             conn.execute("DELETE FROM bridge_state")
             conn.cursor().executemany(
@@ -83,7 +83,7 @@ class PostgresSubject(ForeignSubject):
             )
 
     def run(self, statement: str, *params: object) -> list[tuple[Any, ...]]:
-        """One statement in a session of its own; the rows that it gives."""
+        """Execute a statement in its own session and return its rows."""
         with psycopg.connect(self.url, autocommit=True) as conn:
             found = conn.execute(statement.encode(), params or None)
             return found.fetchall() if found.description else []

@@ -44,8 +44,10 @@ class TestPostgresWal(JournalContract):
         table = JournalTable("actor-ts", None, "public", "events", reader=(APP, NAME))
         return ActorTsSubject(database_url, table)
 
-    def test_start_now_leaves_out_what_was_committed_before(self, subject: JournalSubject) -> None:
-        """What counts is when the slot was made, whichever shard starts when."""
+    def test_start_now_skips_earlier_commits(self, subject: JournalSubject) -> None:
+        """The start position is fixed when the slot is created, regardless of when each shard
+        starts.
+        """
         subject.commit(("old", 1))
         reading = Reading(subject, start="now")
         assert keys(reading.poll()) == [("old", 1)]

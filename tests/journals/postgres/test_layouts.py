@@ -1,4 +1,4 @@
-"""Journals of other frameworks on PostgreSQL arrive whole, whichever way their order is had."""
+"""Journals of other frameworks on PostgreSQL are delivered intact under every ordering."""
 
 import uuid
 from collections.abc import Iterator
@@ -55,7 +55,7 @@ class _Subject(PostgresSubject):
             self.conn.execute(statement.encode())
 
     def source(self, cursor: Cursor) -> PostgresSource:
-        """What `verify` reads."""
+        """Return the source that `verify` reads."""
         kind = PostgresWalSource if self.table.reader else PostgresSource
         return self.closed_later(kind(self.url, self.table, cursor, MAX_PAYLOAD))
 
@@ -75,8 +75,8 @@ def subject(request: pytest.FixtureRequest, database_url: str) -> Iterator[_Subj
     made.close()
 
 
-def test_a_journal_arrives_whole(subject: _Subject) -> None:
-    """Ids, numbers, tags, types, times and payloads; some of it from before the installation."""
+def test_a_journal_is_delivered_intact(subject: _Subject) -> None:
+    """Check ids, sequence numbers, tags, types, times and payloads, including backfilled rows."""
     layout = subject.layout
     ids = [str(uuid.UUID(int=n)) for n in (1, 2)] if layout.uuids else ["order-1", _LONG_ID[:255]]
     written = events_of(ids)
@@ -128,10 +128,10 @@ def test_ids_that_are_only_unique_for_each_tenant_are_warned_of(database_url: st
     subject.conn.close()
 
 
-def test_an_outbox_table_is_numbered_as_it_comes_in(
+def test_outbox_table_rows_are_numbered_on_insert(
     database_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What is there already comes first, and once; the application may delete its rows at once."""
+    """Existing rows arrive first, and once; the application may delete its rows immediately."""
     [debezium] = [layout for layout in LAYOUTS if layout.name == "debezium-outbox"]
     subject = _Subject(database_url, debezium, "outbox")
     subject.write("a", 0, "1", 0)
@@ -158,7 +158,7 @@ def test_an_outbox_table_is_numbered_as_it_comes_in(
 
 
 def test_the_owner_may_change_columns_that_are_not_read(database_url: str) -> None:
-    """Also for a session that has written before."""
+    """This also holds for a session that has already written."""
     [pekko] = [layout for layout in LAYOUTS if layout.name == "pekko-jdbc"]
     subject = _Subject(database_url, pekko, "outbox")
     subject.installer().install(None)
@@ -175,7 +175,7 @@ def test_the_owner_may_change_columns_that_are_not_read(database_url: str) -> No
     ("name", "how"),
     [("pekko-jdbc", "outbox"), ("custom", "columns"), ("message-db", "gaps"), ("custom", "wal")],
 )
-def test_a_journal_is_left_as_it_was_found(database_url: str, name: str, how: str) -> None:
+def test_uninstall_restores_the_original_schema(database_url: str, name: str, how: str) -> None:
     [layout] = [layout for layout in LAYOUTS if layout.name == name]
     subject = _Subject(database_url, layout, how)
     subject.write("order-1", 1, "{}", 0)

@@ -38,13 +38,13 @@ class S3Subject(UnorderedSubject):
         return S3Store((APP, NAME), self.url, shard)
 
     def connected(self, shard: int = 0) -> S3Store:
-        """A store that is closed with the subject."""
+        """Return a store that is closed with the subject."""
         store = self.closed_later(self.make_store(shard))
         store.connect()
         return store
 
     def write(self, row: Row) -> None:
-        """An append of one event, under any number; the index has it at the event's time."""
+        """Append one event under any sequence number, indexed at the event's time."""
         pid, nr, payload, tags, timestamp_ms = row
         event: dict[str, object] = {
             "event_type": "T",
@@ -59,7 +59,9 @@ class S3Subject(UnorderedSubject):
         self.put(IndexEntry(timestamp_ms, entity_name(pid), nr).key, b"")
 
     def append(self, pid: str, events: Sequence[Event] | int, expected: int | None = None) -> int:
-        """By the library, with a clock that stands long ago; a number stands for so many events."""
+        """Append through the writer library, with a clock fixed in the past; an int is an event
+        count.
+        """
         if isinstance(events, int):
             events = [Event(type="T", payload={}, tags=["a"])] * events
         return append(
@@ -73,15 +75,15 @@ class S3Subject(UnorderedSubject):
         )
 
     def put(self, key: str, body: bytes) -> None:
-        """Store an object below the prefix, whatever is there."""
+        """Store an object under the prefix, overwriting any existing one."""
         self.client.put_object(Bucket=self.bucket, Key=self.objects.root + key, Body=body)
 
     def keys(self, start: str = "") -> list[str]:
-        """The keys below the prefix that start so."""
+        """Return the keys under the prefix that begin with `start`."""
         return [key for key, _ in self.objects.keys(start)]
 
     def delete(self, start: str) -> None:
-        """Delete the objects whose keys start so."""
+        """Delete the objects whose keys begin with `start`."""
         for key in self.keys(start):
             self.client.delete_object(Bucket=self.bucket, Key=self.objects.root + key)
 

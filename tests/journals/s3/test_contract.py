@@ -4,4 +4,4 @@ from tests.contracts.journal_unordered import UnorderedJournalContract
 
 
 class TestObjectStorage(UnorderedJournalContract):
-    """Nothing differs."""
+    """The contract applies without overrides."""

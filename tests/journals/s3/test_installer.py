@@ -1,4 +1,4 @@
-"""Making, inspecting and removing a journal in a bucket that others use too."""
+"""Creating, inspecting and removing a journal in a shared bucket."""
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -33,7 +33,7 @@ def _set_rules(subject: S3Subject, *rules: Any) -> None:
     )
 
 
-def test_a_journal_comes_and_goes_and_leaves_what_others_have(bare: S3Subject) -> None:
+def test_install_and_uninstall_leave_other_objects_alone(bare: S3Subject) -> None:
     installer = bare.installer
     _set_rules(bare, {**_THEIRS, "Filter": {"Prefix": "logs/"}})
     bare.put("notes.txt", b"theirs")
@@ -57,7 +57,7 @@ def test_a_journal_comes_and_goes_and_leaves_what_others_have(bare: S3Subject) -
     assert installer.removal_plan(None, drop_events=True) == []
 
 
-def test_where_there_is_no_journal_everybody_says_so(bare: S3Subject) -> None:
+def test_every_component_reports_a_missing_journal(bare: S3Subject) -> None:
     assert "no journal" in bare.installer.inspect().errors[0].what
     for use in (bare.connected, lambda: bare.append("p", 1), lambda: S3Source(bare.url, None)):
         with pytest.raises(SetupError, match="bridge init"):
@@ -94,7 +94,7 @@ def _unsorted(send: Send, request: dict[str, Any]) -> Any:
         ("ListObjectsV2", _unsorted, "sorted"),
     ],
 )
-def test_an_unfit_server_is_found_out(
+def test_an_incompatible_server_is_detected(
     bare: S3Subject, operation: str, instead: Callable[..., Any], said: str
 ) -> None:
     with intercepted(operation, instead), pytest.raises(SetupError, match=said):
@@ -105,7 +105,7 @@ def test_an_unfit_server_is_found_out(
         assert said in bare.installer.inspect().errors[0].what
 
 
-def test_rules_that_take_events_away_are_warned_of(subject: S3Subject) -> None:
+def test_lifecycle_rules_that_remove_events_are_warned_of(subject: S3Subject) -> None:
     [ours] = _rules(subject)
     for prefix, warned in [("shop/", 1), ("shop/orders/events/a", 1), ("shop/orders-old/", 0)]:
         _set_rules(subject, ours, {**_THEIRS, "Filter": {"Prefix": prefix}})
@@ -113,7 +113,7 @@ def test_rules_that_take_events_away_are_warned_of(subject: S3Subject) -> None:
         assert ["events would be lost" in one.what for one in found] == [True] * warned
 
 
-def test_a_server_without_lifecycle_rules_will_do_with_a_warning(bare: S3Subject) -> None:
+def test_a_server_without_lifecycle_rules_is_accepted_with_a_warning(bare: S3Subject) -> None:
     with refused("GetBucketLifecycleConfiguration", "NotImplemented"):
         bare.installer.install(None)
         assert "cannot be read" in bare.installer.inspect().warnings[0].what

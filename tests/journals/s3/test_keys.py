@@ -1,4 +1,4 @@
-"""Keys of objects: every id has one of its own, and they sort as readers need them."""
+"""Object keys are unique per id, and sort in the order that readers need."""
 
 import re
 from hashlib import sha256
@@ -22,7 +22,7 @@ _ENTRIES = st.builds(IndexEntry, _TIMES, _IDS.map(entity_name), _NUMBERS)
 _UNHURRIED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 
 
-def test_keys_stay_as_stored_journals_have_them() -> None:
+def test_the_key_format_is_stable() -> None:
     assert append_key(entity_name("order/é"), 3) == "events/order=2f=c3=a9/9999999999999999996.json"
     entry = IndexEntry(1_700_000_012_345, "order-1", 4)
     assert entry.key == "index/17000000/12345,order-1,0000000000000000004"
@@ -32,7 +32,7 @@ def test_keys_stay_as_stored_journals_have_them() -> None:
 
 @_UNHURRIED
 @given(_IDS)
-def test_a_name_is_harmless_and_tells_its_id_unless_it_is_a_hash(pid: str) -> None:
+def test_a_name_is_safe_and_decodes_to_its_id_unless_it_is_a_hash(pid: str) -> None:
     name = entity_name(pid)
     assert re.fullmatch(r"[A-Za-z0-9_=-]{1,200}", name)
     assert persistence_id_of(name) == (None if name.startswith("==") else pid)
@@ -54,5 +54,5 @@ def test_entries_of_the_index_sort_as_their_keys(one: IndexEntry, other: IndexEn
 
 
 @pytest.mark.parametrize("key", ["events/p/1.json", "events/notes.txt", "index/1/2,p,3"])
-def test_other_keys_are_not_taken_for_ours(key: str) -> None:
+def test_unrelated_keys_are_not_mistaken_for_journal_keys(key: str) -> None:
     assert (ListedAppend.of(key, 1), IndexEntry.of(key, 0)) == (None, None)

@@ -1,4 +1,4 @@
-"""What is particular to reading object storage: listings, appends of many events, their cost."""
+"""Behaviour specific to object storage: listings, multi-event appends, request cost."""
 
 from contextlib import closing
 from threading import Barrier
@@ -23,7 +23,7 @@ _IDS = ("a", "a-b", "a0", "A", "a/b", "..", "%2F +,", "=61", "\U0001f600" * 255,
 
 
 @pytest.mark.parametrize("at_once", [1, 3])
-def test_every_entity_is_in_a_sweep_once_however_it_is_cut(
+def test_a_sweep_covers_every_entity_once_however_it_is_split(
     subject: S3Subject, monkeypatch: pytest.MonkeyPatch, at_once: int
 ) -> None:
     monkeypatch.setattr("bridge.journals.s3.discovery.LISTED_MAX", at_once)
@@ -94,7 +94,7 @@ def test_little_more_than_a_page_is_fetched_of_a_long_entity(subject: S3Subject)
         assert (len(found.rows), found.more, len(gets)) == (2, True, 2)
 
 
-def test_entities_and_the_appends_of_each_are_read_side_by_side(subject: S3Subject) -> None:
+def test_entities_and_their_appends_are_read_concurrently(subject: S3Subject) -> None:
     subject.commit(*((pid, nr) for pid in "ab" for nr in (1, 2, 3)))
     store, first_ones, others = subject.connected(), Barrier(2), Barrier(4)
 
@@ -107,7 +107,7 @@ def test_entities_and_the_appends_of_each_are_read_side_by_side(subject: S3Subje
     assert [len(one.rows) for one in found] == [3, 3]
 
 
-def test_an_object_that_is_no_append_holds_up_its_entity_only(subject: S3Subject) -> None:
+def test_a_malformed_append_blocks_only_its_entity(subject: S3Subject) -> None:
     subject.commit(("a", 1), ("a", 3), ("b", 1))
     store, sound = subject.connected(), subject.objects.get(append_key("a", 1))
     assert sound is not None
@@ -129,7 +129,7 @@ def test_an_object_that_is_no_append_holds_up_its_entity_only(subject: S3Subject
         list(source.rows())
 
 
-def test_objects_of_others_are_named_and_hold_up_nothing(subject: S3Subject) -> None:
+def test_unrelated_objects_are_reported_and_block_nothing(subject: S3Subject) -> None:
     subject.append("p", 1)
     strays = ["events/p/0.txt", "index/0.txt"]
     for key in strays:
@@ -150,7 +150,7 @@ def test_verify_reads_all_events_whatever_their_ids(subject: S3Subject) -> None:
         assert sorted(row.sequence_nr for row in source.rows_of([b"a"])) == [1, 2, 3, 4]
 
 
-def test_a_renewal_does_not_undo_one_that_came_between(subject: S3Subject) -> None:
+def test_a_renewal_does_not_undo_a_concurrent_one(subject: S3Subject) -> None:
     slow, rivals, identities = subject.connected(0), [subject.connected(1)], []
     before = slow.establish(None)
 
@@ -164,7 +164,7 @@ def test_a_renewal_does_not_undo_one_that_came_between(subject: S3Subject) -> No
     assert len({slow.establish(one) for one in (before, *identities)}) == 3
 
 
-def test_a_journal_that_was_made_anew_is_another_one(subject: S3Subject) -> None:
+def test_a_recreated_journal_has_a_new_identity(subject: S3Subject) -> None:
     reading = Reading(subject)
     subject.installer.uninstall(None, drop_events=False)
     subject.installer.install(None)
@@ -172,7 +172,7 @@ def test_a_journal_that_was_made_anew_is_another_one(subject: S3Subject) -> None
         reading.restart()
 
 
-def test_a_refused_read_is_not_taken_for_a_missing_event(subject: S3Subject) -> None:
+def test_a_refused_read_is_not_mistaken_for_a_missing_event(subject: S3Subject) -> None:
     store = subject.connected()
     with refused("GetObject", "SlowDown"), pytest.raises(UnavailableError, match="throttled"):
         store.read([EventRange("p", 1, 1)], WIDE, thorough=True)
@@ -182,6 +182,6 @@ def test_a_refused_read_is_not_taken_for_a_missing_event(subject: S3Subject) -> 
 @pytest.mark.parametrize(
     "rest", [":9000/p", "/p?regoin=x", "/p?endpoint=", "/p?endpoint=host", "/p?region=a.b", "/../p"]
 )
-def test_an_address_that_cannot_be_used_is_refused(rest: str) -> None:
+def test_an_invalid_url_is_refused(rest: str) -> None:
     with pytest.raises(ConfigError):
         S3Session(f"s3://shop{rest}")

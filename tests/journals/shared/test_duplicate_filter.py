@@ -1,4 +1,4 @@
-"""Telling second copies from new events, with few questions."""
+"""Distinguishing duplicates from new events with few queries."""
 
 from collections.abc import Collection, Mapping
 
@@ -11,7 +11,7 @@ from tests.contracts.journal_subject import keys
 
 
 class _Purged:
-    """Purged events in memory; counts what it is asked."""
+    """An in-memory record of purged events that counts its queries."""
 
     def __init__(self) -> None:
         self.events: set[EventKey] = set()
@@ -37,7 +37,7 @@ def _row(pid: str, number: int) -> JournalRow:
         max_size=40,
     )
 )
-def test_every_event_is_taken_once_however_often_it_is_copied(
+def test_every_event_passes_once_however_often_it_is_copied(
     steps: list[tuple[str, str, int]],
 ) -> None:
     purged = _Purged()
@@ -47,14 +47,14 @@ def test_every_event_is_taken_once_however_often_it_is_copied(
         if what == "new":
             written[pid] += 1
             taken += keys(repetitions.without([_row(pid, written[pid])]))
-        elif what == "purge":  # all that was read, up to some number
+        elif what == "purge":  # everything read so far, up to some sequence number
             purged.events |= {(pid, n) for n in range(1, 1 + chance % (written[pid] + 1))}
         elif gone:
             assert repetitions.without([_row(*gone[chance % len(gone)])]) == []
     assert sorted(taken) == [(pid, n) for pid in "ab" for n in range(1, written[pid] + 1)]
 
 
-def test_the_database_is_asked_once_about_an_entity_that_goes_on() -> None:
+def test_the_database_is_queried_once_for_a_continuing_entity() -> None:
     purged = _Purged()
     purged.events = {("a", n) for n in range(1, 101)}
     repetitions = DuplicateFilter(purged)

@@ -1,4 +1,4 @@
-"""What a reader of an outbox claims, and when its claim moves."""
+"""An outbox reader's purge checkpoint, and when it advances."""
 
 import pytest
 
@@ -9,19 +9,19 @@ from bridge.journals.shared.checkpoints import released_positions
 HOUR_MS = 3_600_000
 
 
-def test_a_claim_is_read_as_it_was_written() -> None:
+def test_a_checkpoint_round_trips() -> None:
     checkpoint = PurgeCheckpoint("life", "here", "5:9:7", (("ä\ud800", 1, 3),), "9:9:", 17)
     assert PurgeCheckpoint.parse(checkpoint.text) == checkpoint
 
 
-def test_without_retention_it_moves_at_once_and_names_what_waits() -> None:
+def test_without_retention_it_advances_at_once_and_lists_parked_events() -> None:
     parked = [ParkedEntity("b", ((2, 2), (5, 9)), 2, "large", 0)]
     assert PurgeCheckpoint("life", "here").advanced("3", parked, 0, 0) == PurgeCheckpoint(
         "life", "here", "3", (("b", 2, 9),)
     )
 
 
-def test_with_retention_a_place_is_released_when_its_time_has_come() -> None:
+def test_with_retention_a_position_is_released_after_the_retention_period() -> None:
     checkpoint = PurgeCheckpoint("life", "here").advanced("1", (), 0, HOUR_MS)
     assert checkpoint == PurgeCheckpoint("life", "here", None, (), "1", 0)
     assert checkpoint.advanced("2", (), HOUR_MS - 1, HOUR_MS) is checkpoint

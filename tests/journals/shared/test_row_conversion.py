@@ -49,7 +49,7 @@ def _row(shape=_SHAPE, **columns):
 
 
 def _encoded(*rows, max_topics=50):
-    """The rows as the relay encodes them, and the topics that were created for them."""
+    """Return the rows as the relay encodes them, and the topics created for them."""
     topics = MemoryTopics(MemoryBroker(), 1)
     encoder = RowEncoder(_NAMES, "/shop/orders", stored_in="table copies")
     catalog = TopicCatalog(topics, _NAMES, "shop--", max_topics)
@@ -117,7 +117,7 @@ def test_unparsed_copies_give_the_same_row_as_those_that_the_database_parsed():
     assert raw == parsed
 
 
-def test_an_event_whose_topics_do_not_all_fit_uses_up_none_of_the_room():
+def test_an_event_that_exceeds_the_topic_limit_uses_none_of_it():
     many, one = _row(tags='["a", "b", "c"]'), _row(pid="q", tags='["d"]')
     (first, second), topics = _encoded(many, one, max_topics=2)
     assert "max_topics=2" in first.problem

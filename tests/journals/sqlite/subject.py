@@ -26,7 +26,7 @@ _INSERT = {
 
 
 class SqliteSubject(ForeignSubject):
-    """A file with an empty journal, installed unless told otherwise."""
+    """A file with an empty journal, installed by default."""
 
     concurrent = False
 
@@ -43,11 +43,11 @@ class SqliteSubject(ForeignSubject):
         conn.close()
 
     def connect(self) -> sqlite3.Connection:
-        """A writer's session in autocommit that does not wait for locks."""
+        """Open a writer's autocommit session that does not wait for locks."""
         return sqlite3.connect(self.path, isolation_level=None, timeout=0)
 
     def run(self, statement: str, *params: object) -> list[tuple[object, ...]]:
-        """One statement in a session of its own."""
+        """Execute a statement in its own session."""
         conn = self.connect()
         try:
             return conn.execute(statement, params).fetchall()

@@ -1,4 +1,4 @@
-"""Rows from before the installation on SQLite."""
+"""Backfill on SQLite."""
 
 from tests.contracts.journal_backfill import HistoryContract
 from tests.contracts.journal_subject import Reading, keys
@@ -9,7 +9,7 @@ class TestSqliteHistory(HistoryContract):
     """The journal is the fixture `foreign`."""
 
 
-def test_an_event_that_was_relayed_is_not_relayed_again_when_it_is_replaced(
+def test_a_replaced_event_is_not_relayed_again(
     foreign: SqliteSubject,
 ) -> None:
     foreign.installer().install(None)

@@ -1,4 +1,4 @@
-"""Rows are flushed before they are delivered, and nothing is flushed for nothing."""
+"""Rows are flushed before they are delivered, with no unnecessary flushes."""
 
 import os
 from pathlib import Path
@@ -14,7 +14,7 @@ from tests.journals.sqlite.subject import BRIDGE, SqliteSubject
 
 
 class FlushCountingSubject(SqliteSubject):
-    """Counts flushes, and fails them while told so."""
+    """Counts flushes, and fails them on demand."""
 
     flushes = 0
     broken = False
@@ -55,14 +55,14 @@ def test_each_page_with_rows_is_flushed_once(counting: FlushCountingSubject) -> 
     counting.close()
 
 
-def test_the_start_at_now_is_flushed(counting: FlushCountingSubject) -> None:
+def test_the_start_now_position_is_flushed(counting: FlushCountingSubject) -> None:
     counting.commit(("p", 1))
     Reading(counting, start="now")
     assert counting.flushes == 1
     counting.close()
 
 
-def test_what_cannot_be_flushed_is_not_delivered(counting: FlushCountingSubject) -> None:
+def test_rows_that_cannot_be_flushed_are_not_delivered(counting: FlushCountingSubject) -> None:
     reading = Reading(counting)
     counting.commit(("p", 1))
     counting.broken = True

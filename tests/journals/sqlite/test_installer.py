@@ -1,4 +1,4 @@
-"""Preparing an SQLite file, looking it over, and cleaning it up."""
+"""Installing, inspecting and uninstalling on a SQLite file."""
 
 from concurrent.futures import ThreadPoolExecutor, wait
 
@@ -37,7 +37,7 @@ def test_uninstalling_leaves_the_foreign_schema_as_it_was(foreign: SqliteSubject
     foreign.installer().uninstall(None, drop_events=False)
 
 
-def test_the_plans_are_what_is_done(foreign: SqliteSubject) -> None:
+def test_plans_match_the_executed_statements(foreign: SqliteSubject) -> None:
     before = schema_dump(foreign.url)
     plan = foreign.installer().plan(None)
     assert schema_dump(foreign.url) == before
@@ -51,7 +51,7 @@ def test_the_plans_are_what_is_done(foreign: SqliteSubject) -> None:
     assert schema_dump(foreign.url) == before
 
 
-def test_events_of_our_own_are_dropped_only_when_told_so(ours: SqliteSubject) -> None:
+def test_bridge_events_is_dropped_only_on_request(ours: SqliteSubject) -> None:
     ours.commit(("p", 1))
     with pytest.raises(SetupError, match="holds rows"):
         ours.installer().uninstall(None, drop_events=False)
@@ -74,7 +74,7 @@ def test_events_of_our_own_are_dropped_only_when_told_so(ours: SqliteSubject) ->
         ("nr INTEGER PRIMARY KEY AUTOINCREMENT, ordering", "", "not AUTOINCREMENT"),
     ],
 )
-def test_an_order_that_may_be_reused_is_refused(
+def test_an_ordering_column_that_may_reuse_ids_is_refused(
     ours: SqliteSubject, key: str, ending: str, what: str
 ) -> None:
     ours.run("DROP TABLE bridge_events")
@@ -95,13 +95,13 @@ def test_missing_columns_are_named(ours: SqliteSubject) -> None:
     assert ["metadata" in finding.what for finding in ours.installer().inspect().errors] == [True]
 
 
-def test_a_foreign_table_must_be_there(foreign: SqliteSubject) -> None:
+def test_a_foreign_table_must_exist(foreign: SqliteSubject) -> None:
     foreign.run("DROP TABLE events")
     with pytest.raises(SetupError, match="table events does not exist"):
         foreign.installer().install(None)
 
 
-def test_a_file_has_room_for_one_foreign_journal(foreign: SqliteSubject) -> None:
+def test_a_file_supports_only_one_foreign_journal(foreign: SqliteSubject) -> None:
     foreign.installer().install(None)
     foreign.run("CREATE TABLE others AS SELECT * FROM events")
     table = SqliteTable("actor-ts", "outbox", "others")
@@ -114,7 +114,7 @@ def test_a_file_has_room_for_one_foreign_journal(foreign: SqliteSubject) -> None
     assert "is on table events" in found.what
 
 
-def test_a_key_that_takes_different_ids_for_equal_is_warned_of(foreign: SqliteSubject) -> None:
+def test_a_key_that_equates_different_ids_is_warned_of(foreign: SqliteSubject) -> None:
     foreign.run("DROP TABLE events")
     foreign.run(
         "CREATE TABLE events (persistence_id TEXT COLLATE NOCASE, sequence_nr INTEGER,"

@@ -1,4 +1,4 @@
-"""Journals of other frameworks in SQLite files arrive whole; `eventsourcing` writes its own."""
+"""Journals of other frameworks in SQLite are delivered intact; `eventsourcing` writes its own."""
 
 import json
 import sqlite3
@@ -69,8 +69,8 @@ def path(tmp_path: Path) -> Path:
     return tmp_path / "journal.db"
 
 
-def test_what_eventsourcing_has_written_arrives_whole(path: Path) -> None:
-    """Before and after the installation; the file is as it was once it is removed."""
+def test_events_written_by_eventsourcing_are_delivered_intact(path: Path) -> None:
+    """Write before and after the installation; uninstalling restores the original schema."""
     recorder = SQLiteApplicationRecorder(SQLiteDatastore(str(path)))
     recorder.create_table()
     subject = _Subject(path, SqliteTable("eventsourcing", "outbox", "stored_events"))

@@ -1,4 +1,4 @@
-"""What stops an SQLite journal, and what it says."""
+"""Conditions that stop a SQLite journal, and their error messages."""
 
 from pathlib import Path
 
@@ -30,7 +30,7 @@ def test_memory_is_refused(url: str) -> None:
         _journal(url).attach(None)
 
 
-def test_a_file_that_is_no_database_needs_an_operator(tmp_path: Path) -> None:
+def test_a_file_that_is_not_a_database_needs_an_operator(tmp_path: Path) -> None:
     path = tmp_path / "text.db"
     path.write_text("no database, but long enough to look like one " * 100)
     with pytest.raises(OperatorError, match="not a database"):
@@ -42,7 +42,7 @@ def test_a_journal_that_was_not_installed_is_refused(foreign: SqliteSubject) -> 
         foreign.journal().attach(None)
 
 
-def test_columns_and_misfit_tables_are_refused() -> None:
+def test_install_columns_and_mismatched_tables_are_refused() -> None:
     with pytest.raises(ConfigError, match="columns is not possible"):
         SqliteTable("actor-ts", "columns", "events")
     with pytest.raises(ConfigError, match="does not fit"):
@@ -58,7 +58,7 @@ def _published(subject: SqliteSubject, count: int) -> Reading:
     return reading
 
 
-def test_numbers_of_deleted_rows_are_not_handed_out_again(ours: SqliteSubject) -> None:
+def test_ids_of_deleted_rows_are_not_reused(ours: SqliteSubject) -> None:
     reading = _published(ours, 10)
     ours.run("DELETE FROM bridge_events")
     assert reading.poll() == []
@@ -67,7 +67,7 @@ def test_numbers_of_deleted_rows_are_not_handed_out_again(ours: SqliteSubject) -
 
 
 @pytest.mark.parametrize("restart", [False, True])
-def test_numbers_that_begin_anew_below_the_cursor_stop_the_relay(
+def test_ids_that_restart_below_the_cursor_stop_the_relay(
     ours: SqliteSubject, restart: bool
 ) -> None:
     reading = _published(ours, 10)
@@ -91,7 +91,7 @@ def test_a_replaced_file_is_noticed_while_the_relay_runs(ours: SqliteSubject) ->
         reading.restart()
 
 
-def test_another_file_is_not_the_cursors(ours: SqliteSubject, tmp_path: Path) -> None:
+def test_a_cursor_from_another_file_is_refused(ours: SqliteSubject, tmp_path: Path) -> None:
     cursor = Reading(ours).cursor
     other = SqliteSubject(tmp_path / "other.db", BRIDGE)
     other.installer().install(None)
@@ -106,7 +106,7 @@ def test_a_cursor_of_another_ordering_is_refused(ours: SqliteSubject) -> None:
         reading.journal.read(WindowPosition(GENESIS), settle=False)
 
 
-def test_a_writer_that_holds_the_lock_is_an_error_to_be_retried(
+def test_a_lock_held_by_a_writer_is_a_retriable_error(
     ours: SqliteSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.journals.sqlite.db.session.BUSY_TIMEOUT_S", 0.05)

@@ -22,7 +22,7 @@ def _bridge(config: Path, *arguments: str, code: int = 0) -> str:
 def _configured(
     folder: Path, kafka: KafkaBroker, app: str, table: SqliteTable
 ) -> tuple[SqliteSubject, Path]:
-    """An empty journal, and a configuration for it."""
+    """Create an empty journal and a configuration for it."""
     subject = SqliteSubject(folder / "journal.db", table)
     config = folder / "bridge.yaml"
     config.write_text(
@@ -39,7 +39,7 @@ def _configured(
 
 
 def _read(servers: str, topic: str) -> list[str]:
-    """Ids of committed records, partition by partition."""
+    """Return the ids of committed records, partition by partition."""
     found = read_committed(servers, topic)
     return [dict(record.headers)["ce_id"] for record in found]
 
@@ -70,7 +70,7 @@ def test_every_row_is_published_once_over_several_runs(
 @pytest.mark.parametrize(
     "table", [pytest.param(BRIDGE, marks=pytest.mark.slow), ACTOR_TS], ids=["bridge", "actor-ts"]
 )
-def test_an_older_file_that_was_written_to_since_is_gone_on_from(
+def test_relaying_resumes_from_a_restored_file_with_new_writes(
     kafka: KafkaBroker, app: str, tmp_path: Path, table: SqliteTable
 ) -> None:
     subject, config = _configured(tmp_path, kafka, app, table)
@@ -105,7 +105,7 @@ def test_a_parked_event_is_released_once_its_copy_is_corrected(
     _bridge(config, "relay", "--until-caught-up")
     assert _read(kafka.bootstrap_servers, f"{app}.a") == ["q/1"]
     subject.run("UPDATE bridge_outbox SET timestamp = 7 WHERE timestamp IS NULL")
-    _bridge(config, "dlq", "replay", "p", "--wait", "0", code=6)  # no relay runs to answer
+    _bridge(config, "dlq", "replay", "p", "--wait", "0", code=6)  # no relay is running to respond
     _bridge(config, "relay", "--until-caught-up")
     assert sorted(_read(kafka.bootstrap_servers, f"{app}.a")) == ["p/1", "p/2", "q/1"]
 

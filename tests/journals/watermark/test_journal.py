@@ -1,4 +1,4 @@
-"""What is said of a store without an order: in the relay's log, and as its lag."""
+"""Log events and lag of an unordered store."""
 
 from dataclasses import replace
 
@@ -15,7 +15,7 @@ from tests.journals.unordered import AT_ONCE
 
 
 class _Relay:
-    """It gives up missing numbers at once."""
+    """A relay whose holes expire immediately."""
 
     def __init__(self) -> None:
         self._now_ms = 10_000
@@ -48,7 +48,7 @@ class _Relay:
         return health.lag(self._position, 10_000).rows
 
 
-def test_numbers_given_up_fast_clocks_and_late_events_are_logged() -> None:
+def test_expired_holes_fast_clocks_and_late_events_are_logged() -> None:
     relay = _Relay()
     relay.write("p", 1, 4)
     relay.write("fast", 1, 2, timestamp_ms=3_600_000)
@@ -60,7 +60,7 @@ def test_numbers_given_up_fast_clocks_and_late_events_are_logged() -> None:
     assert (given_up["event"], given_up["first"], given_up["last"]) == ("events_given_up", 2, 3)
 
 
-def test_an_event_under_a_number_that_was_given_up_is_lag_until_it_is_published() -> None:
+def test_an_event_in_an_expired_hole_counts_as_lag_until_it_is_published() -> None:
     relay = _Relay()
     relay.write("p", 2)
     relay.publish()

@@ -1,4 +1,4 @@
-"""What only MySQL does to the ids in its binary log, and to the identity of a server."""
+"""MySQL-only behaviour of GTIDs and server identity."""
 
 import uuid
 from contextlib import closing
@@ -21,7 +21,7 @@ def _commit_as(journal: MysqlSubject, gtid: str, nr: int) -> None:
         client.execute("INSERT INTO events VALUES ('p', %s, '{}', 'a', 1)", (nr,))
 
 
-def test_numbers_of_other_sources_may_have_holes_and_come_in_any_order(
+def test_gtids_of_other_sources_may_have_gaps_and_come_in_any_order(
     journal: MysqlSubject,
 ) -> None:
     reading, source = Reading(journal, start="now"), uuid.uuid4()
@@ -32,7 +32,7 @@ def test_numbers_of_other_sources_may_have_holes_and_come_in_any_order(
     assert f"{source}:2:8999-9000" in str(reading.cursor.position)
 
 
-def test_transactions_that_came_with_a_dump_stop_a_running_relay(journal: MysqlSubject) -> None:
+def test_gtids_imported_from_a_dump_stop_a_running_relay(journal: MysqlSubject) -> None:
     reading, dumped = Reading(journal, start="now"), f"{uuid.uuid4()}:1-5"
     journal.run("SET GLOBAL gtid_purged = %s", f"+{dumped}")
     with pytest.raises(OperatorError, match=f"no longer has .*{dumped}"):
@@ -41,7 +41,7 @@ def test_transactions_that_came_with_a_dump_stop_a_running_relay(journal: MysqlS
     assert len(Reading(journal).poll()) == 2
 
 
-def test_tagged_ids_are_refused(journal: MysqlSubject, logging_mysql: MysqlServer) -> None:
+def test_tagged_gtids_are_refused(journal: MysqlSubject, logging_mysql: MysqlServer) -> None:
     reading = Reading(journal, start="now")
     try:
         _commit_as(journal, "AUTOMATIC:repair", 1)
@@ -52,7 +52,9 @@ def test_tagged_ids_are_refused(journal: MysqlSubject, logging_mysql: MysqlServe
         logging_mysql.reset_log()
 
 
-def test_a_server_that_stops_giving_ids_is_not_taken_for_idle(journal: MysqlSubject) -> None:
+def test_a_server_that_stops_assigning_gtids_is_not_mistaken_for_idle(
+    journal: MysqlSubject,
+) -> None:
     reading = Reading(journal, start="now")
     journal.run("SET GLOBAL gtid_mode = ON_PERMISSIVE")
     try:
@@ -63,7 +65,7 @@ def test_a_server_that_stops_giving_ids_is_not_taken_for_idle(journal: MysqlSubj
         journal.run("SET GLOBAL gtid_mode = ON")
 
 
-def test_commits_out_of_the_logs_order_are_refused(journal: MysqlSubject) -> None:
+def test_commits_out_of_binlog_order_are_refused(journal: MysqlSubject) -> None:
     journal.run("SET GLOBAL binlog_order_commits = OFF")
     try:
         with pytest.raises(SetupError, match="binlog_order_commits"):
@@ -72,7 +74,7 @@ def test_commits_out_of_the_logs_order_are_refused(journal: MysqlSubject) -> Non
         journal.run("SET GLOBAL binlog_order_commits = ON")
 
 
-def test_the_end_of_a_snapshot_is_not_told_while_a_transaction_has_its_id_already(
+def test_the_snapshot_end_is_not_reported_while_an_open_transaction_has_a_gtid(
     logged_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(extent, "COMMIT_LIMIT_S", 0.0)
@@ -85,7 +87,7 @@ def test_the_end_of_a_snapshot_is_not_told_while_a_transaction_has_its_id_alread
         assert gtid in str(extent.end_at_snapshot(session))
 
 
-def test_json_is_refused_in_the_columns_that_are_read_only(journal: MysqlSubject) -> None:
+def test_json_is_refused_only_in_columns_that_are_read(journal: MysqlSubject) -> None:
     reading = Reading(journal, start="now")
     journal.run("ALTER TABLE events ADD COLUMN more JSON DEFAULT (JSON_OBJECT('a', 1.5)) FIRST")
     journal.commit(("p", 1))
@@ -100,7 +102,7 @@ def test_json_is_refused_in_the_columns_that_are_read_only(journal: MysqlSubject
 
 
 @pytest.mark.slow
-def test_a_copy_on_a_server_with_the_same_server_id_is_told_by_its_uuid(
+def test_a_copy_with_the_same_server_id_is_detected_by_its_uuid(
     ours: MysqlSubject, private_mysql: MysqlFactory
 ) -> None:
     reading = Reading(ours)

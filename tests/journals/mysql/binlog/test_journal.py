@@ -1,4 +1,4 @@
-"""The binary log of a real server: what is in it is not all committed, nor always readable."""
+"""The binlog of a real server, which can hold uncommitted or unreadable events."""
 
 import tracemalloc
 from collections.abc import Iterator
@@ -33,10 +33,10 @@ def _client(journal: MysqlSubject) -> Iterator[Client]:
 
 
 @pytest.mark.parametrize("limits", [WIDE, _NARROW], ids=["in-memory", "read-twice"])
-def test_what_was_rolled_back_is_left_out_though_it_is_in_the_log(
+def test_rolled_back_rows_in_the_binlog_are_skipped(
     journal: MysqlSubject, limits: PageLimits, mysql_product: str
 ) -> None:
-    """MariaDB logs it when the transaction has made a temporary table."""
+    """MariaDB logs them if the transaction has created a temporary table."""
     reading = Reading(journal, limits)
     with _client(journal) as client:
         for end in ("ROLLBACK", "COMMIT"):
@@ -86,7 +86,7 @@ def test_a_large_transaction_takes_no_more_memory_than_a_page(journal: MysqlSubj
     assert peak < 25_000_000
 
 
-def test_columns_come_and_go_and_the_rows_stay_right(journal: MysqlSubject) -> None:
+def test_rows_stay_correct_when_columns_are_added_and_dropped(journal: MysqlSubject) -> None:
     reading = Reading(journal)
     reading.poll()
     journal.commit(("p", 1))
@@ -104,10 +104,10 @@ def test_columns_come_and_go_and_the_rows_stay_right(journal: MysqlSubject) -> N
     assert {(row.payload, row.tags, row.timestamp_ms) for row in rows} == {(b"{}", ("a",), 1_000)}
 
 
-def test_a_table_that_has_the_journals_number_after_a_crash_is_not_taken_for_it(
+def test_a_table_that_reuses_the_journals_table_id_after_a_crash_is_ignored(
     private_mysql: MysqlFactory,
 ) -> None:
-    """The server numbers the tables that it opens, each time from the same number on."""
+    """The server assigns ids to tables as it opens them, from the same value after each start."""
     server = private_mysql(READABLE_LOG)
     journal = MysqlSubject(server.create_database(), ACTOR_TS_LOG)
     journal.run("CREATE TABLE others LIKE events")
@@ -129,7 +129,7 @@ def test_a_table_that_has_the_journals_number_after_a_crash_is_not_taken_for_it(
         assert keys(reading.poll()) == [("events-0", 1), ("events-2", 1)]
 
 
-def test_xa_transactions_of_other_tables_or_of_one_phase_are_no_obstacle(
+def test_one_phase_xa_and_xa_on_other_tables_are_tolerated(
     journal: MysqlSubject,
 ) -> None:
     reading = Reading(journal, start="now")
@@ -146,7 +146,7 @@ def test_xa_transactions_of_other_tables_or_of_one_phase_are_no_obstacle(
     assert keys(reading.poll()) == [("events", 1)]
 
 
-def test_what_is_committed_around_the_snapshot_of_init_comes_once(
+def test_commits_around_the_init_snapshot_arrive_once(
     logged_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     execute = MysqlSession.rows
@@ -166,7 +166,7 @@ def test_what_is_committed_around_the_snapshot_of_init_comes_once(
         assert keys(Reading(subject).poll()) == [("p", 1), ("p", 2), ("p", 3)]
 
 
-def test_texts_in_latin1_are_read_as_the_server_reads_them(logged_url: str) -> None:
+def test_latin1_strings_are_decoded_as_the_server_decodes_them(logged_url: str) -> None:
     subject = MysqlSubject(logged_url, ACTOR_TS_LOG)
     subject.run("ALTER TABLE events CONVERT TO CHARACTER SET latin1")
     subject.installer().install(None)
@@ -199,7 +199,7 @@ _UNREADABLE = {
 
 
 @pytest.mark.parametrize("why", _UNREADABLE)
-def test_it_stops_where_the_log_does_not_tell_what_was_committed(
+def test_the_relay_stops_if_the_binlog_does_not_show_the_committed_rows(
     journal: MysqlSubject, why: str
 ) -> None:
     reading = Reading(journal)
@@ -260,9 +260,7 @@ def test_compressed_rows_are_refused(journal: MysqlSubject, logging_mysql: Mysql
         reading.poll()
 
 
-def test_a_log_that_was_purged_is_not_left_out(
-    journal: MysqlSubject, logging_mysql: MysqlServer
-) -> None:
+def test_a_purged_binlog_is_not_skipped(journal: MysqlSubject, logging_mysql: MysqlServer) -> None:
     reading = Reading(journal)
     reading.poll()
     reading.journal.close()
@@ -277,7 +275,7 @@ def test_a_log_that_was_purged_is_not_left_out(
 
 
 @pytest.mark.parametrize("running", [True, False])
-def test_a_log_that_was_reset_is_found_out_though_it_has_grown_again(
+def test_a_reset_binlog_is_detected_even_after_it_has_grown_again(
     journal: MysqlSubject, logging_mysql: MysqlServer, running: bool
 ) -> None:
     reading = Reading(journal)
@@ -296,7 +294,7 @@ def test_a_log_that_was_reset_is_found_out_though_it_has_grown_again(
         for nr in range(1, before.taken.size + 3):
             client.execute(_INSERT, ("p", nr))
     with pytest.raises(OperatorError, match="was replaced"):
-        Reading(journal)  # who has no cursor must not wipe out the trace
+        Reading(journal)  # a reader without a cursor must not erase the evidence
     with pytest.raises(OperatorError, match="was replaced"):
         reading.restart()
     journal.installer().install(None)
@@ -304,7 +302,7 @@ def test_a_log_that_was_reset_is_found_out_though_it_has_grown_again(
         reading.restart()
 
 
-def test_a_relay_with_the_rights_that_init_grants_can_do_all_and_one_without_them_says_so(
+def test_the_privileges_that_init_grants_suffice_and_missing_ones_are_reported(
     journal: MysqlSubject, logging_mysql: MysqlServer
 ) -> None:
     user = database_of(journal.url)
@@ -346,7 +344,7 @@ def test_waiting_for_the_log_can_be_interrupted(journal: MysqlSubject) -> None:
 
 
 @pytest.mark.slow
-def test_a_promoted_replica_goes_on_where_the_primary_was_unless_it_lacks_something(
+def test_a_promoted_replica_resumes_at_the_primarys_position_unless_it_lacks_transactions(
     private_mysql: MysqlFactory,
 ) -> None:
     settings = {**READABLE_LOG, "log-slave-updates": "ON"}

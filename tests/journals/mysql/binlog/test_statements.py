@@ -1,4 +1,4 @@
-"""Statements that the binary log has as text."""
+"""Statements that the binlog stores as SQL text."""
 
 import pytest
 
@@ -35,7 +35,7 @@ def test_statements_that_may_write_to_the_journal(statement: str, may_write: boo
     assert not writes(statement.replace("shop", "other"), "other", "shop")
 
 
-def test_savepoints_are_told_by_name() -> None:
+def test_savepoints_are_identified_by_name() -> None:
     assert savepoint("SAVEPOINT `a b`") == rollback_target("ROLLBACK TO `a b`") == "`a b`"
     assert rollback_target("ROLLBACK TO SAVEPOINT x") == "x"
     assert savepoint("ROLLBACK") is rollback_target("ROLLBACK") is None

@@ -35,7 +35,7 @@ def _running(tool: str, *arguments: str) -> Iterator[None]:
             process.kill()
 
 
-def test_a_logical_reader_is_no_standby(database_url: str) -> None:
+def test_a_logical_reader_is_not_a_standby(database_url: str) -> None:
     slot = database_url.rpartition("/")[2]
     with closing(connect(database_url, "test")) as conn:
         conn.execute(f"CREATE PUBLICATION {slot}")
@@ -48,7 +48,7 @@ def test_a_logical_reader_is_no_standby(database_url: str) -> None:
                 DurabilityBarrier(1).wait_for(conn, lsn(now))
 
 
-def test_an_archiver_is_no_standby(postgres: PostgresServer, tmp_path: Path) -> None:
+def test_an_archiver_is_not_a_standby(postgres: PostgresServer, tmp_path: Path) -> None:
     with (
         _running("pg_receivewal", "--synchronous", "-d", postgres.url(), "-D", str(tmp_path)),
         closing(connect(postgres.url(), "test")) as conn,

@@ -1,4 +1,6 @@
-"""Changes under a running relay: each is noticed before the cursor passes, and has a way out."""
+"""Catalog changes under a running relay are detected before the cursor advances, and
+recoverable.
+"""
 
 import uuid
 from collections.abc import Iterator
@@ -47,7 +49,7 @@ def running(app: Application) -> Reading:
 
 @pytest.mark.parametrize("loss", LOSSES)
 @pytest.mark.parametrize("how", TRIGGER)
-def test_rows_past_the_trigger_stop_the_relay_until_a_reanchor(
+def test_bypassed_rows_stop_the_relay_until_a_reanchor(
     application: MakeApplication, how: str, loss: str
 ) -> None:
     app = application(PARTITIONED, "actor-ts", how)

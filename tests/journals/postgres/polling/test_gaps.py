@@ -1,4 +1,4 @@
-"""Ids that are missing in PostgreSQL: which are waited for, and which are given up."""
+"""Gaps on PostgreSQL: which ids are waited for, and which expire."""
 
 from collections.abc import Iterator
 from itertools import count
@@ -26,7 +26,7 @@ Writer = psycopg.Connection[tuple[object, ...]]
 
 
 class Shop:
-    """A journal, its writers, and a reader whose clock moves on by a second at each look."""
+    """A journal, its writers, and a reader whose clock advances one second each time it is read."""
 
     def __init__(self, url: str) -> None:
         self.url = url
@@ -78,7 +78,7 @@ def shop(database_url: str) -> Iterator[Shop]:
 
 
 def insert(writer: Writer, *numbers: int, ordering: int | None = None) -> None:
-    """Events of one entity."""
+    """Insert events of one entity."""
     names = "" if ordering is None else ", ordering"
     value = "" if ordering is None else f", {ordering}"
     writer.execute(
@@ -88,7 +88,7 @@ def insert(writer: Writer, *numbers: int, ordering: int | None = None) -> None:
     )
 
 
-def test_an_id_is_waited_for_as_long_as_somebody_holds_it_and_nobody_else(shop: Shop) -> None:
+def test_an_id_is_waited_for_only_while_a_transaction_may_hold_it(shop: Shop) -> None:
     bystander, holder, other = shop.writer(), shop.writer(), shop.writer()
     bystander.execute("BEGIN")
     bystander.execute("SELECT pg_current_xact_id(), count(*) FROM bridge_events")
@@ -111,7 +111,9 @@ def test_an_id_is_waited_for_as_long_as_somebody_holds_it_and_nobody_else(shop: 
     assert not shop.position.missing, "it was rolled back, whatever the bystander does"
 
 
-def test_steps_of_fifty_and_a_high_first_id_take_no_room_though_a_writer_stays(shop: Shop) -> None:
+def test_steps_of_fifty_and_a_high_first_id_use_no_gap_capacity_despite_an_open_writer(
+    shop: Shop,
+) -> None:
     shop.run(f"ALTER SEQUENCE {SEQUENCE} RESTART 30000000 INCREMENT BY 50")
     holder, writer = shop.writer(), shop.writer()
     holder.execute("BEGIN")
@@ -140,7 +142,7 @@ def test_a_thousand_rollbacks_stall_nothing(shop: Shop) -> None:
     assert shop.position.retired.ranges == ((1, 1_000),)
 
 
-def test_a_row_whose_id_was_given_up_comes_late_and_is_marked(shop: Shop) -> None:
+def test_a_row_whose_id_expired_is_marked_late(shop: Shop) -> None:
     writer = shop.writer()
     writer.execute(f"SELECT nextval('{SEQUENCE}')".encode())  # taken now, used later
     insert(writer, 2)
@@ -152,7 +154,7 @@ def test_a_row_whose_id_was_given_up_comes_late_and_is_marked(shop: Shop) -> Non
     assert not shop.position.retired
 
 
-def test_ids_are_kept_when_sessions_take_them_in_advance(shop: Shop) -> None:
+def test_ids_are_kept_when_sessions_preallocate_them(shop: Shop) -> None:
     shop.run(f"ALTER SEQUENCE {SEQUENCE} CACHE 100")
     first, second = shop.writer(), shop.writer()
     insert(first, 1)
@@ -165,7 +167,7 @@ def test_ids_are_kept_when_sessions_take_them_in_advance(shop: Shop) -> None:
         shop.attach()
 
 
-def test_ids_are_kept_when_applications_hand_them_out_themselves(shop: Shop) -> None:
+def test_ids_are_kept_when_applications_assign_them(shop: Shop) -> None:
     shop.run(f"ALTER SEQUENCE {SEQUENCE} INCREMENT BY 50")
     writer = shop.writer()
     for nr, ordering in enumerate((1, 2, 51, 52, 53), start=1):
@@ -179,7 +181,7 @@ def test_ids_are_kept_when_applications_hand_them_out_themselves(shop: Shop) -> 
 
 
 def test_the_rest_of_many_blocks_of_ids_is_kept_too(shop: Shop) -> None:
-    """Each range ends before a step of the sequence, as if nobody used the ids between."""
+    """Each range ends before a step of the sequence, as if the ids in between were unused."""
     shop.run(f"ALTER SEQUENCE {SEQUENCE} INCREMENT BY 50")
     writer = shop.writer()
     ids = [50 * block + low for block in range(MANY_MISSING + 2) for low in (1, 2)]
@@ -217,7 +219,7 @@ def test_ids_that_would_not_be_read_are_refused(shop: Shop) -> None:
         insert(writer, 2, ordering=0)
 
 
-def test_ids_that_begin_anew_stop_the_relay(shop: Shop) -> None:
+def test_restarted_ids_stop_the_relay(shop: Shop) -> None:
     insert(shop.writer(), 1, 2, 3)
     assert shop.numbers() == [1, 2, 3]
     shop.run("TRUNCATE bridge_events RESTART IDENTITY")
@@ -226,7 +228,7 @@ def test_ids_that_begin_anew_stop_the_relay(shop: Shop) -> None:
         shop.numbers(reads=20)
 
 
-def test_a_sequence_that_is_set_back_below_rows_that_stay_stops_the_relay(shop: Shop) -> None:
+def test_a_sequence_reset_below_existing_rows_stops_the_relay(shop: Shop) -> None:
     insert(shop.writer(), 1, 2, 3, 4, 5)
     assert shop.numbers() == [1, 2, 3, 4, 5]
     shop.renew()
@@ -237,7 +239,7 @@ def test_a_sequence_that_is_set_back_below_rows_that_stay_stops_the_relay(shop: 
         shop.numbers(reads=20)
 
 
-def test_a_start_from_now_on_waits_for_who_is_writing(shop: Shop) -> None:
+def test_start_now_waits_for_open_writers(shop: Shop) -> None:
     holder, writer = shop.writer(), shop.writer()
     insert(writer, 1)
     holder.execute("BEGIN")

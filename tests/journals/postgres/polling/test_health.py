@@ -1,4 +1,4 @@
-"""Rows behind a position that lies inside a window or inside the history."""
+"""Counting the rows after a position inside a window or inside the backfill."""
 
 import pytest
 
@@ -12,7 +12,7 @@ from tests.journals.postgres.foreign import ForeignJournal
 
 
 @pytest.mark.parametrize("how", ["outbox", "columns"])
-def test_rows_behind_a_position(foreign: ForeignJournal, how: Install) -> None:
+def test_rows_after_a_position(foreign: ForeignJournal, how: Install) -> None:
     writer = foreign.connect(foreign.writer)
     for nr in (1, 2, 3):
         foreign.append(writer, "history", nr)

@@ -24,7 +24,7 @@ from tests.waiting import wait_until
 
 class OutboxTables(PostgresSubject, OutboxSubject):
     cleans = True
-    """Whether the test does what autovacuum does on a server, which tests cannot wait for."""
+    """Whether the test vacuums by itself, since it cannot wait for autovacuum."""
 
     def make_outbox(self, kept: int, retention_ms: int) -> PostgresOutbox:
         return PostgresOutbox(
@@ -76,10 +76,10 @@ def test_a_million_events_pass_through_an_outbox_that_autovacuum_keeps_small(
 
 
 @pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ"])
-def test_an_event_that_is_moved_while_its_copy_is_purged_is_not_new(
+def test_an_event_moved_while_its_copy_is_purged_is_a_duplicate(
     database_url: str, isolation: str
 ) -> None:
-    """The purge is held up by a row that somebody has locked, the writer by the purge."""
+    """A row lock blocks the purge, and the purge blocks the writer."""
     subject = OutboxTables(database_url, OUTBOX)
     subject.commit(("a", 1), ("a", 2))
     reading = Reading(subject)
@@ -109,7 +109,7 @@ def test_an_event_that_is_moved_while_its_copy_is_purged_is_not_new(
         assert keys(reading.poll()) == [("a", 3)]
 
 
-def test_a_purge_that_waited_for_a_new_reader_heeds_it_whatever_the_default_isolation(
+def test_a_purge_that_waited_for_a_new_reader_respects_it_at_any_default_isolation(
     database_url: str,
 ) -> None:
     subject = OutboxTables(database_url, OUTBOX)
@@ -134,7 +134,7 @@ def test_a_purge_that_waited_for_a_new_reader_heeds_it_whatever_the_default_isol
         assert subject.copies() == [("a", 1), ("a", 2)]
 
 
-def test_an_entity_is_purged_from_its_beginning_whatever_its_transactions_were_numbered(
+def test_an_entity_is_purged_from_its_first_event_regardless_of_transaction_ids(
     database_url: str,
 ) -> None:
     subject = OutboxTables(database_url, OUTBOX)
@@ -181,7 +181,7 @@ def test_the_relays_role_may_purge_whatever_the_schema_is_called(foreign: Foreig
     assert (size.rows, size.readers) == (0, ("shop/orders",))
 
 
-def test_places_in_the_outbox_are_found_by_its_index(database_url: str) -> None:
+def test_outbox_positions_are_found_by_index(database_url: str) -> None:
     subject = OutboxTables(database_url, OUTBOX)
     params = {"after_txid": "0", "after_ordering": 0, "xmax": "9", "released": "9:9:", "kept": 5}
     with psycopg.connect(database_url) as conn:

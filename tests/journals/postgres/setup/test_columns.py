@@ -1,4 +1,4 @@
-"""What only `columns` has: columns that a writer could touch, an index on a big table."""
+"""Cases specific to `columns`: writers can set the columns, and a large table needs an index."""
 
 from functools import partial
 
@@ -11,7 +11,7 @@ from bridge.journals.shared.lock_retry import LockRetry
 from tests.journals.postgres.foreign import ForeignJournal
 
 
-def test_overrides_what_the_writer_sends(foreign: ForeignJournal) -> None:
+def test_overrides_values_from_the_writer(foreign: ForeignJournal) -> None:
     foreign.install("columns")
     writer = foreign.connect(foreign.writer)
     foreign.append(writer, "p", 1)
@@ -27,7 +27,7 @@ def test_overrides_what_the_writer_sends(foreign: ForeignJournal) -> None:
     assert foreign.positions("columns") == before
 
 
-def test_moved_row_from_before_the_install_stays_history(foreign: ForeignJournal) -> None:
+def test_moved_row_from_before_the_install_stays_in_the_backfill(foreign: ForeignJournal) -> None:
     foreign.make_partitioned()
     writer = foreign.connect(foreign.writer)
     foreign.append(writer, "old", 1)
@@ -44,7 +44,7 @@ def test_moved_row_from_before_the_install_stays_history(foreign: ForeignJournal
 
 
 @pytest.mark.parametrize("partitioned", [False, True])
-def test_index_build_that_was_cut_off_is_replaced(
+def test_interrupted_index_build_is_replaced(
     foreign: ForeignJournal, partitioned: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An old snapshot anywhere in the database keeps a concurrent build from ending."""
@@ -87,7 +87,7 @@ def test_warns_of_copy_and_of_a_journal_that_compacts(foreign: ForeignJournal) -
     assert compacted.severity == "warning"
 
 
-def test_a_compacted_journal_is_told_by_its_rows_too(foreign: ForeignJournal) -> None:
+def test_a_compacted_journal_is_also_detected_by_its_rows(foreign: ForeignJournal) -> None:
     foreign.install("columns")
     owner = foreign.connect(foreign.owner)
     for nr in range(1, 4):

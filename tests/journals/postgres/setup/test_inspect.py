@@ -1,4 +1,4 @@
-"""What an inspection finds: each case breaks one thing that the relay depends on."""
+"""Inspection findings: each case breaks one thing that the relay depends on."""
 
 import pytest
 
@@ -26,7 +26,7 @@ def install_bridge(foreign: ForeignJournal, relay_role: str | None = None) -> Co
 
 
 @pytest.mark.parametrize("how", [None, *INSTALLS])
-def test_relay_role_gets_exactly_what_it_needs(
+def test_relay_role_gets_exactly_the_required_privileges(
     foreign: ForeignJournal, how: Install | None
 ) -> None:
     table = BRIDGE if how is None else foreign.table(how)
@@ -137,7 +137,7 @@ def test_broken_bridge_events_is_found(foreign: ForeignJournal, statement: str) 
     assert any(BROKEN_EVENTS[statement] in what for what in found), found
 
 
-def test_a_collation_that_takes_different_ids_for_equal_is_warned_of(
+def test_a_collation_that_equates_different_ids_is_warned_of(
     foreign: ForeignJournal,
 ) -> None:
     owner = foreign.connect(foreign.owner)

@@ -1,4 +1,4 @@
-"""Attaching to a journal that somebody else writes to, and what the attached rows carry."""
+"""Installing on a journal that an application writes to, and the values that new rows get."""
 
 import threading
 
@@ -53,7 +53,7 @@ def test_attaches_to_a_running_writer(foreign: ForeignJournal, how: Install) -> 
 def test_order_is_taken_after_the_writers_own_before_trigger(
     foreign: ForeignJournal, how: Install
 ) -> None:
-    """The second writer waits inside its trigger for the number that the first one hands out."""
+    """The second writer waits in its trigger for the number that the first one assigns."""
     owner = foreign.connect(foreign.owner)
     foreign.run(
         owner,
@@ -142,7 +142,7 @@ def test_partition_added_later_has_the_trigger(foreign: ForeignJournal, how: Ins
     assert inspect(owner, foreign.table(how)).errors == ()
 
 
-def test_replica_sessions_do_not_pass_by(foreign: ForeignJournal, how: Install) -> None:
+def test_replica_sessions_do_not_bypass_the_trigger(foreign: ForeignJournal, how: Install) -> None:
     foreign.install(how)
     replica = foreign.connect()
     replica.execute("SET session_replication_role = replica")
@@ -150,7 +150,9 @@ def test_replica_sessions_do_not_pass_by(foreign: ForeignJournal, how: Install) 
     assert None not in foreign.positions(how)["p", 1]
 
 
-def test_rows_past_a_disabled_trigger_are_counted(foreign: ForeignJournal, how: Install) -> None:
+def test_rows_that_bypass_a_disabled_trigger_are_counted(
+    foreign: ForeignJournal, how: Install
+) -> None:
     writer, owner = foreign.connect(foreign.writer), foreign.connect(foreign.owner)
     foreign.append(writer, "old", 1)
     foreign.install(how)
@@ -170,7 +172,9 @@ def test_rows_past_a_disabled_trigger_are_counted(foreign: ForeignJournal, how: 
     assert bypassed_rows(owner, foreign.table(how), 10) == 0, "they are left to a re-anchor"
 
 
-def test_writer_needs_and_has_no_rights_of_ours(foreign: ForeignJournal, how: Install) -> None:
+def test_writer_neither_needs_nor_has_privileges_on_bridge_objects(
+    foreign: ForeignJournal, how: Install
+) -> None:
     foreign.install(how)
     writer = foreign.connect(foreign.writer)
     foreign.append(writer, "p", 1)
@@ -221,7 +225,7 @@ def test_installing_again_changes_nothing(foreign: ForeignJournal, how: Install)
     assert foreign.positions(how) == positions
 
 
-def test_plan_is_what_install_executes(foreign: ForeignJournal, how: Install) -> None:
+def test_plan_matches_the_executed_statements(foreign: ForeignJournal, how: Install) -> None:
     owner = foreign.connect(foreign.owner)
     statements = plan(foreign.table(how), foreign.relay)
     assert plan_for(owner, foreign.table(how), relay_role=foreign.relay)[:-1] == statements[:-1]

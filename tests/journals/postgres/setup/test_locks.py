@@ -1,4 +1,6 @@
-"""Installing while somebody holds the journal: writers are not held up, and the error names him."""
+"""Installing while a session locks the journal: writers proceed, and the error names the
+blocker.
+"""
 
 from functools import partial
 from random import Random
@@ -17,7 +19,7 @@ INSTALLS: list[Install] = ["outbox", "columns"]
 
 
 @pytest.mark.parametrize("how", INSTALLS)
-def test_gives_up_naming_the_blocker_and_lets_writers_through(
+def test_times_out_naming_the_blocker_and_lets_writers_through(
     foreign: ForeignJournal, how: Install, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = schema_dump(foreign.url)

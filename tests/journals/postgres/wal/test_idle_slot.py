@@ -17,7 +17,7 @@ _IDLE_SINCE = "SELECT inactive_since FROM pg_replication_slots WHERE NOT tempora
 _INVALID = "SELECT 1 FROM pg_replication_slots WHERE invalidation_reason = 'idle_timeout'"
 
 
-def test_an_idle_relay_uses_its_slot_and_a_stopped_one_is_told_why_it_is_lost() -> None:
+def test_an_idle_relay_keeps_its_slot_and_a_stopped_one_reports_the_invalidation() -> None:
     binaries = CondaPackage("postgresql", "18", public=True).program("postgres").parent
     # Nothing is invalidated before a checkpoint.
     settings = {"idle_replication_slot_timeout": "1s", "checkpoint_timeout": "1d", "fsync": "off"}

@@ -1,4 +1,4 @@
-"""What is read from PostgreSQL's write-ahead log, and what is never passed over in silence."""
+"""Reading PostgreSQL's WAL, and detecting every case in which events could be missed."""
 
 import threading
 from collections.abc import Iterator
@@ -33,7 +33,7 @@ _PAUSES = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
 
 
 class Shop(PostgresSubject):
-    """A journal that nothing was added to."""
+    """A journal without an outbox or added columns."""
 
     def fill(self, pid: str, first: int, last: int, size: int = 10) -> None:
         """Commit events of one entity in one transaction."""
@@ -47,23 +47,23 @@ class Shop(PostgresSubject):
         )
 
     def slots(self) -> list[tuple[object, ...]]:
-        """Names of the slots that stay."""
+        """Return the names of the permanent slots."""
         return self.run(
             "SELECT slot_name FROM pg_replication_slots"
             " WHERE database = current_database() AND NOT temporary"
         )
 
     def drop_slot(self) -> None:
-        """As somebody may who is afraid for the server's disk."""
+        """Drop the slot, as an operator might to free disk space."""
         self.run("SELECT pg_drop_replication_slot(%s)", self.slots()[0][0])
 
     def retention(self, kept: int = 0) -> WalRetention:
-        """What moves the slot."""
+        """Return the object that advances the slot."""
         made = WalRetention(app=APP, name=NAME, url=self.url, table=TABLE, kept=kept)
         return self.closed_later(made)
 
     def release(self, cursor: Cursor) -> None:
-        """Move the slot to a committed cursor."""
+        """Advance the slot to a committed cursor."""
         retention = self.retention()
         retention.checkpoint()
         retention.release(PurgeCheckpoint("", ""), cursor, [])
@@ -78,14 +78,14 @@ def shop(database_url: str) -> Iterator[Shop]:
 
 
 def caught_up(shop: Shop) -> Reading:
-    """A reader that has read one event."""
+    """Return a reader that has read one event."""
     shop.fill("p", 1, 1)
     reading = Reading(shop)
     assert keys(reading.poll()) == [("p", 1)]
     return reading
 
 
-def test_a_dropped_slot_is_named_and_not_gone_on_without(shop: Shop) -> None:
+def test_a_dropped_slot_is_named_and_stops_the_relay(shop: Shop) -> None:
     reading = caught_up(shop)
     shop.drop_slot()
     with pytest.raises(OperatorError, match=r"slot bridge_contract_orders_.* is gone"):
@@ -94,7 +94,7 @@ def test_a_dropped_slot_is_named_and_not_gone_on_without(shop: Shop) -> None:
         reading.restart()
 
 
-def test_a_slot_that_somebody_made_anew_has_a_hole_before_it(shop: Shop) -> None:
+def test_a_manually_recreated_slot_is_detected_as_a_gap(shop: Shop) -> None:
     reading = caught_up(shop)
     reading.journal.close()
     [[name]] = shop.slots()
@@ -106,7 +106,7 @@ def test_a_slot_that_somebody_made_anew_has_a_hole_before_it(shop: Shop) -> None
         reading.restart()
 
 
-def test_init_makes_a_lost_slot_anew_and_earlier_cursors_worthless(shop: Shop) -> None:
+def test_init_recreates_a_lost_slot_and_invalidates_earlier_cursors(shop: Shop) -> None:
     reading = caught_up(shop)
     shop.drop_slot()
     shop.fill("p", 2, 2)
@@ -132,7 +132,7 @@ def test_a_publication_that_was_changed_for_a_while_is_noticed(shop: Shop) -> No
     assert "publication" in found.what
 
 
-def test_only_inserts_count_and_what_is_gone_since_arrives(shop: Shop) -> None:
+def test_only_inserts_count_and_rows_deleted_since_still_arrive(shop: Shop) -> None:
     reading = Reading(shop)
     shop.fill("p", 1, 3, size=100_000)
     shop.run("UPDATE events SET payload = 'changed' WHERE sequence_nr = 2")
@@ -145,7 +145,7 @@ def test_only_inserts_count_and_what_is_gone_since_arrives(shop: Shop) -> None:
     assert {len(row.payload or b"") for row in rows} == {100_000, 10}
 
 
-def test_only_what_was_compacted_before_the_slot_was_made_is_warned_about(shop: Shop) -> None:
+def test_only_compaction_before_slot_creation_is_warned_of(shop: Shop) -> None:
     def warned() -> list[str]:
         warnings = shop.installer().inspect().warnings
         return [found.what for found in warnings if "compacted" in found.what]
@@ -185,7 +185,7 @@ def test_a_thousand_rollbacks_and_an_open_transaction_stall_nothing(shop: Shop) 
 
 
 @pytest.mark.usefixtures("whole_pages")
-def test_a_large_transaction_comes_in_pages_and_goes_on_inside(shop: Shop) -> None:
+def test_a_large_transaction_is_paged_and_resumes_in_the_middle(shop: Shop) -> None:
     reading = Reading(shop, NARROW)
     reading.poll()
     shop.fill("p", 1, 1_000)
@@ -202,7 +202,7 @@ def test_a_large_transaction_comes_in_pages_and_goes_on_inside(shop: Shop) -> No
     assert found == [("p", nr) for nr in range(1, 1_001)]
 
 
-def test_the_slot_follows_committed_cursors_and_holds_back_no_more(shop: Shop) -> None:
+def test_the_slot_follows_committed_cursors_and_retains_no_extra_wal(shop: Shop) -> None:
     reading = caught_up(shop)
     before = reading.cursor
     shop.fill("p", 2, 100, size=1_000)
@@ -217,7 +217,7 @@ def test_the_slot_follows_committed_cursors_and_holds_back_no_more(shop: Shop) -
         late.restart()
 
 
-def test_whoever_begins_anew_on_a_slot_that_has_moved_gets_everything_once(shop: Shop) -> None:
+def test_a_reset_reader_on_an_advanced_slot_gets_everything_once(shop: Shop) -> None:
     reading = caught_up(shop)
     shop.fill("p", 2, 3)
     reading.poll()
@@ -226,14 +226,14 @@ def test_whoever_begins_anew_on_a_slot_that_has_moved_gets_everything_once(shop:
     shop.closed_later(looking)
     page = looking.read(looking.attach(None).position, settle=False)
     assert keys(page.rows) == [("p", 1), ("p", 2), ("p", 3)]
-    reading.restart()  # who only looks changes nothing
+    reading.restart()  # attaching alone changes nothing
     shop.fill("p", 4, 4)
     anew = Reading(shop)
     shop.fill("p", 5, 5)
     assert keys(anew.poll()) == [("p", nr) for nr in range(1, 6)]
 
 
-def test_history_and_log_meet_without_a_gap_while_others_write(database_url: str) -> None:
+def test_backfill_and_wal_meet_without_a_gap_under_concurrent_writes(database_url: str) -> None:
     with psycopg.connect(database_url, autocommit=True) as conn:
         conn.execute(
             "CREATE TABLE events (persistence_id text, sequence_nr bigint, payload text, tags text,"
@@ -272,7 +272,7 @@ def test_history_and_log_meet_without_a_gap_while_others_write(database_url: str
     assert sorted(found) == sorted(written)
 
 
-def test_an_open_transaction_is_waited_for_when_the_slot_is_made_but_not_for_ever(
+def test_slot_creation_waits_for_an_open_transaction_with_a_timeout(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(creation, "OPEN_TRANSACTION_TIMEOUT_S", 1)
@@ -286,10 +286,10 @@ def test_an_open_transaction_is_waited_for_when_the_slot_is_made_but_not_for_eve
     assert len(shop.slots()) == 1
 
 
-def test_a_commit_that_is_in_the_log_but_not_visible_yet_is_waited_for_when_the_slot_is_made(
+def test_slot_creation_waits_for_a_logged_commit_that_is_not_yet_visible(
     private_postgres: PostgresFactory,
 ) -> None:
-    """It is not after the slot, and a history that is read now would lack it."""
+    """The commit precedes the slot's start, and a backfill that ran now would miss it."""
     server = private_postgres({"synchronous_standby_names": "away", "synchronous_commit": "local"})
     with ExitStack() as stack:
         shop = stack.enter_context(closing(Shop(server.create_database(), TABLE)))
@@ -323,7 +323,7 @@ def _holds_up(shop: Shop, session: psycopg.Connection[Any]) -> bool:
     return bool(shop.run(query, session.info.backend_pid))
 
 
-def test_uninstall_leaves_nothing_but_the_installation_of_others(shop: Shop) -> None:
+def test_uninstall_leaves_only_other_installations(shop: Shop) -> None:
     outbox = JournalTable("actor-ts", "outbox", "public", "events")
     PostgresInstaller("other", NAME, shop.url, outbox).install(None)
     shop.installer().uninstall(None, drop_events=False)
@@ -338,7 +338,7 @@ def test_uninstall_leaves_nothing_but_the_installation_of_others(shop: Shop) -> 
     assert shop.run(tables) == [("events",)]
 
 
-def test_a_role_that_may_not_replicate_is_told_so(shop: Shop) -> None:
+def test_a_missing_replication_privilege_is_reported(shop: Shop) -> None:
     role = f"reader_{shop.url[-8:]}"
     shop.run(f"CREATE ROLE {role} LOGIN")
     try:
@@ -357,7 +357,7 @@ def test_a_role_that_may_not_replicate_is_told_so(shop: Shop) -> None:
         shop.run(f"DROP ROLE {role}")
 
 
-def test_a_server_without_logical_decoding_is_told_from_one_with(
+def test_a_server_without_logical_decoding_is_detected(
     private_postgres: PostgresFactory,
 ) -> None:
     server = private_postgres({"wal_level": "replica"})
@@ -365,7 +365,7 @@ def test_a_server_without_logical_decoding_is_told_from_one_with(
         Shop(server.create_database(), TABLE)
 
 
-def test_a_slot_whose_log_the_server_has_dropped_is_lost(private_postgres: PostgresFactory) -> None:
+def test_a_slot_whose_wal_was_removed_is_lost(private_postgres: PostgresFactory) -> None:
     server = private_postgres({"max_slot_wal_keep_size": "16MB", "min_wal_size": "32MB"})
     shop = Shop(server.create_database(), TABLE)
     reading = caught_up(shop)
