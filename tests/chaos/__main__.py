@@ -27,7 +27,7 @@ def main() -> None:
     end_s: float = time.monotonic() + arguments.minutes * 60
 
     def is_over(report: Report) -> bool:
-        return time.monotonic() >= end_s if blows is None else report.blows >= blows
+        return time.monotonic() >= end_s if blows is None else report.faults >= blows
 
     folder = Path(tempfile.mkdtemp(prefix="bridge-chaos-"))
     print(f"logs of all processes in {folder}", flush=True)

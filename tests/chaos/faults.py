@@ -35,15 +35,15 @@ class FaultTargets:
     """
 
     stage: Stage
-    crew: Cluster
+    cluster: Cluster
     database: Database
     brokers: KafkaBroker
     rng: random.Random
 
     def leader(self) -> tuple[str, Relay]:
         """One of the relays that run a shard."""
-        name = self.rng.choice(self.crew.leaders())
-        return name, self.crew.process(name)
+        name = self.rng.choice(self.cluster.leaders())
+        return name, self.cluster.process(name)
 
     def broker(self) -> int:
         """A broker: the leader of the topic more often than the others."""
@@ -51,76 +51,76 @@ class FaultTargets:
         return self.rng.choice((leading, 1, 2, 3))
 
 
-def _hand_over(field: FaultTargets) -> None:
-    name, relay = field.leader()
+def _hand_over(targets: FaultTargets) -> None:
+    name, relay = targets.leader()
     code = relay.terminate()
     assert code == 0, f"{name} ended with {code}:\n{relay.printed()[-4000:]}"
-    field.crew.start(name)
+    targets.cluster.start(name)
 
 
-def _crash(field: FaultTargets) -> None:
-    name, relay = field.leader()
+def _crash(targets: FaultTargets) -> None:
+    name, relay = targets.leader()
     relay.kill()
-    field.crew.start(name)
+    targets.cluster.start(name)
 
 
-def _freeze(field: FaultTargets) -> None:
-    _freeze_for(field, _OUTLIVES_SESSIONS_S)
+def _freeze(targets: FaultTargets) -> None:
+    _freeze_for(targets, _OUTLIVES_SESSIONS_S)
 
 
-def _long_freeze(field: FaultTargets) -> None:
-    _freeze_for(field, _OUTLIVES_EVERYTHING_S)
+def _long_freeze(targets: FaultTargets) -> None:
+    _freeze_for(targets, _OUTLIVES_EVERYTHING_S)
 
 
-def _freeze_for(field: FaultTargets, seconds: float) -> None:
-    _, relay = field.leader()
+def _freeze_for(targets: FaultTargets, seconds: float) -> None:
+    _, relay = targets.leader()
     relay.pause()
     let_pass(seconds)
     relay.resume()
 
 
-def _broker_loss(field: FaultTargets) -> None:
-    node = field.broker()
-    field.brokers.kill(node)
-    let_pass(field.rng.uniform(0, 5))
-    field.brokers.start(node)
+def _broker_loss(targets: FaultTargets) -> None:
+    node = targets.broker()
+    targets.brokers.kill(node)
+    let_pass(targets.rng.uniform(0, 5))
+    targets.brokers.start(node)
 
 
-def _broker_freeze(field: FaultTargets) -> None:
-    node = field.broker()
-    field.brokers.pause(node)
-    let_pass(field.rng.uniform(1, 6))
-    field.brokers.resume(node)
+def _broker_freeze(targets: FaultTargets) -> None:
+    node = targets.broker()
+    targets.brokers.pause(node)
+    let_pass(targets.rng.uniform(1, 6))
+    targets.brokers.resume(node)
 
 
-def _database_crash(field: FaultTargets) -> None:
-    field.database.kill()
-    field.database.start()
+def _database_crash(targets: FaultTargets) -> None:
+    targets.database.kill()
+    targets.database.start()
 
 
-def _database_restart(field: FaultTargets) -> None:
-    field.database.stop()
-    field.database.start()
+def _database_restart(targets: FaultTargets) -> None:
+    targets.database.stop()
+    targets.database.start()
 
 
-def _dropped_connections(field: FaultTargets) -> None:
-    if isinstance(field.database, MysqlServer):
-        for session, *_ in field.database.run("SHOW PROCESSLIST"):
+def _dropped_connections(targets: FaultTargets) -> None:
+    if isinstance(targets.database, MysqlServer):
+        for session, *_ in targets.database.run("SHOW PROCESSLIST"):
             with suppress(pymysql.OperationalError):  # it has ended by itself, or is this one
-                field.database.run("KILL %s", session)
+                targets.database.run("KILL %s", session)
         return
-    assert isinstance(field.database, PostgresServer), "this server cannot drop connections"
-    with psycopg.connect(field.database.url(), autocommit=True) as connection:
+    assert isinstance(targets.database, PostgresServer), "this server cannot drop connections"
+    with psycopg.connect(targets.database.url(), autocommit=True) as connection:
         connection.execute(
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
             "WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()"
         )
 
 
-def _projection_crash(field: FaultTargets) -> None:
-    name = field.rng.choice(field.crew.projections())
-    field.crew.process(name).kill()
-    field.crew.start(name)
+def _projection_crash(targets: FaultTargets) -> None:
+    name = targets.rng.choice(targets.cluster.projections())
+    targets.cluster.process(name).kill()
+    targets.cluster.start(name)
 
 
 FAULTS: Mapping[str, Callable[[FaultTargets], None]] = {

@@ -62,29 +62,31 @@ def restart_in_turn(folder: Path, rows_per_s: float = 2_000, calm_s: float = 10.
     """
     with (
         servers(folder, _PARTITIONS, shards=2) as (stage, _, _),
-        Cluster(stage, relays=2) as crew,
+        Cluster(stage, relays=2) as cluster,
         Deliveries(stage.servers, stage.topic(), _PARTITIONS) as deliveries,
     ):
-        wait_until(lambda: len(crew.leaders()) == len(crew.relays()), _LIMIT_S, "their shards")
+        wait_until(
+            lambda: len(cluster.leaders()) == len(cluster.relays()), _LIMIT_S, "their shards"
+        )
         with _Stream(stage, rows_per_s) as stream:
             deliveries.wait_for_more(_BATCH, _LIMIT_S)
             let_pass(3 * calm_s)  # caches and compilers of the servers are warm by then
             began_s = time.monotonic()
-            for name in crew.relays():
-                assert crew.process(name).terminate() == 0
-                crew.start(name)
-                wait_until(partial(_leads, crew, name), _LIMIT_S, "its shard")
+            for name in cluster.relays():
+                assert cluster.process(name).terminate() == 0
+                cluster.start(name)
+                wait_until(partial(_leads, cluster, name), _LIMIT_S, "its shard")
                 let_pass(calm_s)
         deliveries.wait_for(list(stream.committed_s), _LIMIT_S)
         assert not deliveries.errors, deliveries.errors
-        assert not crew.ended
+        assert not cluster.ended
         stage.judge()
         stage.bridge.verify()
         return _measured(stream, deliveries, began_s, calm_s)
 
 
-def _leads(crew: Cluster, name: str) -> bool:
-    return name in crew.leaders()
+def _leads(cluster: Cluster, name: str) -> bool:
+    return name in cluster.leaders()
 
 
 def _measured(stream: "_Stream", deliveries: Deliveries, began_s: float, calm_s: float) -> Rolling:

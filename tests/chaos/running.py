@@ -7,8 +7,7 @@ import uuid
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
-from dataclasses import field as field_
+from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
@@ -57,19 +56,19 @@ class Report:
         seconds: total duration of the faults.
     """
 
-    gaps_s: dict[str, list[float]] = field_(default_factory=lambda: defaultdict(list))
-    ended: dict[tuple[str, int], int] = field_(default_factory=dict)
+    gaps_s: dict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
+    ended: dict[tuple[str, int], int] = field(default_factory=dict)
     rows: int = 0
     seconds: float = 0.0
 
     @property
-    def blows(self) -> int:
+    def faults(self) -> int:
         """The number of injected faults."""
         return sum(map(len, self.gaps_s.values()))
 
     def __str__(self) -> str:
         lines = [
-            f"{self.blows} blows in {self.seconds:.0f} s, {self.rows} events: "
+            f"{self.faults} blows in {self.seconds:.0f} s, {self.rows} events: "
             "0 missing, 0 doubled, 0 inverted, 0 effects before causes; read model = journal",
             "",
             f"{'longest silence in delivery after':<36}{'number':>8}{'median':>9}{'longest':>9}",
@@ -111,13 +110,13 @@ def run(
         _read_model(database) as model,
     ):
         with (
-            Cluster(stage, _RELAYS, _PROJECTIONS) as crew,
+            Cluster(stage, _RELAYS, _PROJECTIONS) as cluster,
             Deliveries(stage.servers, stage.topic(ALL_EVENTS), _PARTITIONS) as deliveries,
         ):
-            field = FaultTargets(stage, crew, database, brokers, rng)
+            targets = FaultTargets(stage, cluster, database, brokers, rng)
             load = writers_of(target, stage.url, seed)
             written = _battle(
-                field, deliveries, load, is_over, kinds or kinds_for(target), report, say
+                targets, deliveries, load, is_over, kinds or kinds_for(target), report, say
             )
             deliveries.wait_for([event.id for event in written], _RECOVERY_LIMIT_S)
             assert not deliveries.errors, deliveries.errors
@@ -129,7 +128,7 @@ def run(
 
 
 def _battle(
-    field: FaultTargets,
+    targets: FaultTargets,
     deliveries: Deliveries,
     load: Appenders,
     is_over: Callable[[Report], bool],
@@ -140,23 +139,23 @@ def _battle(
     with load:
         deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S)
         began_s = time.monotonic()
-        for kind in _shuffled(field.rng, kinds):
+        for kind in _shuffled(targets.rng, kinds):
             if is_over(report):
                 break
-            gap_s = _inject(kind, field, deliveries)
+            gap_s = _inject(kind, targets, deliveries)
             report.gaps_s[kind].append(gap_s)
-            say(f"{report.blows:>4}  {kind:<20} {gap_s:>6.1f} s  {load.committed} events written")
+            say(f"{report.faults:>4}  {kind:<20} {gap_s:>6.1f} s  {load.committed} events written")
         report.seconds = time.monotonic() - began_s
-    written = field.stage.stored()
-    report.rows, report.ended = len(written), dict(field.crew.ended)
+    written = targets.stage.stored()
+    report.rows, report.ended = len(written), dict(targets.cluster.ended)
     return written
 
 
-def _inject(kind: str, field: FaultTargets, deliveries: Deliveries) -> float:
+def _inject(kind: str, targets: FaultTargets, deliveries: Deliveries) -> float:
     """Inject a fault; return the longest delivery gap, in s, until events flow again."""
     began_s = time.monotonic()
-    FAULTS[kind](field)
-    deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S, field.crew.revive)
+    FAULTS[kind](targets)
+    deliveries.wait_for_more(_FLOWING, _RECOVERY_LIMIT_S, targets.cluster.revive)
     return deliveries.longest_gap_s(began_s, time.monotonic())
 
 

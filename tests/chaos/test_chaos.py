@@ -16,7 +16,7 @@ _EACH_KIND_OF_PROCESS = ("planned hand-over", "relay crash", "broker loss", "dat
 @pytest.mark.servers
 def test_relay_broker_and_database_faults_lose_and_duplicate_nothing(tmp_path: Path) -> None:
     number = len(_EACH_KIND_OF_PROCESS)
-    report = run(tmp_path, 1, lambda found: found.blows >= number, _EACH_KIND_OF_PROCESS)
+    report = run(tmp_path, 1, lambda found: found.faults >= number, _EACH_KIND_OF_PROCESS)
     assert report.gaps_s.keys() == set(_EACH_KIND_OF_PROCESS)
 
 
@@ -24,7 +24,7 @@ def test_relay_broker_and_database_faults_lose_and_duplicate_nothing(tmp_path: P
 @pytest.mark.timeout(1_200)
 @pytest.mark.parametrize("journal", JOURNALS)
 def test_faults_of_all_kinds_lose_and_duplicate_nothing(journal: str, tmp_path: Path) -> None:
-    report = run(tmp_path, 3, lambda found: found.blows >= len(FAULTS), target=JOURNALS[journal])
+    report = run(tmp_path, 3, lambda found: found.faults >= len(FAULTS), target=JOURNALS[journal])
     assert report.gaps_s.keys() == set(kinds_for(JOURNALS[journal]))
 
 

@@ -60,7 +60,7 @@ class TopicReader:
         )
         return sum(ends.values())
 
-    def in_doubt(self) -> bool:
+    def has_open_transaction(self) -> bool:
         """True while a transaction is open in any of the topics."""
         return not self._settled(self._partitions())
 

@@ -71,7 +71,7 @@ class Ledger:
         with self._lock:
             self.done.update(kinds)
 
-    def somebody_elses(self, rng: random.Random, own: dict[str, int]) -> str:
+    def foreign_entity(self, rng: random.Random, own: dict[str, int]) -> str:
         """Pick an entity, usually a hot one, that the caller does not own."""
         return self._pick(rng, [entity for entity in self._heads if entity not in own])
 

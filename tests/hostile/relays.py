@@ -21,7 +21,7 @@ from bridge.cli.entry_point import run
 from tests.hostile.launching import Process, launch
 from tests.waiting import wait_until
 
-__all__ = ["Bridge", "Ended", "Moment", "Relay", "draw_moment", "write_config"]
+__all__ = ["Bridge", "Ended", "KillPoint", "Relay", "draw_kill_point", "write_config"]
 
 _LOG_TAIL = 4000
 _LONGEST_LIFE_S = 10.0
@@ -222,7 +222,7 @@ class Relay:
 
 
 @dataclass(frozen=True)
-class Moment:
+class KillPoint:
     """When to kill a relay.
 
     Attributes:
@@ -247,8 +247,8 @@ class Moment:
         wait_until(reached, self.after_s + _LONGEST_LIFE_S, "the moment of the kill")
 
 
-def draw_moment(rng: random.Random) -> Moment:
+def draw_kill_point(rng: random.Random) -> KillPoint:
     """Draw a random kill point: at startup, between transactions, or inside one."""
     if rng.random() < 0.3:
-        return Moment(None, rng.uniform(0.1, 2.0))
-    return Moment(rng.randint(1, 1200), _LONGEST_LIFE_S)
+        return KillPoint(None, rng.uniform(0.1, 2.0))
+    return KillPoint(rng.randint(1, 1200), _LONGEST_LIFE_S)

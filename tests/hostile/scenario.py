@@ -12,7 +12,7 @@ from tests.hostile.checker import Findings, check
 from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event
 from tests.hostile.plans import ALL_EVENTS
-from tests.hostile.relays import Bridge, Relay, draw_moment, write_config
+from tests.hostile.relays import Bridge, Relay, draw_kill_point, write_config
 from tests.hostile.targets import HostileTarget
 from tests.hostile.writers import HostileWriters
 from tests.waiting import wait_until
@@ -125,7 +125,7 @@ class _Killer:
                 _WRITING_LIMIT_S,
                 f"{threshold} rows",
             )
-            draw_moment(self._rng).wait(relay, self._log_length)
+            draw_kill_point(self._rng).wait(relay, self._log_length)
             relay.kill()
         finally:
             relay.discard()

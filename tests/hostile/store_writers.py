@@ -49,7 +49,7 @@ class StoreWriters:
 
     Attributes:
         written: each stored event, with the ms from the claim of its number until it was stored.
-        behind_holes: those of them that follow a number which was never written.
+        after_holes: those of them that follow a number which was never written.
         newest_ms: no event has a later time.
     """
 
@@ -61,12 +61,12 @@ class StoreWriters:
         self._lock = threading.Lock()
         self._holed: set[str] = set()
         self.written: dict[Event, int] = {}
-        self.behind_holes: set[EventId] = set()
+        self.after_holes: set[EventId] = set()
         self.done: Counter[Hostility] = Counter()
         self.newest_ms = 0
 
     @contextmanager
-    def at_work(self) -> Iterator[None]:
+    def running(self) -> Iterator[None]:
         """Run the writers during the block, and raise any error that they hit."""
         with ThreadPoolExecutor(_WRITERS) as pool:
             threads = [pool.submit(self._run, number) for number in range(_WRITERS)]
@@ -111,7 +111,7 @@ class StoreWriters:
         with self._lock:
             self.done[hostility] += 1
             if pid in self._holed:
-                self.behind_holes.update(event.id for event in stored)
+                self.after_holes.update(event.id for event in stored)
             if len(stored) < len(events):
                 self._holed.add(pid)
 

@@ -40,7 +40,7 @@ _FOREIGN_TABLES = (
     "PRIMARY KEY (tag, timestamp, persistence_id, sequence_nr))",
     "CREATE TABLE events_meta (persistence_id text PRIMARY KEY, deleted_to bigint NOT NULL)",
 )
-_BRIDGE_RIGHTS = (
+_BRIDGE_PRIVILEGES = (
     "GRANT SELECT, INSERT ON bridge_events TO {role}",
     "GRANT USAGE ON SEQUENCE bridge_events_ordering_seq TO {role}",
 )
@@ -80,7 +80,7 @@ class Target:
         journal: keys of the journal's section in the configuration, without `url`.
         table: the journal's table.
         foreign_tables: DDL that the writer's own role runs before `bridge init`.
-        rights: grants to the writer's role after `bridge init`.
+        privileges: grants to the writer's role after `bridge init`.
         insert: statements of an append, each executed for every event.
         scheme: of the URL in the configuration; None: that of the server's own.
     """
@@ -89,7 +89,7 @@ class Target:
     journal: Mapping[str, str]
     table: str
     foreign_tables: Sequence[str] = ()
-    rights: Sequence[str] = ()
+    privileges: Sequence[str] = ()
     insert: Sequence[str] = ()
     scheme: str | None = None
 
@@ -143,7 +143,7 @@ class Target:
     def grant(self, admin_url: str, writer_url: str) -> None:
         """Let the writer append to tables that `bridge init` created."""
         role = psycopg.conninfo.conninfo_to_dict(writer_url)["user"]
-        self._as_admin(admin_url, str(role), self.rights)
+        self._as_admin(admin_url, str(role), self.privileges)
 
     def append(self, connection: Connection, events: Sequence[Event]) -> None:
         """Insert events in the open transaction, all with one time, taken before the commit."""
@@ -201,7 +201,7 @@ BRIDGE = Target(
     name="bridge",
     journal={"layout": "bridge"},
     table="bridge_events",
-    rights=_BRIDGE_RIGHTS,
+    privileges=_BRIDGE_PRIVILEGES,
     insert=(
         "INSERT INTO bridge_events "
         "(persistence_id, sequence_nr, event_type, payload, tags, timestamp_ms) "
@@ -214,7 +214,7 @@ COUNTED = replace(
     BRIDGE,
     name="counted",
     journal={"layout": "bridge", "ordering": "counter"},
-    rights=(
+    privileges=(
         "GRANT SELECT, INSERT ON bridge_events TO {role}",
         "GRANT SELECT, UPDATE ON bridge_counter TO {role}",
     ),

@@ -57,7 +57,7 @@ def _name(value: object) -> str | None:
 def test_every_event_arrives_once_and_in_order(
     scenario: Scenario, database_url: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
-    _hold(scenario, database_url, kafka, app, tmp_path)
+    _run_and_check(scenario, database_url, kafka, app, tmp_path)
 
 
 _MYSQL_LOCK_MODES = [
@@ -91,7 +91,7 @@ def test_every_event_arrives_once_and_in_order_from_mysql(
 ) -> None:
     server = private_mysql({"innodb-autoinc-lock-mode": lock_mode})
     able = _HOSTILITIES - {"asynchronous"}  # a setting of the whole server there
-    _hold(scenario, server.create_database(), kafka, app, tmp_path, able)
+    _run_and_check(scenario, server.create_database(), kafka, app, tmp_path, able)
 
 
 @pytest.mark.timeout(900)
@@ -115,7 +115,7 @@ def test_every_event_arrives_once_and_in_order_from_a_binary_log(
 ) -> None:
     server = private_mysql(READABLE_LOG)
     able = _HOSTILITIES - {"asynchronous", "commit prepared", "rollback prepared"}
-    _hold(scenario, server.create_database(), kafka, app, tmp_path, able)
+    _run_and_check(scenario, server.create_database(), kafka, app, tmp_path, able)
 
 
 @pytest.mark.slow
@@ -136,7 +136,7 @@ def test_every_event_arrives_once_and_in_order_from_a_binary_log(
 def test_every_event_arrives_once_and_in_order_through_many_kills(
     scenario: Scenario, database_url: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
-    _hold(scenario, database_url, kafka, app, tmp_path)
+    _run_and_check(scenario, database_url, kafka, app, tmp_path)
 
 
 @pytest.mark.timeout(900)
@@ -156,10 +156,10 @@ def test_every_event_arrives_once_and_in_order_from_sqlite(
 ) -> None:
     """Nothing can overtake a slow commit here, and a short run may have none."""
     able = _HOSTILITIES - {"commit prepared", "rollback prepared", "slow"}
-    _hold(scenario, f"sqlite:///{tmp_path / 'journal.db'}", kafka, app, tmp_path, able)
+    _run_and_check(scenario, f"sqlite:///{tmp_path / 'journal.db'}", kafka, app, tmp_path, able)
 
 
-def _hold(
+def _run_and_check(
     scenario: Scenario,
     database_url: str,
     kafka: KafkaBroker,

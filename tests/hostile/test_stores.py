@@ -19,7 +19,7 @@ from tests.hostile.checker import check
 from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event, EventId, Record
 from tests.hostile.plans import ALL_EVENTS
-from tests.hostile.relays import Bridge, Moment, Relay, write_config
+from tests.hostile.relays import Bridge, KillPoint, Relay, write_config
 from tests.hostile.store_writers import Hostility, StoreWriters, now_ms
 from tests.hostile.stores import STORES, Store, cassandra_store
 from tests.integration.stage import event_ids
@@ -48,7 +48,7 @@ def test_nothing_is_lost_duplicated_or_reordered(
     cassandra: CassandraServer, cassandra_url: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
     with closing(TaggedActorTsSubject(cassandra, cassandra_url)) as subject:
-        _hold(cassandra_store(subject), 3, kafka, app, tmp_path)
+        _run_and_check(cassandra_store(subject), 3, kafka, app, tmp_path)
 
 
 @pytest.mark.slow
@@ -58,15 +58,15 @@ def test_nothing_is_lost_duplicated_or_reordered_through_many_kills(
     name: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
     with STORES[name]() as store:
-        _hold(store, 20, kafka, app, tmp_path)
+        _run_and_check(store, 20, kafka, app, tmp_path)
 
 
-def _hold(store: Store, kills: int, kafka: KafkaBroker, app: str, folder: Path) -> None:
+def _run_and_check(store: Store, kills: int, kafka: KafkaBroker, app: str, folder: Path) -> None:
     run = _Run(store, kafka.bootstrap_servers, app, folder)
     writers = run.write(kills)
     wait_until(lambda: now_ms() > writers.newest_ms, _LIMIT_S, "no event is dated ahead")
     run.bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
-    assert run.missing() <= writers.behind_holes, "one reconciliation finds every event"
+    assert run.missing() <= writers.after_holes, "one reconciliation finds every event"
     writers.write_long_ago()  # the index scan has passed other events only by chance
     with Relay(run.bridge) as relay:
         wait_until(lambda: not run.missing(), _LIMIT_S, "the holes are passed, and a sweep")
@@ -108,15 +108,17 @@ class _Run:
     def write(self, kills: int) -> StoreWriters:
         """Let the writers work while so many relays die, each in the middle of publishing."""
         rng, writers = Random(1), self._writers
-        with writers.at_work():
+        with writers.running():
             for life in range(kills):
                 with Relay(self.bridge) as relay:
                     # Else each dies in its first transaction, and nothing is ever found late.
                     if life % 5 == 4:
-                        self._await_more(relay, lambda tally: tally.given_up)
+                        self._await_more(relay, lambda stats: stats.given_up)
                     elif life % 2 == 0:
-                        self._await_more(relay, lambda tally: tally.found.total())
-                    Moment(rng.randint(1, self._most_records), 30.0).wait(relay, self._log_length)
+                        self._await_more(relay, lambda stats: stats.found.total())
+                    KillPoint(rng.randint(1, self._most_records), 30.0).wait(
+                        relay, self._log_length
+                    )
                     relay.kill()
                 if life % 3 == 1:
                     shutil.rmtree(self._cache, ignore_errors=True)

@@ -146,7 +146,7 @@ class _Transaction:
 
     def _cause(self, heads: dict[str, int]) -> EventId | None:
         """Read another writer's committed event, which joins this event's causal past."""
-        return self.target.head(self.connection, self.ledger.somebody_elses(self.rng, heads))
+        return self.target.head(self.connection, self.ledger.foreign_entity(self.rng, heads))
 
     def _draw_events(
         self, entity: str, head: int, count: int, cause: EventId | None

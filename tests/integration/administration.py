@@ -21,13 +21,13 @@ from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
 from bridge.kafka.client.settings import KafkaSettings
 from tests.waiting import wait_until
 
-__all__ = ["Administrator", "Right"]
+__all__ = ["Acl", "Administrator"]
 
 _TIMEOUT_S = 20.0
 
 
 @dataclass(frozen=True)
-class Right:
+class Acl:
     """An ACL operation on a named resource."""
 
     kind: ResourceType
@@ -84,29 +84,29 @@ class Administrator:
         resource = ConfigResource(ResourceType.TOPIC, name, incremental_configs=[entry])
         self._admin.incremental_alter_configs([resource])[resource].result(_TIMEOUT_S)
 
-    def withdraw(self, right: Right) -> None:
+    def revoke(self, acl: Acl) -> None:
         """Deny the operation to everyone; other operations on the resource stay allowed."""
-        for future in self._admin.create_acls(_lists(right)).values():
+        for future in self._admin.create_acls(_bindings(acl)).values():
             future.result(_TIMEOUT_S)
 
-    def give_back(self, right: Right) -> None:
-        """Undo `withdraw`."""
-        filters = [_filter(binding) for binding in _lists(right)]
+    def restore(self, acl: Acl) -> None:
+        """Undo `revoke`."""
+        filters = [_filter(binding) for binding in _bindings(acl)]
         for future in self._admin.delete_acls(filters).values():
             future.result(_TIMEOUT_S)
 
 
-def _lists(right: Right) -> list[AclBinding]:
+def _bindings(acl: Acl) -> list[AclBinding]:
     """Build the bindings. Once a resource has any ACL, whatever no ACL allows is denied."""
     return [
-        _binding(right, AclOperation.ALL, AclPermissionType.ALLOW),
-        _binding(right, right.operation, AclPermissionType.DENY),
+        _binding(acl, AclOperation.ALL, AclPermissionType.ALLOW),
+        _binding(acl, acl.operation, AclPermissionType.DENY),
     ]
 
 
-def _binding(right: Right, operation: AclOperation, permission: AclPermissionType) -> AclBinding:
+def _binding(acl: Acl, operation: AclOperation, permission: AclPermissionType) -> AclBinding:
     literal = ResourcePatternType.LITERAL
-    return AclBinding(right.kind, right.name, literal, "User:ANONYMOUS", "*", operation, permission)
+    return AclBinding(acl.kind, acl.name, literal, "User:ANONYMOUS", "*", operation, permission)
 
 
 def _filter(binding: AclBinding) -> AclBindingFilter:

@@ -12,7 +12,7 @@ from tests.services import KafkaBroker, ServiceMissingError, resolve_kafka
 
 __all__ = ["IMPATIENT", "LONG_SESSIONS", "StageFactory"]
 
-_RIGHTS = {
+_ACLS = {
     # Tests can change the ACLs; a resource without any is open to everyone.
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found": "true",
@@ -52,7 +52,7 @@ def fragile_kafka() -> Iterator[KafkaBroker]:
         choice = resolve_kafka(disposable=True)
     except ServiceMissingError as error:
         pytest.fail(str(error), pytrace=False)
-    with choice.start(1, IMPATIENT | _RIGHTS) as broker:
+    with choice.start(1, IMPATIENT | _ACLS) as broker:
         yield broker
 
 

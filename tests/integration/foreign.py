@@ -14,10 +14,10 @@ from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event, EventId, Record
 from tests.hostile.relays import Bridge, Relay, write_config
 from tests.hostile.targets import Connection, Target
-from tests.integration.proxy import kill_behind_commits
+from tests.integration.proxy import kill_after_commits
 from tests.waiting import wait_until
 
-__all__ = ["ForeignStage", "Place", "foreign_stage", "insert_at"]
+__all__ = ["Environment", "ForeignStage", "foreign_stage", "insert_at"]
 
 _IS_HISTORY = {
     "outbox": "NOT EXISTS (SELECT FROM bridge_outbox o WHERE o.persistence_id = e.persistence_id "
@@ -31,7 +31,7 @@ _INSERT_AT = (
 
 
 @dataclass(frozen=True)
-class Place:
+class Environment:
     """Where a stage is set up: a folder, an empty database, brokers, a fresh app name."""
 
     folder: Path
@@ -55,25 +55,25 @@ class ForeignStage:
 
     def __init__(
         self,
-        place: Place,
+        environment: Environment,
         target: Target,
         writer_url: str,
         *,
         journal: Mapping[str, str] | None = None,
         relay: Mapping[str, Any] | None = None,
     ) -> None:
-        self.app = place.app
-        self.url = place.url
-        self._servers = place.bootstrap_servers
+        self.app = environment.app
+        self.url = environment.url
+        self._servers = environment.bootstrap_servers
         self.target = target
         self.writer_url = writer_url
-        self.bridge = Bridge(place.folder / "bridge.yaml", place.folder / "relay.log")
-        self.reader = TopicReader(place.bootstrap_servers, f"{place.app}.")
+        self.bridge = Bridge(environment.folder / "bridge.yaml", environment.folder / "relay.log")
+        self.reader = TopicReader(environment.bootstrap_servers, f"{environment.app}.")
         write_config(
             self.bridge.config,
-            app=place.app,
-            bootstrap_servers=place.bootstrap_servers,
-            journal={"url": place.url, **target.journal, **(journal or {})},
+            app=environment.app,
+            bootstrap_servers=environment.bootstrap_servers,
+            journal={"url": environment.url, **target.journal, **(journal or {})},
             partitions=1,
             more={"relay": relay or {}},
         )
@@ -97,7 +97,7 @@ class ForeignStage:
         with self.connect() as connection:
             return connection.execute(statement.encode()).rowcount
 
-    def history(self) -> set[EventId]:
+    def backfill_events(self) -> set[EventId]:
         """Return the backfill events: those in the journal that have no position in commit
         order.
         """
@@ -116,7 +116,7 @@ class ForeignStage:
 
     def kill_a_relay_early(self) -> None:
         """Let a relay commit a few batches, then kill it in the next."""
-        kill_behind_commits(self.bridge, self._servers, 4)
+        kill_after_commits(self.bridge, self._servers, 4)
 
     def catch_up(self) -> None:
         """Run a relay until everything committed so far is published."""
@@ -178,15 +178,15 @@ class ForeignStage:
 
 @contextmanager
 def foreign_stage(
-    place: Place,
+    environment: Environment,
     target: Target,
     *,
     journal: Mapping[str, str] | None = None,
     relay: Mapping[str, Any] | None = None,
 ) -> Iterator[ForeignStage]:
     """Yield a `ForeignStage`, and drop its writer's role afterwards."""
-    with target.writer(place.url) as writer_url:
-        yield ForeignStage(place, target, writer_url, journal=journal, relay=relay)
+    with target.writer(environment.url) as writer_url:
+        yield ForeignStage(environment, target, writer_url, journal=journal, relay=relay)
 
 
 def insert_at(connection: Connection, timed: Iterable[tuple[Event, int]]) -> None:

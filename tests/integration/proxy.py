@@ -14,7 +14,7 @@ from typing import Self
 from tests.hostile.relays import Bridge, Relay
 from tests.waiting import wait_until
 
-__all__ = ["Api", "Proxy", "kill_behind_commits"]
+__all__ = ["Api", "Proxy", "kill_after_commits"]
 
 _LISTEN = "127.0.0.1"
 _POLL_S = 0.2
@@ -49,7 +49,7 @@ class Proxy:
         self._listener.settimeout(_POLL_S)
         own_port = self._listener.getsockname()[1]
         self.address = f"{_LISTEN}:{own_port}"
-        self._told = _address_bytes(self._broker[1])
+        self._advertised = _address_bytes(self._broker[1])
         self._instead = _address_bytes(own_port)
         self._lock = threading.Lock()
         self._to_lose: dict[Api, int] = {}
@@ -128,7 +128,7 @@ class Proxy:
                 api = link.waiting.pop(correlation, None)
             if self._loses(api):
                 return
-            frame = frame.replace(self._told, self._instead)
+            frame = frame.replace(self._advertised, self._instead)
             link.client.sendall(struct.pack(">i", len(frame)) + frame)
 
     def _loses(self, number: int | None) -> bool:
@@ -144,7 +144,7 @@ class Proxy:
         return False
 
 
-def kill_behind_commits(bridge: Bridge, broker: str, commits: int, *command: str) -> None:
+def kill_after_commits(bridge: Bridge, broker: str, commits: int, *command: str) -> None:
     """Start a command (default `relay`) and kill it in the transaction after `commits` commits.
 
     That transaction cannot complete, so the command gets no further however late the kill comes.

@@ -162,7 +162,7 @@ class Backup:
         self._take(self._data, self._copy)
         server.start()
 
-    def put_back(self) -> None:
+    def restore(self) -> None:
         """Restore the server from the copy."""
         self._server.stop()
         shutil.rmtree(self._data)

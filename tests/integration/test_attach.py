@@ -15,7 +15,7 @@ from tests.hostile.events import Event, EventId
 from tests.hostile.plans import ALL_EVENTS
 from tests.hostile.targets import ACTOR_TS_COLUMNS, ACTOR_TS_OUTBOX, Target
 from tests.hostile.writers import HostileWriters
-from tests.integration.foreign import ForeignStage, Place, foreign_stage
+from tests.integration.foreign import Environment, ForeignStage, foreign_stage
 from tests.integration.stage import TAG, event_ids, rows
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
@@ -73,9 +73,9 @@ def _name(value: object) -> str | None:
 
 
 @pytest.fixture
-def place(tmp_path: Path, database_url: str, kafka: KafkaBroker, app: str) -> Place:
+def environment(tmp_path: Path, database_url: str, kafka: KafkaBroker, app: str) -> Environment:
     """On the shared servers."""
-    return Place(tmp_path, database_url, kafka.bootstrap_servers, app)
+    return Environment(tmp_path, database_url, kafka.bootstrap_servers, app)
 
 
 class _Aged(Target):
@@ -90,11 +90,13 @@ class _Aged(Target):
 @_SLOW
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("target", _BOTH, ids=_name)
-def test_a_running_writer_notices_nothing_and_loses_nothing(target: Target, place: Place) -> None:
+def test_a_running_writer_notices_nothing_and_loses_nothing(
+    target: Target, environment: Environment
+) -> None:
     """bridge is installed under load, and the relay is killed during the backfill."""
     past, part = 20_000, 5_000
     aged = _Aged(**vars(target))
-    with foreign_stage(place, aged, relay={"batch_max_records": 200}) as stage:
+    with foreign_stage(environment, aged, relay={"batch_max_records": 200}) as stage:
         earlier = [e for n in range(past // 100) for e in rows(f"past-{n}", 100, tags=[ALL_EVENTS])]
         stage.append(earlier)
         # Few writers: the lock cannot be acquired if a long transaction is always open.
@@ -103,7 +105,7 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(target: Target, plac
         try:
             writers.wait_for_more(part)
             stage.attach()
-            history = stage.history()
+            backfill = stage.backfill_events()
             stage.kill_a_relay_early()
             before = len(stage.attached_at())
             with stage.relay() as relay:
@@ -118,11 +120,11 @@ def test_a_running_writer_notices_nothing_and_loses_nothing(target: Target, plac
         finally:
             writers.abandon()
         stage.catch_up()
-        assert len(history) >= past + part
-        assert len(written) - len(history) >= part
+        assert len(backfill) >= past + part
+        assert len(written) - len(backfill) >= part
         assert stage.attached_at()[before].startswith("backfill by time, after")
-        stage.require_sound(written, unordered=history)
-        _require_history_first(stage, history)
+        stage.require_sound(written, unordered=backfill)
+        _require_backfill_first(stage, backfill)
 
 
 def _end(writers: HostileWriters) -> list[Event]:
@@ -131,21 +133,21 @@ def _end(writers: HostileWriters) -> list[Event]:
     return writers.ground_truth(0)
 
 
-def _require_history_first(stage: ForeignStage, history: set[EventId]) -> None:
+def _require_backfill_first(stage: ForeignStage, backfill: set[EventId]) -> None:
     ids = event_ids(stage.records(ALL_EVENTS))
-    assert set(ids[: len(history)]) == history
-    continued = {event_id.persistence_id for event_id in ids[len(history) :]}
-    assert continued & {event_id.persistence_id for event_id in history}
+    assert set(ids[: len(backfill)]) == backfill
+    continued = {event_id.persistence_id for event_id in ids[len(backfill) :]}
+    assert continued & {event_id.persistence_id for event_id in backfill}
 
 
 @pytest.mark.parametrize(
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=_SLOW), ACTOR_TS_COLUMNS], ids=_name
 )
 def test_sequence_numbers_assigned_by_the_writers_own_trigger_stay_in_order(
-    target: Target, place: Place
+    target: Target, environment: Environment
 ) -> None:
     target = replace(target, foreign_tables=_NUMBERING)
-    with foreign_stage(place, target) as stage:
+    with foreign_stage(environment, target) as stage:
         before = _write_unnumbered(stage, 50)
         stage.attach()
         with stage.relay() as relay:
@@ -207,10 +209,12 @@ def _stored(stage: ForeignStage) -> list[Event]:
 @pytest.mark.parametrize(
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=_SLOW), ACTOR_TS_COLUMNS], ids=_name
 )
-def test_rows_moved_between_partitions_are_not_duplicated(target: Target, place: Place) -> None:
+def test_rows_moved_between_partitions_are_not_duplicated(
+    target: Target, environment: Environment
+) -> None:
     """Rows are moved with a relay running, with none running, and back again."""
     target = replace(target, foreign_tables=_PARTITIONED)
-    with foreign_stage(place, target) as stage:
+    with foreign_stage(environment, target) as stage:
         stage.attach()
         writers = HostileWriters(stage.writer_url, target, 2_000, writers=4)
         with stage.relay() as relay:
@@ -239,28 +243,30 @@ def _move_to_and_fro(stage: ForeignStage) -> int:
     return stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST} AND {_ODD}")
 
 
-def test_a_backfill_row_moved_after_its_publication_is_not_published_again(place: Place) -> None:
+def test_a_backfill_row_moved_after_its_publication_is_not_published_again(
+    environment: Environment,
+) -> None:
     target = replace(ACTOR_TS_COLUMNS, foreign_tables=_PARTITIONED)
-    with foreign_stage(place, target) as stage:
-        history = [event for n in range(5) for event in rows(f"e-{n}", 40)]
-        stage.append(history)
+    with foreign_stage(environment, target) as stage:
+        backfill = [event for n in range(5) for event in rows(f"e-{n}", 40)]
+        stage.append(backfill)
         stage.attach()
         stage.catch_up()
         live = rows("e-1", 3, start=41)
         stage.append(live)
-        assert stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}") == len(history + live)
+        assert stage.execute(f"{_TO_THE_PAST} WHERE NOT {_IN_THE_PAST}") == len(backfill + live)
         stage.catch_up()
-        assert stage.history() == {event.id for event in history}
-        stage.require_sound(history + live, rewritten=True)
+        assert stage.backfill_events() == {event.id for event in backfill}
+        stage.require_sound(backfill + live, rewritten=True)
 
 
 @pytest.mark.parametrize(
     "target", [ACTOR_TS_OUTBOX, pytest.param(ACTOR_TS_COLUMNS, marks=_SLOW)], ids=_name
 )
 def test_rows_written_while_triggers_are_disabled_are_reported_and_recovered(
-    target: Target, place: Place
+    target: Target, environment: Environment
 ) -> None:
-    with foreign_stage(place, target) as stage:
+    with foreign_stage(environment, target) as stage:
         stage.append(rows("old", 2))
         stage.attach()
         seen = rows("p", 3)
@@ -268,7 +274,7 @@ def test_rows_written_while_triggers_are_disabled_are_reported_and_recovered(
         stage.catch_up()
         stage.execute("ALTER TABLE events DISABLE TRIGGER ALL")
         stage.append(rows("past-the-trigger", 5))
-        _require_named(stage, bypassed=5)
+        _require_reported(stage, bypassed=5)
         refused = stage.bridge.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "disabled" in refused.err) == (_SETUP, True), refused
         stage.attach()  # repairs the trigger, and finds the rows
@@ -281,7 +287,7 @@ def test_rows_written_while_triggers_are_disabled_are_reported_and_recovered(
         stage.bridge.verify()
 
 
-def _require_named(stage: ForeignStage, *, bypassed: int) -> None:
+def _require_reported(stage: ForeignStage, *, bypassed: int) -> None:
     """Assert that `status` requires a decision and `check` reports a setup error."""
     status = stage.bridge.end_of_call("status", "--json")
     assert status.code == _OPERATOR, status

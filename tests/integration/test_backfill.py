@@ -9,7 +9,7 @@ import pytest
 
 from tests.hostile.events import Event, EventId
 from tests.hostile.targets import ACTOR_TS_COLUMNS, ACTOR_TS_OUTBOX, BRIDGE, Target
-from tests.integration.foreign import ForeignStage, Place, foreign_stage, insert_at
+from tests.integration.foreign import Environment, ForeignStage, foreign_stage, insert_at
 from tests.integration.stage import TAG, event_ids, rows
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
@@ -25,9 +25,9 @@ def _name(value: object) -> str | None:
 
 
 @pytest.fixture
-def place(tmp_path: Path, database_url: str, kafka: KafkaBroker, app: str) -> Place:
+def environment(tmp_path: Path, database_url: str, kafka: KafkaBroker, app: str) -> Environment:
     """On the shared servers."""
-    return Place(tmp_path, database_url, kafka.bootstrap_servers, app)
+    return Environment(tmp_path, database_url, kafka.bootstrap_servers, app)
 
 
 def _timed(*, backwards: bool) -> Timed:
@@ -46,7 +46,7 @@ def _timed(*, backwards: bool) -> Timed:
     return found
 
 
-def _write_history(stage: ForeignStage, timed: Timed) -> None:
+def _write_backfill(stage: ForeignStage, timed: Timed) -> None:
     with stage.connect() as connection:
         insert_at(connection, timed)
     stage.attach()
@@ -68,10 +68,10 @@ def _published_through_a_kill(stage: ForeignStage, timed: Timed, order: str) -> 
 @pytest.mark.parametrize(
     "target", [ACTOR_TS_OUTBOX, pytest.param(ACTOR_TS_COLUMNS, marks=pytest.mark.slow)], ids=_name
 )
-def test_entities_are_interleaved_by_event_time(target: Target, place: Place) -> None:
+def test_entities_are_interleaved_by_event_time(target: Target, environment: Environment) -> None:
     timed = _timed(backwards=False)
-    with foreign_stage(place, target, relay={"batch_max_records": 10}) as stage:
-        _write_history(stage, timed)
+    with foreign_stage(environment, target, relay={"batch_max_records": 10}) as stage:
+        _write_backfill(stage, timed)
         in_time = [event.id for event, _ in sorted(timed, key=lambda one: (one[1], one[0].id))]
         assert _published_through_a_kill(stage, timed, "by time") == in_time
         stage.require_sound([event for event, _ in timed])
@@ -81,11 +81,11 @@ def test_entities_are_interleaved_by_event_time(target: Target, place: Place) ->
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=pytest.mark.slow), ACTOR_TS_COLUMNS], ids=_name
 )
 def test_backfill_goes_entity_by_entity_if_timestamps_decrease(
-    target: Target, place: Place
+    target: Target, environment: Environment
 ) -> None:
     timed = _timed(backwards=True)
-    with foreign_stage(place, target, relay={"batch_max_records": 10}) as stage:
-        _write_history(stage, timed)
+    with foreign_stage(environment, target, relay={"batch_max_records": 10}) as stage:
+        _write_backfill(stage, timed)
         by_entity = sorted(event.id for event, _ in timed)
         assert _published_through_a_kill(stage, timed, "by entity") == by_entity
         stage.require_sound([event for event, _ in timed])
@@ -93,12 +93,12 @@ def test_backfill_goes_entity_by_entity_if_timestamps_decrease(
 
 @pytest.mark.parametrize("target", [BRIDGE, ACTOR_TS_OUTBOX, ACTOR_TS_COLUMNS], ids=_name)
 def test_starting_from_now_publishes_only_rows_not_visible_at_the_first_start(
-    target: Target, place: Place
+    target: Target, environment: Environment
 ) -> None:
-    with foreign_stage(place, target, journal={"start": "now"}) as stage:
-        history = [] if target is BRIDGE else rows("old", 5)
-        if history:
-            stage.append(history)
+    with foreign_stage(environment, target, journal={"start": "now"}) as stage:
+        backfill = [] if target is BRIDGE else rows("old", 5)
+        if backfill:
+            stage.append(backfill)
         stage.attach()
         before = [*rows("seen", 4), *rows("old", 2, start=6)]
         stage.append(before)
@@ -119,11 +119,11 @@ def test_starting_from_now_publishes_only_rows_not_visible_at_the_first_start(
         assert sorted(event_ids(stage.records(TAG))) == sorted(event.id for event in expected)
         assert not any(stage.findings(expected).counts().values())
         assert _verified(stage) == {
-            "before_start": len(history + before),
+            "before_start": len(backfill + before),
             "missing": 0,
             "not_published_yet": 0,
             "records": len(expected),
-            "rows": len(history + before + expected),
+            "rows": len(backfill + before + expected),
         }
 
 

@@ -90,7 +90,7 @@ def test_a_transaction_that_the_broker_aborted_is_retried(fragile_stage: Stage) 
 def _is_fenced_when_frozen(stage: Stage, relay: Relay) -> bool:
     """Return False if it had already requested the commit, or its client expires the records."""
     wait_until(lambda: _freeze_inside_a_transaction(stage, relay), 60, "a transaction")
-    wait_until(lambda: not stage.reader.in_doubt(), 60, "the end of the transaction")
+    wait_until(lambda: not stage.reader.has_open_transaction(), 60, "the end of the transaction")
     relay.resume()
     stage.wait_for_traffic(relay, 200)
     return "FENCED" in relay.printed()
@@ -100,7 +100,7 @@ def _freeze_inside_a_transaction(stage: Stage, relay: Relay) -> bool:
     relay.check_alive()
     relay.pause()
     let_pass(0.5)  # what it sent before it froze is processed by then
-    if stage.reader.in_doubt():
+    if stage.reader.has_open_transaction():
         return True
     relay.resume()
     return False

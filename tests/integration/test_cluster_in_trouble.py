@@ -117,14 +117,14 @@ def test_too_few_replicas_block_the_relay_until_they_are_back(
 def _in_sync_of_a_new_topic(cluster: KafkaBroker, name: str) -> str:
     """Create a topic as a relay would, and return its `min.insync.replicas`."""
 
-    def made() -> str | None:
+    def created() -> str | None:
         topics = KafkaTopics(KafkaSettings(cluster.bootstrap_servers, {}), TopicDefaults(1, -1))
         with suppress(UnavailableError):
             topics.ensure([name])
             return topics.facts_and_settings([name])[name][1]["min.insync.replicas"]
         return None
 
-    return wait_until(made, 100, f"topic {name}")
+    return wait_until(created, 100, f"topic {name}")
 
 
 @pytest.mark.slow

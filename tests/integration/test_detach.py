@@ -34,10 +34,10 @@ _SLOW = pytest.mark.slow
 def test_on_postgres(
     target: HostileTarget, database_url: str, kafka: KafkaBroker, app: str, tmp_path: Path
 ) -> None:
-    _hold(target, database_url, kafka, app, tmp_path)
+    _run_and_check(target, database_url, kafka, app, tmp_path)
 
 
-class _Unreading(MysqlTarget):
+class _WriteOnlyTarget(MysqlTarget):
     """On a journal that is never unused, DDL can roll back a writer that has read it first."""
 
     def head(self, connection: object, persistence_id: str) -> None:
@@ -46,20 +46,22 @@ class _Unreading(MysqlTarget):
 
 @_SLOW
 def test_on_mysql(mysql_url: str, kafka: KafkaBroker, app: str, tmp_path: Path) -> None:
-    _hold(_Unreading(**vars(MYSQL_ACTOR_TS)), mysql_url, kafka, app, tmp_path)
+    _run_and_check(_WriteOnlyTarget(**vars(MYSQL_ACTOR_TS)), mysql_url, kafka, app, tmp_path)
 
 
 @_SLOW
 def test_on_a_binary_log(logged_url: str, kafka: KafkaBroker, app: str, tmp_path: Path) -> None:
-    _hold(MYSQL_BINLOG, logged_url, kafka, app, tmp_path)
+    _run_and_check(MYSQL_BINLOG, logged_url, kafka, app, tmp_path)
 
 
 @_SLOW
 def test_on_sqlite(kafka: KafkaBroker, app: str, tmp_path: Path) -> None:
-    _hold(SQLITE_ACTOR_TS, f"sqlite:///{tmp_path / 'journal.db'}", kafka, app, tmp_path)
+    _run_and_check(SQLITE_ACTOR_TS, f"sqlite:///{tmp_path / 'journal.db'}", kafka, app, tmp_path)
 
 
-def _hold(target: HostileTarget, url: str, kafka: KafkaBroker, app: str, folder: Path) -> None:
+def _run_and_check(
+    target: HostileTarget, url: str, kafka: KafkaBroker, app: str, folder: Path
+) -> None:
     """Assert that writers never pause or fail, and that rows older than the last relay arrive."""
     bridge = Bridge(folder / "bridge.yaml", folder / "relay.log")
     write_config(

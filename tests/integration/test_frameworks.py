@@ -40,11 +40,11 @@ def test_a_running_framework_notices_nothing_and_loses_nothing(
         writer.start()
         _wait_for_more(writer)
         bridge.run("init", timeout_s=_LIMIT_S)  # its own lock timeout is half of that
-        history = 2 * len(writer.written) + 100  # a commit marker may follow each record
+        backfill = 2 * len(writer.written) + 100  # a commit marker may follow each record
         reader = TopicReader(kafka.bootstrap_servers, f"{app}.")
         with Relay(bridge, "relay") as relay:
             topic = f"{app}.{writer.tags[0]}"
-            wait_until(lambda: reader.log_length(topic, 1) > history, _LIMIT_S, "the history")
+            wait_until(lambda: reader.log_length(topic, 1) > backfill, _LIMIT_S, "the history")
             writer.compact()
             _wait_for_more(writer)
             assert relay.terminate() == 0

@@ -15,7 +15,7 @@ from bridge.relay.factory import assemble_relay
 from tests.hostile.events import Event
 from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
-from tests.integration.proxy import kill_behind_commits
+from tests.integration.proxy import kill_after_commits
 from tests.integration.stage import Stage, event_ids, rows
 from tests.services import KafkaBroker
 
@@ -53,7 +53,7 @@ def _parked(stage: Stage) -> dict[str, Any]:
     return {entity["persistence_id"]: entity for entity in found}
 
 
-def _mend(stage: Stage, administrator: Administrator) -> None:
+def _fix(stage: Stage, administrator: Administrator) -> None:
     administrator.set_topic(stage.topic(), "max.message.bytes", "20000")
 
 
@@ -76,8 +76,8 @@ def test_an_oversize_event_parks_only_its_own_entity(
     narrow: Stage, administrator: Administrator
 ) -> None:
     small, large = rows("s", 1, padding=100), rows("l", 1, padding=_LARGE)
-    behind, others = rows("l", 2, start=2), rows("b", 1)
-    narrow.append([*small, *large, *behind, *others])
+    later, others = rows("l", 2, start=2), rows("b", 1)
+    narrow.append([*small, *large, *later, *others])
     with narrow.relay() as relay:
         narrow.wait_for([*small, *others])
         parked = _parked(narrow)["l"]
@@ -88,16 +88,16 @@ def test_an_oversize_event_parks_only_its_own_entity(
         letters = [json.loads(line) for line in _show(narrow, "l")]
         assert [letter["sequence_nr"] for letter in letters] == [1, 2, 3]
         assert [letter["payload"].encode() for letter in letters] == [
-            event.payload for event in [*large, *behind]
+            event.payload for event in [*large, *later]
         ]
 
         said = _dlq(narrow, "replay", "l", code=_WAITING)
         assert "still parked: event 'l'/1" in said
-        _mend(narrow, administrator)
+        _fix(narrow, administrator)
         assert _dlq(narrow, "replay", "l") == "'l': released\n"
         further = rows("l", 1, start=4)
         narrow.append(further)
-        narrow.wait_for([*large, *behind, *further])
+        narrow.wait_for([*large, *later, *further])
         relay.check_alive()
     assert _counts(narrow) == {}
     narrow.judge()
@@ -128,7 +128,7 @@ def test_ten_poison_events_among_ten_thousand_block_only_their_entities(
     assert {pid: e["first"] for pid, e in _parked(narrow).items()} == poisoned
     assert _counts(narrow) == {"parked": len(events) - len(flowing)}
 
-    _mend(narrow, administrator)
+    _fix(narrow, administrator)
     with narrow.relay():
         said = _dlq(narrow, "replay", "--all")
         assert said.count("released") == 10
@@ -144,7 +144,7 @@ def test_a_request_without_a_relay_stays_and_the_next_one_performs_it(
     events = [*rows("l", 1, padding=_LARGE), *rows("l", 3, start=2)]
     narrow.append(events)
     _catch_up(narrow)
-    _mend(narrow, administrator)
+    _fix(narrow, administrator)
     said = _dlq(narrow, "replay", "l", "--wait", "0", code=_WAITING)
     assert "the request stays" in said
     assert _parked(narrow)["l"]["requested"] is True
@@ -222,7 +222,7 @@ def test_kills_while_parking_and_releasing_change_nothing(
     waiting = sum(240 - nr + 1 for nr in poisoned.values())
     assert _counts(stage) == {"parked": waiting}
 
-    _mend(stage, administrator)
+    _fix(stage, administrator)
     _dlq(stage, "replay", "--all", "--wait", "0", code=_WAITING)
     _kill_again_and_again(stage, rng)
     _catch_up(stage)
@@ -234,7 +234,7 @@ def test_kills_while_parking_and_releasing_change_nothing(
 def _kill_again_and_again(stage: Stage, rng: random.Random) -> None:
     """Run a relay twice, killing it each time in one of its first transactions."""
     for _ in range(2):
-        kill_behind_commits(stage.bridge, stage.servers, rng.randint(2, 8))
+        kill_after_commits(stage.bridge, stage.servers, rng.randint(2, 8))
 
 
 def _event(pid: str, nr: int, padding: int) -> Event:

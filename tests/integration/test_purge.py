@@ -17,7 +17,7 @@ from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory
 from tests.hostile.targets import ACTOR_TS_OUTBOX
 from tests.integration.administration import Administrator
-from tests.integration.foreign import ForeignStage, Place, foreign_stage
+from tests.integration.foreign import Environment, ForeignStage, foreign_stage
 from tests.integration.purging import purge_all
 from tests.integration.stage import TAG, event_ids, rows
 from tests.ops.verify.shop import EVENTS, Shop
@@ -34,10 +34,10 @@ def stage(
     tmp_path: Path, database_url: str, kafka: KafkaBroker, app: str
 ) -> Iterator[ForeignStage]:
     """Another application's journal, attached with an outbox."""
-    place = Place(tmp_path, database_url, kafka.bootstrap_servers, app)
-    with foreign_stage(place, ACTOR_TS_OUTBOX) as made:
-        made.attach()
-        yield made
+    environment = Environment(tmp_path, database_url, kafka.bootstrap_servers, app)
+    with foreign_stage(environment, ACTOR_TS_OUTBOX) as created:
+        created.attach()
+        yield created
 
 
 def _count(stage: ForeignStage, table: str) -> int:

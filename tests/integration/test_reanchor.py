@@ -7,7 +7,7 @@ import pytest
 
 from tests.integration.administration import Administrator
 from tests.integration.conftest import StageFactory
-from tests.integration.proxy import kill_behind_commits
+from tests.integration.proxy import kill_after_commits
 from tests.integration.stage import TAG, Stage, rows
 from tests.integration.standby import copy_by_dump, primary_server, upgraded
 from tests.services import KafkaBroker
@@ -52,7 +52,7 @@ def test_reanchor_resumes_from_a_dump_in_a_new_server_despite_being_killed(
         new.append([*rows("p", 1, start=4), *(e for n in range(30) for e in rows(f"new-{n}", 100))])
         refused = new.bridge.end_of_run("relay", "--until-caught-up")
         assert (refused.code, "system identifier" in refused.err) == (6, True), refused
-        kill_behind_commits(new.bridge, new.servers, 5, "cursors", "reanchor", "--yes")
+        kill_after_commits(new.bridge, new.servers, 5, "cursors", "reanchor", "--yes")
         assert 200 < new.reader.log_length(new.topic(), 1) < 3_000, "it has come half-way"
         new.bridge.run("cursors", "reanchor", "--yes")
         new.append([*rows("p", 2, start=5), *rows("q", 1, start=3)])

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.hostile.relays import Bridge, Relay, write_config
-from tests.integration.proxy import kill_behind_commits
+from tests.integration.proxy import kill_after_commits
 from tests.integration.stage import Stage, rows
 from tests.services.ports import reserve_port
 from tests.waiting import wait_until
@@ -27,7 +27,7 @@ def test_consumers_catch_up_at_once_after_each_kill_inside_a_transaction(
         batch = [e for n in range(20) for e in rows(f"e-{n}", 40, start=life * 40 + 1)]
         stage.append(batch)
         before = stage.reader.log_length(stage.topic(), 1)
-        kill_behind_commits(stage.bridge, stage.servers, 2)  # its claim and one of two batches
+        kill_after_commits(stage.bridge, stage.servers, 2)  # its claim and one of two batches
         assert stage.reader.log_length(stage.topic(), 1) > before
         attached = stage.bridge.log.read_text().count("attached")
         with stage.relay() as relay:

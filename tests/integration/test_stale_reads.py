@@ -18,11 +18,11 @@ def _answer_once(monkeypatch, topic, span):
     """Make the next request for the topic's offsets get `span`; the list is empty afterwards."""
     answers, true_span = [span], StatePartition.span
 
-    def told(log, **options):
+    def stale_span(log, **options):
         stale = answers and log.display_name == f"{topic}[0]"
         return answers.pop() if stale else true_span(log, **options)
 
-    monkeypatch.setattr(StatePartition, "span", told)
+    monkeypatch.setattr(StatePartition, "span", stale_span)
     return answers
 
 

@@ -34,8 +34,8 @@ def primary() -> Iterator[PostgresServer]:
 
 
 @dataclass(frozen=True)
-class Places:
-    """Where stages are set up."""
+class Stages:
+    """A factory for stages."""
 
     folder: Path
     bootstrap_servers: str
@@ -49,9 +49,9 @@ class Places:
 
 
 @pytest.fixture
-def places(tmp_path: Path, kafka: KafkaBroker, app: str) -> Places:
+def stages(tmp_path: Path, kafka: KafkaBroker, app: str) -> Stages:
     """On the shared brokers."""
-    return Places(tmp_path, kafka.bootstrap_servers, app)
+    return Stages(tmp_path, kafka.bootstrap_servers, app)
 
 
 def _elsewhere(stage: Stage, url: str) -> Bridge:
@@ -73,10 +73,10 @@ def _database_of(url: str) -> str:
     "ordering", ["auto", *(pytest.param(one, marks=pytest.mark.slow) for one in ("gaps", "wal"))]
 )
 def test_nothing_is_published_before_the_standby_has_it(
-    primary: PostgresServer, places: Places, ordering: str
+    primary: PostgresServer, stages: Stages, ordering: str
 ) -> None:
     with standby_of(primary) as standby:
-        stage = places.stage(
+        stage = stages.stage(
             primary.create_database(), ordering=ordering, durability={"standbys": 1}
         )
         first = rows("first", 3)
@@ -105,9 +105,9 @@ def _require_held_back(stage: Stage, standby: Standby, relay: Relay) -> None:
 
 
 def test_a_standby_is_refused_and_identified_as_one(
-    primary: PostgresServer, places: Places
+    primary: PostgresServer, stages: Stages
 ) -> None:
-    stage = places.stage(primary.create_database())
+    stage = stages.stage(primary.create_database())
     stage.append(rows("p", 2))
     with standby_of(primary) as standby:
         bridge = _elsewhere(stage, standby.server.url(_database_of(stage.url)))
@@ -121,9 +121,9 @@ def test_a_standby_is_refused_and_identified_as_one(
 
 
 @pytest.mark.slow
-def test_a_promoted_standby_counts_as_diverged(primary: PostgresServer, places: Places) -> None:
+def test_a_promoted_standby_counts_as_diverged(primary: PostgresServer, stages: Stages) -> None:
     """Rows that were already published may be missing there, and their ids reused."""
-    stage = places.stage(primary.create_database())
+    stage = stages.stage(primary.create_database())
     stage.append(rows("p", 3))
     with standby_of(primary) as standby:
         stage.bridge.run("relay", "--until-caught-up")
@@ -139,9 +139,9 @@ def test_a_promoted_standby_counts_as_diverged(primary: PostgresServer, places: 
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_a_promoted_standby_lacks_the_slot(primary: PostgresServer, places: Places) -> None:
+def test_a_promoted_standby_lacks_the_slot(primary: PostgresServer, stages: Stages) -> None:
     """Slots remain on the old primary; unpublished rows are still in the table."""
-    stage = places.stage(primary.create_database(), ordering="wal")
+    stage = stages.stage(primary.create_database(), ordering="wal")
     stage.append(rows("p", 3))
     with standby_of(primary) as standby:
         stage.bridge.run("relay", "--until-caught-up")
@@ -210,17 +210,17 @@ def _after_a_relay(stage: Stage) -> None:
     ],
 )
 def test_the_witness_detects_a_restored_database_that_has_new_writes(
-    prepare: Callable[[Stage], None], renewals: int, places: Places
+    prepare: Callable[[Stage], None], renewals: int, stages: Stages
 ) -> None:
     """Same system id, same timeline, and ahead of the cursor: nothing else reveals it."""
     with primary_server() as server:
-        stage = places.stage(server.create_database())
+        stage = stages.stage(server.create_database())
         prepare(stage)
         backup = Backup(server)
         _publish_until_renewed(stage, renewals)
         published = event_ids(stage.records())
         newest = _use_ids(stage, 1)
-        backup.put_back()
+        backup.restore()
         wait_until(lambda: _use_ids(stage, 100) > newest + 10, 60, "more than the cursor knows")
         stage.append([*rows("p", 5, start=4), *rows("lost", 1)])
         _require_stopped(stage.bridge, "the witness that the cursor names is missing")

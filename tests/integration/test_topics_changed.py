@@ -71,8 +71,8 @@ def test_an_oversize_event_optionally_stops_the_relay_and_harms_no_small_one(
 ) -> None:
     stage = make_stage(more=_STOP)
     administrator.create_topic(stage.topic(), {"max.message.bytes": "2000"})
-    small, large, behind = rows("s", 1, padding=100), rows("l", 1, padding=5000), rows("b", 1)
-    stage.append([*small, *large, *behind])
+    small, large, later = rows("s", 1, padding=100), rows("l", 1, padding=5000), rows("b", 1)
+    stage.append([*small, *large, *later])
     with stage.relay() as relay:
         assert relay.wait() == _OPERATOR
     said = relay.printed()
@@ -84,7 +84,7 @@ def test_an_oversize_event_optionally_stops_the_relay_and_harms_no_small_one(
 
     administrator.set_topic(stage.topic(), "max.message.bytes", "20000")
     stage.bridge.run("relay", "--until-caught-up")
-    assert event_ids(stage.records()) == [e[0].id for e in (small, large, behind)]
+    assert event_ids(stage.records()) == [e[0].id for e in (small, large, later)]
     stage.judge()
 
 

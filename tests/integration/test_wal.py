@@ -122,7 +122,7 @@ def test_a_large_transaction_passes_in_bounded_memory(log_stage: LogStage) -> No
     differences = {kind: report[kind] for kind in ("missing", "duplicated", "inverted")}
     assert differences == dict.fromkeys(differences, 0)
     assert report["rows"] == _MANY_BYTES // 1_000 + 2
-    wait_until(lambda: _kept_after_more_log(stage) < _MANY_BYTES // 2, 300, "its log is let go")
+    wait_until(lambda: _retained_after_more_wal(stage) < _MANY_BYTES // 2, 300, "its log is let go")
 
 
 @pytest.mark.slow
@@ -167,11 +167,11 @@ def _write_other_log(url: str, size: int) -> str:
     with psycopg.connect(url, autocommit=True) as other:
         other.execute("CHECKPOINT")  # an LSN at which decoding can begin
         message = "SELECT pg_logical_emit_message(true, 'other', repeat('x', %s))::text"
-        [[place]] = other.execute(message, [size]).fetchall()
-    return str(place)
+        [[lsn]] = other.execute(message, [size]).fetchall()
+    return str(lsn)
 
 
-def _kept_after_more_log(stage: Stage) -> int:
+def _retained_after_more_wal(stage: Stage) -> int:
     """The slot lags the cursor by `KEPT_BYTES`, and retains all of a transaction open there."""
     _write_other_log(stage.url, KEPT_BYTES)
     stage.append(rows(f"after-{uuid.uuid4()}", 1))

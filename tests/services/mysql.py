@@ -75,7 +75,7 @@ def connect_mysql(url: str) -> MysqlConnection:
 
 
 class MysqlServer:
-    """A running server and the databases that tests create on it. As a context manager it is closed.
+    """A running server and the databases that tests create on it. A context manager.
 
     Attributes:
         port: TCP port; the same after every restart.

@@ -32,7 +32,7 @@ def _options(port: int, settings: Mapping[str, str]) -> list[str]:
     return [f"--{key}={value}" for key, value in {**_BOTH, "port": port, **settings}.items()]
 
 
-def _places(folder: Path) -> list[str]:
+def _folder_options(folder: Path) -> list[str]:
     """Return private folder options: a starting server deletes all temporary tables it finds."""
     return [f"--datadir={folder / 'data'}", f"--tmpdir={folder}"]
 
@@ -54,7 +54,7 @@ def local_mariadb(binary: Path, settings: Mapping[str, str] | None = None) -> My
     port = reserve_port()
     folder = scratch_folder("mariadb", owner=user)
     # Ignore the machine's own configuration: it may belong to a server in use.
-    common = ["--no-defaults", *_places(folder)]
+    common = ["--no-defaults", *_folder_options(folder)]
     install = ["--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve"]
     prepare(["mariadb-install-db", *common, *install], folder, user)
     command = [str(binary), *common, f"--socket={folder / 'socket'}"]
@@ -90,7 +90,7 @@ def _mysqld(folder: Path) -> list[str]:
         str(MYSQL.program("mysqld")),
         "--no-defaults",
         *(["--user=root"] if os.geteuid() == 0 else []),  # no other user may enter root's cache
-        *_places(folder),
+        *_folder_options(folder),
         f"--socket={folder / 'socket'}",
         "--loose-innodb-redo-log-capacity=32M",  # from 8.0.30
     ]

@@ -39,7 +39,7 @@ _READY_LIMIT_S = 60.0
 
 
 class PostgresServer:
-    """A running server and the databases that tests create on it. As a context manager it is closed.
+    """A running server and the databases that tests create on it. A context manager.
 
     Attributes:
         host: name or address.
