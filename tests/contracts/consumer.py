@@ -60,20 +60,20 @@ class _Member:
 
     def __init__(self, consumer: Consumer) -> None:
         self.consumer = consumer
-        self.told: list[str] = []
+        self.callbacks: list[str] = []
 
     async def revoked(self) -> None:
-        self.told.append("revoked")
+        self.callbacks.append("revoked")
 
     def assigned(self) -> None:
-        self.told.append("assigned")
+        self.callbacks.append("assigned")
 
-    async def until_given(self, number: int) -> list[PartitionId]:
+    async def until_assigned(self, number: int) -> list[PartitionId]:
         """Wait until `number` partitions are assigned, and return them."""
 
         async def given() -> bool:
             await self.consumer.fetch([], 1)
-            return self.told[-1:] == ["assigned"] and len(self.consumer.assigned()) == number
+            return self.callbacks[-1:] == ["assigned"] and len(self.consumer.assigned()) == number
 
         await _until(given, f"{number} partitions")
         return sorted(self.consumer.assigned())
@@ -109,7 +109,7 @@ async def _member(subject: ConsumerSubject) -> AsyncIterator[_Member]:
 async def _only_member(subject: ConsumerSubject) -> AsyncIterator[_Member]:
     """Yield a member that owns both partitions and is positioned at their beginning."""
     async with _member(subject) as member:
-        for place in await member.until_given(2):
+        for place in await member.until_assigned(2):
             assert member.consumer.seek(place, 0)
         yield member
 
@@ -160,11 +160,11 @@ class ConsumerContract:
             async with _only_member(subject) as member:
                 (record,) = await member.read(place, 1)
 
-                async def behind_the_mark() -> bool:
+                async def past_the_marker() -> bool:
                     assert not await member.consumer.fetch([place], 1)
                     return await member.consumer.position(place) == record.offset + 2
 
-                await _until(behind_the_mark, "the position is behind the commit's mark")
+                await _until(past_the_marker, "the position is behind the commit's mark")
 
         subject.run(main())
 
@@ -173,15 +173,15 @@ class ConsumerContract:
     ) -> None:
         async def main() -> None:
             async with _only_member(subject) as first:
-                first.told.clear()
+                first.callbacks.clear()
                 async with _member(subject) as second:
                     (kept,), (moved,) = await asyncio.gather(
-                        first.until_given(1), second.until_given(1)
+                        first.until_assigned(1), second.until_assigned(1)
                     )
-                    assert first.told[0] == "revoked"
+                    assert first.callbacks[0] == "revoked"
                     assert sorted([kept, moved]) == subject.places
                     assert await first.consumer.position(kept) is None
                     assert not first.consumer.seek(moved, 0)
-                assert await first.until_given(2) == subject.places
+                assert await first.until_assigned(2) == subject.places
 
         subject.run(main())

@@ -7,7 +7,7 @@ from bridge.core.model.positions import BackfillPosition
 from bridge.journals.ports.journal import Installer, PageLimits
 from tests.contracts.journal_subject import JournalSubject, Reading, keys
 
-__all__ = ["ForeignSubject", "HistoryContract"]
+__all__ = ["BackfillContract", "ForeignSubject"]
 
 NARROW = PageLimits(max_rows=2, max_bytes=1_000_000)
 
@@ -24,7 +24,7 @@ class ForeignSubject(JournalSubject):
         """Execute a statement in a session of its own."""
 
 
-class HistoryContract:
+class BackfillContract:
     """Subclasses provide the fixture `foreign`: an actor-ts journal, not installed yet."""
 
     def test_backfill_comes_first_in_time_order_and_once(self, foreign: ForeignSubject) -> None:

@@ -5,16 +5,16 @@ import pytest
 from bridge.errors import OperatorError
 from tests.contracts.journal_subject import JournalSubject, Reading, keys
 
-__all__ = ["RenumberedContract"]
+__all__ = ["IdReuseContract"]
 
 _FIVE = [("p", nr) for nr in range(1, 6)]
 _NINE = [("q", nr) for nr in range(1, 10)]
 
 
-class RenumberedContract:
-    """Subclasses provide the fixture `subject`, and `begin_anew`."""
+class IdReuseContract:
+    """Subclasses provide the fixture `subject`, and `restart_ids`."""
 
-    def begin_anew(self, subject: JournalSubject) -> None:
+    def restart_ids(self, subject: JournalSubject) -> None:
         """Empty the table that is read, and restart its ids at 1."""
         raise NotImplementedError
 
@@ -24,7 +24,7 @@ class RenumberedContract:
     ) -> None:
         """Of nine new events only four are above the cursor: the others would never be read."""
         reading = self._reading(subject)
-        self.begin_anew(subject)
+        self.restart_ids(subject)
         subject.commit(*_NINE)
         subject.journal().attach(None)  # a read-only attach must keep the evidence of id reuse
         with pytest.raises(OperatorError, match="reused"):
@@ -32,14 +32,14 @@ class RenumberedContract:
 
     def test_ids_that_are_below_the_cursor_stop_the_relay(self, subject: JournalSubject) -> None:
         reading = self._reading(subject)
-        self.begin_anew(subject)
+        self.restart_ids(subject)
         subject.commit(*_NINE[:3])
         with pytest.raises(OperatorError, match=r"up to 3.* cursor is after id 5"):
             reading.restart()
 
     def test_a_reset_reader_reads_everything(self, subject: JournalSubject) -> None:
         self._reading(subject)
-        self.begin_anew(subject)
+        self.restart_ids(subject)
         subject.commit(*_NINE)
         reading = Reading(subject)
         reading.restart()

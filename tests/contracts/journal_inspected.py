@@ -2,10 +2,10 @@
 
 from tests.contracts.journal_backfill import ForeignSubject
 
-__all__ = ["InspectedContract"]
+__all__ = ["InspectionContract"]
 
 
-class InspectedContract:
+class InspectionContract:
     """Subclasses provide the fixture `subject`, whose journal is `bridge_events`."""
 
     def test_deleting_old_events_is_warned_of(self, subject: ForeignSubject) -> None:

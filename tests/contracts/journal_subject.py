@@ -83,9 +83,9 @@ class JournalSubject(ABC):
 
     def journal(self, limits: PageLimits = WIDE, start: str = "beginning") -> JournalReader:
         """Return a new adapter, not attached."""
-        return self.closed_later(self.make_journal(limits, start))
+        return self.close_later(self.make_journal(limits, start))
 
-    def closed_later(self, adapter: T) -> T:
+    def close_later(self, adapter: T) -> T:
         """Register the adapter for `close`, and return it."""
         self._adapters.append(adapter)
         return adapter
@@ -161,9 +161,9 @@ class Reading:
 
     def renew_witness(self) -> None:
         """Renew the witness, as the relay does periodically."""
-        self.go_over_to(self.journal.renew_witness(self.cursor.identity))
+        self.switch_identity(self.journal.renew_witness(self.cursor.identity))
 
-    def go_over_to(self, identity: JournalIdentity) -> None:
+    def switch_identity(self, identity: JournalIdentity) -> None:
         """Persist another identity of the journal."""
         self._saved = encode_cursor(replace(self.cursor, identity=identity))
 

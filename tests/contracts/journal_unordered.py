@@ -11,7 +11,7 @@ from bridge.relay.shard.bounded_journal import BoundedJournal
 from tests.contracts.journal import EIGHT, NARROW, JournalContract
 from tests.contracts.journal_subject import JournalSubject, Reading, keys
 
-__all__ = ["FedJournalContract", "UnorderedJournalContract"]
+__all__ = ["ChangeFeedJournalContract", "UnorderedJournalContract"]
 
 _HOUR_MS = 3_600_000
 
@@ -148,7 +148,7 @@ class UnorderedJournalContract(JournalContract):
         assert [nr for pid, nr in found if pid == "ahead"] == [1, 2]
 
 
-class FedJournalContract(UnorderedJournalContract):
+class ChangeFeedJournalContract(UnorderedJournalContract):
     """For a store with a change feed, which a reader follows once it has caught up."""
 
     @pytest.mark.parametrize("restart", [False, True])

@@ -11,7 +11,7 @@ from bridge.errors import UnavailableError
 from bridge.relay.process.instance import Membership
 from bridge.relay.shard.runtime import Runtime
 
-__all__ = ["SHARDS", "AskedMembership", "GroupSubject", "MembershipContract"]
+__all__ = ["SHARDS", "GroupSubject", "MembershipContract", "QueryableMembership"]
 
 SHARDS = 2
 
@@ -24,7 +24,7 @@ _LETTING_GO_MS = 1_000.0
 T = TypeVar("T")
 
 
-class AskedMembership(Membership, Protocol):
+class QueryableMembership(Membership, Protocol):
     """Adds the query that a shard's relay runs before it fences another producer."""
 
     def holds(self, shard: int) -> bool: ...
@@ -44,7 +44,7 @@ class GroupSubject(ABC):
         self._members: list[_Member] = []
 
     @abstractmethod
-    def membership(self, owner: str, session_ms: int) -> AskedMembership:
+    def membership(self, owner: str, session_ms: int) -> QueryableMembership:
         """Return a membership that has not joined yet."""
 
     @abstractmethod
@@ -64,7 +64,7 @@ class GroupSubject(ABC):
         self._members.append(_Member(self, owner, self.membership(owner, session_ms)))
         return self._members[-1]
 
-    def until_shared(self, *members: "_Member") -> None:
+    def until_balanced(self, *members: "_Member") -> None:
         """Wait until the members own all shards, spread as evenly as possible."""
 
         def shared() -> bool:
@@ -100,7 +100,7 @@ class GroupSubject(ABC):
 class _Member:
     """Polls like a relay, and is slow to release a shard."""
 
-    def __init__(self, group: GroupSubject, owner: str, membership: AskedMembership) -> None:
+    def __init__(self, group: GroupSubject, owner: str, membership: QueryableMembership) -> None:
         self._group = group
         self._owner = owner
         self._leaving = self._left = False
@@ -117,7 +117,7 @@ class _Member:
         self._group.until(lambda: self._left, f"{self._owner} has left")
 
     def _serve(self) -> None:
-        self.membership.join(self._let_go)
+        self.membership.join(self._release)
         while not self._leaving:
             self.membership.poll(_POLL_MS)
             self._note("got", self.membership.assigned - self.shards)
@@ -125,7 +125,7 @@ class _Member:
         self.membership.close()
         self._left = True
 
-    def _let_go(self, shards: Collection[int]) -> None:
+    def _release(self, shards: Collection[int]) -> None:
         if not self._leaving:
             self._group.runtime.pause(_LETTING_GO_MS)
         self._note("gave up", shards)
@@ -145,7 +145,7 @@ class MembershipContract:
 
     def test_a_single_member_owns_every_shard(self, group: GroupSubject) -> None:
         only = group.joined("only")
-        group.until_shared(only)
+        group.until_balanced(only)
         assert only.holds() == _ALL
         assert not group.ask(only.membership.has_others)
 
@@ -153,23 +153,23 @@ class MembershipContract:
         self, group: GroupSubject
     ) -> None:
         first = group.joined("first")
-        group.until_shared(first)
+        group.until_balanced(first)
         second = group.joined("second")
-        group.until_shared(first, second)
+        group.until_balanced(first, second)
         (moved,) = second.shards
         assert group.changes[SHARDS:] == [("first", "gave up", moved), ("second", "got", moved)]
         assert (first.holds(), second.holds()) == (_ALL - {moved}, {moved})
 
     def test_a_surplus_member_stands_by_until_another_leaves(self, group: GroupSubject) -> None:
         first, second = group.joined("first"), group.joined("second")
-        group.until_shared(first, second)
+        group.until_balanced(first, second)
         before, (freed,) = len(group.changes), first.shards
         standby = group.joined("standby")
         group.until_members("first", "second", "standby")
         group.until(lambda: group.ask(standby.membership.has_others), "it sees the others")
         assert standby.holds() == set()
         first.leave()
-        group.until_shared(second, standby)
+        group.until_balanced(second, standby)
         assert group.changes[before] == ("first", "gave up", freed)
         assert (len(second.holds()), len(standby.holds())) == (1, 1)
 
@@ -177,8 +177,8 @@ class MembershipContract:
         self, group: GroupSubject
     ) -> None:
         silent, other = group.joined("silent", _SHORT_SESSION_MS), group.joined("other")
-        group.until_shared(silent, other)
+        group.until_balanced(silent, other)
         group.cut_off("silent")
-        group.until_shared(other)
+        group.until_balanced(other)
         assert other.holds() == _ALL
         group.until_members("other")

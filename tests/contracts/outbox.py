@@ -25,7 +25,7 @@ class OutboxSubject(JournalSubject, ABC):
 
     def outbox(self, *, kept: int = 0, retention_ms: int = 0) -> Outbox:
         """Return the adapter for reader `app`, with no minimum purge size."""
-        return self.closed_later(self.make_outbox(kept, retention_ms))
+        return self.close_later(self.make_outbox(kept, retention_ms))
 
     @abstractmethod
     def make_outbox(self, kept: int, retention_ms: int) -> Outbox:

@@ -33,13 +33,15 @@ class ParkedStoreContract:
     ) -> None:
         following = subject.parked_store(topic)
         state = _record(topic, entity_key(_ENTITY.persistence_id), encode_entity(_ENTITY))
-        asked = _record(topic, request_key(_ENTITY.persistence_id), encode_request(_REQUEST))
-        _commit(subject, state, asked)
+        replay_request = _record(
+            topic, request_key(_ENTITY.persistence_id), encode_request(_REQUEST)
+        )
+        _commit(subject, state, replay_request)
         wait_until(lambda: following.follow().requests, what="the commit to be visible")
         for ledger in (following.follow(), subject.parked_store(topic).read()):
             assert ledger.entities == {"Ünï/1": _ENTITY}
             assert ledger.requests == {"Ünï/1": _REQUEST}
-        _commit(subject, *(record._replace(value=None) for record in (state, asked)))
+        _commit(subject, *(record._replace(value=None) for record in (state, replay_request)))
         wait_until(lambda: not following.follow().requests, what="the answer to be visible")
         for ledger in (following.follow(), subject.parked_store(topic).read()):
             assert (ledger.entities, ledger.requests) == ({}, {})

@@ -68,34 +68,34 @@ _SQLITE = {
     " WHERE n < {last}) SELECT n FROM numbers)",
 }
 
-Made = tuple[ForeignSubject, str, Callable[[], int]]
+MeasuredJournal = tuple[ForeignSubject, str, Callable[[], int]]
 """A journal, the statement that fills it, and a counter of the rows read in its database."""
 
 
-def _postgres(table: JournalTable, request: pytest.FixtureRequest) -> Made:
+def _postgres(table: JournalTable, request: pytest.FixtureRequest) -> MeasuredJournal:
     url: str = request.getfixturevalue("database_url")
     insert = _BRIDGE if table.layout == "bridge" else _FOREIGN
     kind = OutboxTables if table == OUTBOX else PostgresSubject
     return kind(url, table), insert.format(**_POSTGRES), partial(_by_postgres, url)
 
 
-def _generic(kind: type[GenericSubject], request: pytest.FixtureRequest) -> Made:
+def _generic(kind: type[GenericSubject], request: pytest.FixtureRequest) -> MeasuredJournal:
     url: str = request.getfixturevalue("database_url")
     subject = kind(url.replace("postgresql:", "postgresql+psycopg:"))
     insert = _COUNTED if kind is CountedSubject else _BRIDGE
     return subject, insert.format(**_POSTGRES), partial(_by_postgres, url)
 
 
-def _mysql(product: str, table: MysqlTable, request: pytest.FixtureRequest) -> Made:
+def _mysql(product: str, table: MysqlTable, request: pytest.FixtureRequest) -> MeasuredJournal:
     settings = {} if table.reader is None else READABLE_LOG
     url = request.getfixturevalue("mysql_database")(product, **settings)
     subject = OutboxDatabase(url) if table == MYSQL_ACTOR_TS else MysqlSubject(url, table)
     subject.installer().install(None)
     insert = _BRIDGE if table.layout == "bridge" else _FOREIGN
-    return subject, insert.format(**_MYSQL), subject.rows_looked_at
+    return subject, insert.format(**_MYSQL), subject.rows_examined
 
 
-def _sqlite(layout: str, request: pytest.FixtureRequest) -> Made:
+def _sqlite(layout: str, request: pytest.FixtureRequest) -> MeasuredJournal:
     """Count SQLite's virtual machine steps, in thousands; a row takes several steps."""
     path: Path = request.getfixturevalue("tmp_path") / "journal.db"
     ours = layout == "bridge"
@@ -119,7 +119,7 @@ def _sqlite(layout: str, request: pytest.FixtureRequest) -> Made:
     return subject, insert.format(**_SQLITE), lambda: steps[0] // 10
 
 
-_JOURNALS: dict[str, Callable[[pytest.FixtureRequest], Made]] = {
+_JOURNALS: dict[str, Callable[[pytest.FixtureRequest], MeasuredJournal]] = {
     "postgres snapshot": partial(
         _postgres, JournalTable("bridge", None, "public", "bridge_events")
     ),
@@ -147,7 +147,7 @@ _JOURNALS: dict[str, Callable[[pytest.FixtureRequest], Made]] = {
 
 
 @pytest.fixture
-def made(request: pytest.FixtureRequest) -> Iterator[Made]:
+def made(request: pytest.FixtureRequest) -> Iterator[MeasuredJournal]:
     made = _JOURNALS[request.param](request)
     with closing(made[0]):
         yield made
@@ -155,15 +155,15 @@ def made(request: pytest.FixtureRequest) -> Iterator[Made]:
 
 @pytest.mark.servers
 @pytest.mark.parametrize("made", ["postgres snapshot", "mariadb gaps"], indirect=True)
-def test_polls_read_few_rows(made: Made) -> None:
-    _hold(*made, rows=_SHORT)
+def test_polls_read_few_rows(made: MeasuredJournal) -> None:
+    _check_polls(*made, rows=_SHORT)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("made", _JOURNALS, indirect=True)
-def test_a_relay_reads_few_of_a_million_rows(made: Made) -> None:
-    attaching = _hold(*made, rows=_LONG)
+def test_a_relay_reads_few_of_a_million_rows(made: MeasuredJournal) -> None:
+    attaching = _check_polls(*made, rows=_LONG)
     assert attaching < _LONG // 4, "it needs the newest 20,000 events"
 
 
@@ -171,8 +171,8 @@ def test_a_relay_reads_few_of_a_million_rows(made: Made) -> None:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("published", [True, False], ids=["published", "waiting"])
 @pytest.mark.parametrize("made", [name for name in _JOURNALS if "outbox" in name], indirect=True)
-def test_a_purge_step_reads_few_of_a_million_rows(made: Made, published: bool) -> None:
-    subject, fill, looked_at = made
+def test_a_purge_step_reads_few_of_a_million_rows(made: MeasuredJournal, published: bool) -> None:
+    subject, fill, examined = made
     assert isinstance(subject, OutboxSubject)
     subject.commit(("first", 1))
     reading = Reading(subject)
@@ -181,13 +181,13 @@ def test_a_purge_step_reads_few_of_a_million_rows(made: Made, published: bool) -
     while published and not reading.page().drained:
         pass
     reading.journal.close()
-    before = looked_at()
+    before = examined()
     with closing(subject.outbox()) as outbox:
         claim = outbox.claim()
         assert claim is not None
         outbox.release(claim, reading.cursor, [])
         outbox.purge()
-    assert looked_at() - before < _LONG // 4
+    assert examined() - before < _LONG // 4
     ((left,),) = subject.execute("SELECT count(*) FROM bridge_outbox")
     assert left == _LONG + 1 - (PURGE_ROWS if published else 1)
 
@@ -200,7 +200,7 @@ def _fill(subject: ForeignSubject, fill: str, rows: int) -> None:
         subject.run(f"UPDATE bridge_counter SET last = {rows}")
 
 
-def _hold(subject: ForeignSubject, fill: str, looked_at: Callable[[], int], rows: int) -> int:
+def _check_polls(subject: ForeignSubject, fill: str, examined: Callable[[], int], rows: int) -> int:
     """Check the rows that polls read, and return the number that attaching reads."""
     _fill(subject, fill, rows)
     reading = Reading(subject, start="now")
@@ -212,7 +212,7 @@ def _hold(subject: ForeignSubject, fill: str, looked_at: Callable[[], int], rows
     def session(*, polls: int) -> int:
         """Run one relay session and return the number of rows it read."""
         nonlocal number
-        before = looked_at()
+        before = examined()
         reading.restart()
         for _ in range(polls):
             number += 1
@@ -222,7 +222,7 @@ def _hold(subject: ForeignSubject, fill: str, looked_at: Callable[[], int], rows
             assert keys(reading.journal.read_entity("new", number, number)[0]) == [("new", number)]
             reading.renew_witness()
         reading.journal.close()
-        return looked_at() - before
+        return examined() - before
 
     attaching = session(polls=0)
     # If one statement of a poll read every row, the count would be five times as high.

@@ -20,7 +20,7 @@ class DynamodbContract(UnorderedJournalContract):
     """DynamoDB gives a restored table a new identity, so no witness is written to it."""
 
     @pytest.fixture(autouse=True)
-    def _pages_come_from_one_look(
+    def _pages_come_from_one_scan(
         self, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         """Stream times are whole seconds, so the stream would cut a page at a second's boundary."""

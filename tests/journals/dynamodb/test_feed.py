@@ -34,13 +34,13 @@ class Streams:
 
     Attributes:
         failures: error codes for the next `get_records` requests.
-        asked: shards in the order in which their records were read.
+        requested: shards in the order in which their records were read.
     """
 
     def __init__(self, **shards: Shard) -> None:
         self.shards = shards
         self.failures: list[str] = []
-        self.asked: list[str] = []
+        self.requested: list[str] = []
         self.status = "ENABLED"
 
     def describe_stream(self, **request: Any) -> Any:
@@ -70,7 +70,7 @@ class Streams:
         found = shard.records[begin : begin + 2]
         if shard.empty_answers:
             found, shard.empty_answers = [], shard.empty_answers - 1
-        self.asked.append(name)
+        self.requested.append(name)
         answer: dict[str, Any] = {
             "Records": [
                 _record(number, *record)
@@ -138,8 +138,8 @@ def test_child_shards_are_read_after_their_parents(follow: Follow) -> None:
         ("p", 4),
         ("p", 5),
     ]
-    assert streams.asked.index("child") > max(
-        place for place, name in enumerate(streams.asked) if name == "parent"
+    assert streams.requested.index("child") > max(
+        place for place, name in enumerate(streams.requested) if name == "parent"
     )
 
 
@@ -176,11 +176,11 @@ def test_trimmed_records_are_left_to_the_sweep(follow: Follow) -> None:
 
 
 def test_downtime_of_more_than_a_day_is_reported(follow: Follow) -> None:
-    for age_ms, told in ((80_000_000, False), (90_000_000, True)):
+    for age_ms, logged in ((80_000_000, False), (90_000_000, True)):
         streams = Streams(one=Shard(None, ("p", 1, 0)))
         with capture_logs() as logs:
             assert _read_all(follow(streams), (NOW_MS - age_ms, "", 0)) == [("p", 1)]
-        assert [log["event"] for log in logs] == ["stream_trimmed"] * told
+        assert [log["event"] for log in logs] == ["stream_trimmed"] * logged
 
 
 def test_a_shard_that_is_gone_is_forgotten(follow: Follow) -> None:
@@ -238,7 +238,7 @@ def test_a_lagging_shard_is_read_even_if_another_has_filled_the_buffer(
     late = [("q", nr, 90_000 - 1_000 * nr) for nr in range(1, 12)]
     streams = Streams(early=Shard(None, *early), late=Shard(None, *late))
     assert _read_all(follow(streams)) == [record[:2] for record in early + late]
-    assert streams.asked[:7].count("late") == 1
+    assert streams.requested[:7].count("late") == 1
 
 
 def test_a_disabled_stream_requires_a_reconnect(follow: Follow) -> None:

@@ -30,7 +30,7 @@ def journal(dynamodb: DynamodbServer, request: pytest.FixtureRequest) -> Iterato
 
 
 def _connected(journal: DynamodbSubject) -> DynamodbStore:
-    store = journal.closed_later(journal.make_store())
+    store = journal.close_later(journal.make_store())
     store.connect()
     return store
 

@@ -18,7 +18,7 @@ from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.watermark.journal import WatermarkJournal
 from tests.contracts.journal import JournalContract
 from tests.contracts.journal_subject import APP, NAME, JournalSubject
-from tests.contracts.journal_unordered import FedJournalContract, UnorderedJournalContract
+from tests.contracts.journal_unordered import ChangeFeedJournalContract, UnorderedJournalContract
 from tests.journals.heads import KeptHeads
 
 
@@ -138,7 +138,7 @@ class TestMemoryStore(UnorderedJournalContract):
         return MemoryStoreSubject(indexed=request.param)
 
 
-class TestMemoryFeed(FedJournalContract):
+class TestMemoryFeed(ChangeFeedJournalContract):
     @pytest.fixture
     def subject(self) -> MemoryStoreSubject:
         return MemoryStoreSubject(indexed=True, fed=True)

@@ -115,7 +115,7 @@ def test_the_ordering_can_be_changed_both_ways(journal: ActorTsSubject) -> None:
 
 
 @pytest.fixture(scope="module")
-def forgetful() -> Iterator[MongodbServer]:
+def small_oplog() -> Iterator[MongodbServer]:
     """A server whose 1 MB oplog is truncated at each checkpoint, once a second."""
     with local_mongodb(options=["--oplogSize=1", "--syncdelay=1"]) as server:
         yield server
@@ -124,9 +124,9 @@ def forgetful() -> Iterator[MongodbServer]:
 @pytest.mark.slow
 @pytest.mark.parametrize("away", [False, True])
 def test_an_oplog_rollover_invalidates_only_a_stopped_readers_token(
-    forgetful: MongodbServer, away: bool
+    small_oplog: MongodbServer, away: bool
 ) -> None:
-    with closing(ActorTsSubject(forgetful, forgetful.new_url())) as journal:
+    with closing(ActorTsSubject(small_oplog, small_oplog.new_url())) as journal:
         reading = _following(journal)
         if away:
             journal.commit(("p", 1))
@@ -136,7 +136,7 @@ def test_an_oplog_rollover_invalidates_only_a_stopped_readers_token(
         def flood() -> bool:
             journal.database["other"].insert_one({"filling": "x" * 100_000})
             assert away or reading.poll() == []
-            oldest = forgetful.client["local"]["oplog.rs"].find_one()
+            oldest = small_oplog.client["local"]["oplog.rs"].find_one()
             return oldest is not None and oldest["ts"] > began
 
         wait_until(flood, _LIMIT_S, "the oplog has rolled over")
@@ -152,7 +152,7 @@ def test_an_oplog_rollover_invalidates_only_a_stopped_readers_token(
 def test_a_resume_token_that_gets_no_response_is_not_retried_forever() -> None:
     with local_mongodb() as server, closing(ActorTsSubject(server, server.new_url())) as journal:
         journal.url += "?socketTimeoutMS=5000&retryReads=false"
-        store = journal.closed_later(journal.make_store())
+        store = journal.close_later(journal.make_store())
         store.connect()
         store.establish(None)
         stream = store.change_feed()

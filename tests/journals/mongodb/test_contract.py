@@ -5,14 +5,14 @@ from collections.abc import Iterator
 import pytest
 
 from bridge.errors import SetupError
-from tests.contracts.journal_unordered import FedJournalContract, UnorderedJournalContract
+from tests.contracts.journal_unordered import ChangeFeedJournalContract, UnorderedJournalContract
 from tests.journals.mongodb.subject import SUBJECTS, MongodbSubject
 from tests.services.mongodb import MongodbServer, local_mongodb
 
 pytestmark = pytest.mark.timeout(1_000)  # the server may have to be installed first
 
 
-class TestReplicaSet(FedJournalContract):
+class TestReplicaSet(ChangeFeedJournalContract):
     @pytest.fixture(params=["bridge", pytest.param("actor-ts", marks=pytest.mark.slow)])
     def subject(
         self, request: pytest.FixtureRequest, mongodb: MongodbServer, mongodb_url: str

@@ -29,7 +29,7 @@ _LIMITS = PageLimits(100, 1_000_000)
 
 @pytest.fixture
 def store(journal: ActorTsSubject) -> MongodbStore:
-    store = journal.closed_later(journal.make_store())
+    store = journal.close_later(journal.make_store())
     store.connect()
     return store
 
@@ -66,7 +66,7 @@ def test_deletions_in_another_journal_are_ignored(journal: ActorTsSubject) -> No
     journal.database["events_meta"].insert_one({"_id": "p", "deletedTo": 3.0})
     journal.database["own"].insert_one({"_id": "p", "deletedTo": 1.0})
     journal.collection = replace(journal.collection, metadata_name="own")
-    store = journal.closed_later(journal.make_store())
+    store = journal.close_later(journal.make_store())
     store.connect()
     [found] = store.read([EventRange("p", 1, 4)], _LIMITS, thorough=True)
     assert found.deleted_to == 1

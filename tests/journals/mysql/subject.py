@@ -83,7 +83,7 @@ class MysqlSubject(ForeignSubject):
         finally:
             client.close()
 
-    def rows_looked_at(self) -> int:
+    def rows_examined(self) -> int:
         """Return the number of rows that the whole server has read since it started."""
         return sum(int(rows) for _, rows in self.run("SHOW GLOBAL STATUS LIKE 'Handler_read%%'"))
 

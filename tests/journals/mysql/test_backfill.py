@@ -1,7 +1,7 @@
 """Backfill on MariaDB or MySQL."""
 
-from tests.contracts.journal_backfill import HistoryContract
+from tests.contracts.journal_backfill import BackfillContract
 
 
-class TestMysqlHistory(HistoryContract):
+class TestMysqlBackfill(BackfillContract):
     """The journal is the fixture `foreign`."""

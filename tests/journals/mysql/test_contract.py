@@ -7,8 +7,8 @@ import pytest
 
 from bridge.journals.mysql.db.table import MysqlTable
 from tests.contracts.journal import JournalContract
-from tests.contracts.journal_id_reuse import RenumberedContract
-from tests.contracts.journal_inspected import InspectedContract
+from tests.contracts.journal_id_reuse import IdReuseContract
+from tests.contracts.journal_inspected import InspectionContract
 from tests.contracts.journal_subject import JournalSubject, Reading, keys
 from tests.journals.mysql.subject import (
     ACTOR_TS,
@@ -27,14 +27,14 @@ class ActorTsSubject(MysqlSubject):
     comma_tags = False
 
 
-class TestMysqlBridge(JournalContract, RenumberedContract, InspectedContract):
+class TestMysqlBridge(JournalContract, IdReuseContract, InspectionContract):
     @pytest.fixture
     def subject(self, mysql_url: str) -> MysqlSubject:
         subject = BridgeSubject(mysql_url, BRIDGE)
         subject.installer().install(None)
         return subject
 
-    def begin_anew(self, subject: JournalSubject) -> None:
+    def restart_ids(self, subject: JournalSubject) -> None:
         assert isinstance(subject, MysqlSubject)
         subject.run("TRUNCATE bridge_events")
 

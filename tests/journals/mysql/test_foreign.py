@@ -42,10 +42,10 @@ class _Subject(MysqlSubject):
     def write(self, *events: Event) -> None:
         """Write the events in one transaction."""
         with closing(Client(self.url)) as client:
-            self.write_over(client, *events)
+            self.write_uncommitted(client, *events)
             client.execute("COMMIT")
 
-    def write_over(self, client: Client, *events: Event) -> None:
+    def write_uncommitted(self, client: Client, *events: Event) -> None:
         """Write the events in a transaction that stays open."""
         client.execute("BEGIN")
         for event in events:
@@ -104,10 +104,10 @@ def test_bridge_adds_no_blocking_between_transactions(subject: _Subject) -> None
     with closing(Client(subject.url)) as slow, closing(Client(subject.url)) as fast:
         for client in (slow, fast):
             client.execute("SET binlog_format = MIXED")  # the server's own default locks more
-        subject.write_over(slow, *events_of(["a", "c"])[:4])
+        subject.write_uncommitted(slow, *events_of(["a", "c"])[:4])
         fast.execute("SET innodb_lock_wait_timeout = 1")
-        subject.write_over(fast, *events_of(["b", "d"])[:4])
-        subject.write_over(fast, Event("e", 0, "{}", 0))
+        subject.write_uncommitted(fast, *events_of(["b", "d"])[:4])
+        subject.write_uncommitted(fast, Event("e", 0, "{}", 0))
         fast.execute("COMMIT")
         reading = Reading(subject, WIDE)
         assert [row.persistence_id for row in reading.poll()] == ["b", "d", "b", "d", "e"]
@@ -161,7 +161,7 @@ def test_outbox_table_rows_are_numbered_on_insert(outbox_table: _Subject) -> Non
     for _ in range(2):
         subject.installer().install(None)
     with closing(Client(subject.url)) as client:
-        subject.write_over(client, Event("a", 0, "3", 0), Event("a", 0, "4", 0))
+        subject.write_uncommitted(client, Event("a", 0, "3", 0), Event("a", 0, "4", 0))
         client.execute(
             "INSERT INTO outbox SELECT id, 'order', 'a', 't', CONCAT(payload + 2) FROM outbox"
             " WHERE aggregateid = 'a' AND payload > 2 ORDER BY payload"
@@ -190,7 +190,7 @@ def test_an_outbox_table_is_copied_once_open_transactions_have_ended(
     )  # the table will never be idle
     subject = outbox_table
     with closing(Client(subject.url)) as client, ThreadPoolExecutor(1) as pool:
-        subject.write_over(client, Event("a", 0, "1", 0))
+        subject.write_uncommitted(client, Event("a", 0, "1", 0))
         installing = pool.submit(subject.installer().install, None)
         wait_until(lambda: subject.run(_LOCKING), what="the installation waits for the writer")
         subject.write(Event("b", 0, "2", 0))

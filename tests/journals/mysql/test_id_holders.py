@@ -159,7 +159,7 @@ def _waits(subject: MysqlSubject, thread: int) -> bool:
 
 def test_a_stale_transaction_list_is_not_trusted(ours: MysqlSubject, session: MysqlSession) -> None:
     """The server keeps its cached list while any session queries it more often than every 0.1 s."""
-    with _asked_all_the_time(ours) as frozen, _client(ours) as writer:
+    with _queried_constantly(ours) as frozen, _client(ours) as writer:
         writer.execute("BEGIN")
         writer.execute(_INSERT, (1,))
         fence = MysqlHorizon(session, TransactionList(session))
@@ -170,7 +170,7 @@ def test_a_stale_transaction_list_is_not_trusted(ours: MysqlSubject, session: My
 
 
 @contextmanager
-def _asked_all_the_time(subject: MysqlSubject) -> Iterator[Event]:
+def _queried_constantly(subject: MysqlSubject) -> Iterator[Event]:
     asked, done = Event(), Event()
 
     def ask() -> None:

@@ -43,9 +43,9 @@ def test_reused_ids_stop_the_relay(
     expected = "reused" if rows > len(_FIVE) else "ids go up to 3"
     with pytest.raises(OperatorError, match=expected):
         reading.restart()
-    anew = Reading(ours)
-    anew.restart()
-    assert len(anew.poll()) == rows
+    reset_reader = Reading(ours)
+    reset_reader.restart()
+    assert len(reset_reader.poll()) == rows
 
 
 def test_deleted_rows_do_not_stop_the_relay(ours: MysqlSubject) -> None:
@@ -70,16 +70,16 @@ def test_a_poll_reads_few_rows_however_long_the_journal_is(ours: MysqlSubject, r
     with closing(ours.database()) as database:
         database.connect()
 
-        def looks_at_few() -> bool:
-            before = ours.rows_looked_at()
+        def examines_few() -> bool:
+            before = ours.rows_examined()
             assert database.read(2 * rows - 2, missing, WIDE)[0][0].sequence_nr == rows
-            return ours.rows_looked_at() - before < rows // 4
+            return ours.rows_examined() - before < rows // 4
 
-        wait_until(looks_at_few, what="a poll while nobody else reads much")
+        wait_until(examines_few, what="a poll while nobody else reads much")
 
 
 @pytest.fixture
-def careless(shared_mysql: Callable[..., MysqlServer], mysql_product: str) -> MysqlServer:
+def rarely_flushing(shared_mysql: Callable[..., MysqlServer], mysql_product: str) -> MysqlServer:
     """A dedicated server that flushes as rarely as a relay tolerates."""
     settings = {
         "innodb-flush-log-at-trx-commit": "0" if mysql_product == "mariadb" else "1",
@@ -92,15 +92,15 @@ def careless(shared_mysql: Callable[..., MysqlServer], mysql_product: str) -> My
 
 
 def test_delivered_rows_survive_a_crash_of_a_server_that_does_not_flush_commits(
-    careless: MysqlServer,
+    rarely_flushing: MysqlServer,
 ) -> None:
-    subject = MysqlSubject(careless.create_database(), BRIDGE)
+    subject = MysqlSubject(rarely_flushing.create_database(), BRIDGE)
     subject.installer().install(None)
     reading = Reading(subject)
     subject.commit(*_FIVE)
     assert keys(reading.poll()) == _FIVE
-    careless.kill()
-    careless.start()
+    rarely_flushing.kill()
+    rarely_flushing.start()
     assert subject.run("SELECT COUNT(*) FROM bridge_events") == ((5,),)
     reading.restart()
     subject.commit(("q", 1))
@@ -110,30 +110,30 @@ def test_delivered_rows_survive_a_crash_of_a_server_that_does_not_flush_commits(
 
 @ON_MYSQL
 @pytest.mark.slow
-def test_mysql_that_does_not_flush_commits_is_refused(careless: MysqlServer) -> None:
-    subject = MysqlSubject(careless.create_database(), BRIDGE)
+def test_mysql_that_does_not_flush_commits_is_refused(rarely_flushing: MysqlServer) -> None:
+    subject = MysqlSubject(rarely_flushing.create_database(), BRIDGE)
     subject.installer().install(None)
-    careless.run("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
+    rarely_flushing.run("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
     try:
         with pytest.raises(SetupError, match="does not report its flushed LSN"):
             Reading(subject)
     finally:
-        careless.run("SET GLOBAL innodb_flush_log_at_trx_commit = 1")
+        rarely_flushing.run("SET GLOBAL innodb_flush_log_at_trx_commit = 1")
 
 
-def test_a_relay_with_start_now_survives_a_server_restart(careless: MysqlServer) -> None:
+def test_a_relay_with_start_now_survives_a_server_restart(rarely_flushing: MysqlServer) -> None:
     """The statement reserves seven ids for five rows; after a restart, ids continue after the
     fifth.
     """
-    subject = MysqlSubject(careless.create_database(), BRIDGE)
+    subject = MysqlSubject(rarely_flushing.create_database(), BRIDGE)
     subject.installer().install(None)
     subject.run(
         "INSERT INTO bridge_events (persistence_id, sequence_nr, event_type, payload, timestamp_ms)"
         " SELECT 'p', seq, 'Done', '{}', 1 FROM " + numbers(5)
     )
     reading = Reading(subject, start="now")
-    careless.stop()
-    careless.start()
+    rarely_flushing.stop()
+    rarely_flushing.start()
     reading.restart()
     subject.commit(("q", 1))
     page = reading.page()
@@ -141,21 +141,21 @@ def test_a_relay_with_start_now_survives_a_server_restart(careless: MysqlServer)
     subject.close()
 
 
-def test_a_server_that_replicates_from_another_is_refused(careless: MysqlServer) -> None:
-    subject = MysqlSubject(careless.create_database(), BRIDGE)
+def test_a_server_that_replicates_from_another_is_refused(rarely_flushing: MysqlServer) -> None:
+    subject = MysqlSubject(rarely_flushing.create_database(), BRIDGE)
     subject.installer().install(None)
-    careless.follow(port=1)
+    rarely_flushing.follow(port=1)
     try:
         with pytest.raises(SetupError, match="is a replica"):
             Reading(subject)
     finally:  # other tests use the server, too
-        careless.promote()
+        rarely_flushing.promote()
 
 
-def test_ids_in_steps_are_read_and_warned_of(careless: MysqlServer) -> None:
-    subject = MysqlSubject(careless.create_database(), BRIDGE)
+def test_ids_in_steps_are_read_and_warned_of(rarely_flushing: MysqlServer) -> None:
+    subject = MysqlSubject(rarely_flushing.create_database(), BRIDGE)
     subject.installer().install(None)
-    careless.run("SET GLOBAL auto_increment_increment = 3")
+    rarely_flushing.run("SET GLOBAL auto_increment_increment = 3")
     try:
         reading = Reading(subject)
         subject.commit(*_FIVE)
@@ -163,7 +163,7 @@ def test_ids_in_steps_are_read_and_warned_of(careless: MysqlServer) -> None:
         warnings = subject.installer().inspect().warnings
         assert any("auto_increment_increment is 3" in finding.what for finding in warnings)
     finally:
-        careless.run("SET GLOBAL auto_increment_increment = 1")
+        rarely_flushing.run("SET GLOBAL auto_increment_increment = 1")
         subject.close()
 
 

@@ -51,7 +51,7 @@ class Application(PostgresSubject):
     def __init__(self, url: str, ddl: str, layout: str, how: str, **columns: Any) -> None:
         self._layout, self._how = layout, how
         super().__init__(url, self._table(columns), prepared=True)
-        self.conn = self.closed_later(psycopg.connect(url, autocommit=True))
+        self.conn = self.close_later(psycopg.connect(url, autocommit=True))
         if ddl:
             self.run(ddl)
 
@@ -74,7 +74,7 @@ class Application(PostgresSubject):
         return "\n".join(finding.what for finding in found if finding.severity == severity)
 
     def health(self) -> PostgresHealth:
-        return self.closed_later(PostgresHealth(APP, NAME, self.url, self.table))
+        return self.close_later(PostgresHealth(APP, NAME, self.url, self.table))
 
     def purge(self, reading: Reading, waiting: Sequence[JournalRow] = ()) -> None:
         """Purge every published copy but those that are parked."""

@@ -4,8 +4,8 @@ import pytest
 
 from bridge.journals.postgres.db.table import JournalTable
 from tests.contracts.journal import JournalContract
-from tests.contracts.journal_id_reuse import RenumberedContract
-from tests.contracts.journal_inspected import InspectedContract
+from tests.contracts.journal_id_reuse import IdReuseContract
+from tests.contracts.journal_inspected import InspectionContract
 from tests.contracts.journal_subject import APP, NAME, JournalSubject, Reading, keys
 from tests.journals.postgres.subject import OUTBOX, PostgresSubject
 
@@ -18,20 +18,20 @@ class ActorTsSubject(PostgresSubject):
     comma_tags = False
 
 
-class TestPostgresBridge(JournalContract, InspectedContract):
+class TestPostgresBridge(JournalContract, InspectionContract):
     @pytest.fixture
     def subject(self, database_url: str) -> PostgresSubject:
         table = JournalTable("bridge", None, "public", "bridge_events")
         return BridgeSubject(database_url, table)
 
 
-class TestPostgresGaps(JournalContract, RenumberedContract, InspectedContract):
+class TestPostgresGaps(JournalContract, IdReuseContract, InspectionContract):
     @pytest.fixture
     def subject(self, database_url: str) -> PostgresSubject:
         table = JournalTable("bridge", None, "public", "bridge_events", by_id=True)
         return BridgeSubject(database_url, table)
 
-    def begin_anew(self, subject: JournalSubject) -> None:
+    def restart_ids(self, subject: JournalSubject) -> None:
         assert isinstance(subject, PostgresSubject)
         subject.run("TRUNCATE bridge_events")
         subject.run("ALTER SEQUENCE bridge_events_ordering_seq RESTART")

@@ -57,7 +57,7 @@ class _Subject(PostgresSubject):
     def source(self, cursor: Cursor) -> PostgresSource:
         """Return the source that `verify` reads."""
         kind = PostgresWalSource if self.table.reader else PostgresSource
-        return self.closed_later(kind(self.url, self.table, cursor, MAX_PAYLOAD))
+        return self.close_later(kind(self.url, self.table, cursor, MAX_PAYLOAD))
 
     def write(self, pid: str, nr: int, payload: str, ms: int) -> None:
         event = Event(pid, nr, payload, ms)
@@ -104,7 +104,7 @@ def test_a_journal_is_delivered_intact(subject: _Subject) -> None:
     )
 
     if subject.table.reader is None:
-        health = subject.closed_later(PostgresHealth(APP, NAME, subject.url, subject.table))
+        health = subject.close_later(PostgresHealth(APP, NAME, subject.url, subject.table))
         assert health.lag(reading.cursor.position, 100).rows == 0
         assert health.lag(None, 100).rows == len(written)
         assert set(health.tags(100, 10)) == set(layout.tags or TAGS)

@@ -26,7 +26,7 @@ class S3Subject(UnorderedSubject):
     def __init__(self, server: S3Server, *, installed: bool = True) -> None:
         super().__init__()
         self.url = server.url()
-        self.client = self.closed_later(server.client())
+        self.client = self.close_later(server.client())
         self.bucket, self.prefix = urlsplit(self.url).netloc, urlsplit(self.url).path.strip("/")
         self.objects = JournalObjects(self.client, self.bucket, self.prefix)
         self.installer = S3Installer(self.url)
@@ -39,7 +39,7 @@ class S3Subject(UnorderedSubject):
 
     def connected(self, shard: int = 0) -> S3Store:
         """Return a store that is closed with the subject."""
-        store = self.closed_later(self.make_store(shard))
+        store = self.close_later(self.make_store(shard))
         store.connect()
         return store
 

@@ -15,15 +15,15 @@ class _Purged:
 
     def __init__(self) -> None:
         self.events: set[EventKey] = set()
-        self.asked = 0
+        self.lookups = 0
 
     def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
-        self.asked += len(persistence_ids)
+        self.lookups += len(persistence_ids)
         return {pid: max(n for p, n in self.events if p == pid)
                 for pid in persistence_ids if any(p == pid for p, _ in self.events)}  # fmt: skip
 
     def among(self, events: Collection[EventKey]) -> Collection[EventKey]:
-        self.asked += len(events)
+        self.lookups += len(events)
         return self.events.intersection(events)
 
 
@@ -61,4 +61,4 @@ def test_the_database_is_queried_once_for_a_continuing_entity() -> None:
     for start in range(101, 1_101, 100):
         rows = [_row("a", n) for n in range(start, start + 100)]
         assert repetitions.without(rows) is rows
-    assert purged.asked == 1
+    assert purged.lookups == 1

@@ -1,11 +1,11 @@
 """Backfill on SQLite."""
 
-from tests.contracts.journal_backfill import HistoryContract
+from tests.contracts.journal_backfill import BackfillContract
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.sqlite.subject import SqliteSubject
 
 
-class TestSqliteHistory(HistoryContract):
+class TestSqliteBackfill(BackfillContract):
     """The journal is the fixture `foreign`."""
 
 

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.contracts.journal import JournalContract
-from tests.contracts.journal_id_reuse import RenumberedContract
-from tests.contracts.journal_inspected import InspectedContract
+from tests.contracts.journal_id_reuse import IdReuseContract
+from tests.contracts.journal_inspected import InspectionContract
 from tests.contracts.journal_subject import JournalSubject
 from tests.journals.sqlite.subject import ACTOR_TS, BRIDGE, SqliteSubject
 
@@ -19,14 +19,14 @@ class ActorTsSubject(SqliteSubject):
     comma_tags = False
 
 
-class TestSqliteBridge(JournalContract, RenumberedContract, InspectedContract):
+class TestSqliteBridge(JournalContract, IdReuseContract, InspectionContract):
     @pytest.fixture(params=["wal", "delete"])
     def subject(self, tmp_path: Path, request: pytest.FixtureRequest) -> SqliteSubject:
         subject = BridgeSubject(tmp_path / "jour nal#%.db", BRIDGE, mode=request.param)
         subject.installer().install(None)
         return subject
 
-    def begin_anew(self, subject: JournalSubject) -> None:
+    def restart_ids(self, subject: JournalSubject) -> None:
         assert isinstance(subject, SqliteSubject)
         subject.run("DELETE FROM bridge_events")
         subject.run("DELETE FROM sqlite_sequence")

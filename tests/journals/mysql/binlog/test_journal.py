@@ -370,7 +370,7 @@ def test_a_promoted_replica_resumes_at_the_primarys_position_unless_it_lacks_tra
             reading.restart()
         timeline = Reading(journal).cursor.identity.timeline
         for one in (reading, ahead):  # what `bridge cursors reanchor --same-history` does
-            one.go_over_to(replace(one.cursor.identity, timeline=timeline))
+            one.switch_identity(replace(one.cursor.identity, timeline=timeline))
         reading.restart()
         assert keys(reading.poll()) == [("p", 3)]
         with pytest.raises(OperatorError, match="binary log"):

@@ -20,7 +20,7 @@ _FLUSHED = "SELECT max(flush_lsn)::text FROM pg_stat_replication"
 
 
 @pytest.fixture(autouse=True)
-def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
+def _short_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("bridge.journals.postgres.db.durability.STANDBY_LIMIT_S", 0.0)
 
 

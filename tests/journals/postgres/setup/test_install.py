@@ -179,7 +179,7 @@ def test_writer_neither_needs_nor_has_privileges_on_bridge_objects(
     writer = foreign.connect(foreign.writer)
     foreign.append(writer, "p", 1)
     assert len(foreign.positions(how)) == 1
-    rights = foreign.rows(
+    privileges = foreign.rows(
         writer,
         "SELECT relname FROM pg_class WHERE relname LIKE 'bridge%' AND CASE relkind"
         " WHEN 'S' THEN has_sequence_privilege(oid, 'USAGE, SELECT, UPDATE')"
@@ -187,7 +187,7 @@ def test_writer_neither_needs_nor_has_privileges_on_bridge_objects(
         " UNION SELECT proname FROM pg_proc"
         " WHERE proname LIKE 'bridge%' AND has_function_privilege(oid, 'EXECUTE')",
     )
-    assert rights == []
+    assert privileges == []
 
 
 def test_names_in_the_writers_search_path_have_no_effect(

@@ -86,7 +86,7 @@ def test_every_row_is_delivered_once(application: MakeApplication, how: str, see
     assert app.findings("error") == ""
     assert app.installer().bypassed(10) == 0
     app.health().tags(1_000, 100)
-    source = app.closed_later(PostgresSource(app.url, app.table, reading.cursor, MAX_PAYLOAD))
+    source = app.close_later(PostgresSource(app.url, app.table, reading.cursor, MAX_PAYLOAD))
     require_same_content(source, rows)
     verified = source.entities()
     assert {pid.decode() for pid in verified} == {row.persistence_id for row in rows}
@@ -270,7 +270,7 @@ def test_databases_that_are_not_utf_8(
         assert rows[1].persistence_id == stand_in_id(bad)
         assert rows[3].tags == (bad.decode("ascii", "surrogateescape"),), "no topic has this name"
     assert app.health().tags(100, 100) == ["é"]
-    source = app.closed_later(PostgresSource(app.url, app.table, reading.cursor, MAX_PAYLOAD))
+    source = app.close_later(PostgresSource(app.url, app.table, reading.cursor, MAX_PAYLOAD))
     require_same_content(source, rows)
 
 

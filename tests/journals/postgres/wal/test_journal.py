@@ -60,7 +60,7 @@ class Shop(PostgresSubject):
     def retention(self, kept: int = 0) -> WalRetention:
         """Return the object that advances the slot."""
         made = WalRetention(app=APP, name=NAME, url=self.url, table=TABLE, kept=kept)
-        return self.closed_later(made)
+        return self.close_later(made)
 
     def release(self, cursor: Cursor) -> None:
         """Advance the slot to a committed cursor."""
@@ -223,14 +223,14 @@ def test_a_reset_reader_on_an_advanced_slot_gets_everything_once(shop: Shop) -> 
     reading.poll()
     shop.release(reading.cursor)
     looking = WalJournal(app=APP, name=NAME, url=shop.url, table=TABLE, limits=NARROW, renews=False)
-    shop.closed_later(looking)
+    shop.close_later(looking)
     page = looking.read(looking.attach(None).position, settle=False)
     assert keys(page.rows) == [("p", 1), ("p", 2), ("p", 3)]
     reading.restart()  # attaching alone changes nothing
     shop.fill("p", 4, 4)
-    anew = Reading(shop)
+    reset_reader = Reading(shop)
     shop.fill("p", 5, 5)
-    assert keys(anew.poll()) == [("p", nr) for nr in range(1, 6)]
+    assert keys(reset_reader.poll()) == [("p", nr) for nr in range(1, 6)]
 
 
 def test_backfill_and_wal_meet_without_a_gap_under_concurrent_writes(database_url: str) -> None:
