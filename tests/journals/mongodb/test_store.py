@@ -128,7 +128,7 @@ def test_uninstall_removes_only_the_objects_that_init_created(journal: ActorTsSu
     [statement] = installer.plan(None)
     assert statement.startswith("db.events.createIndex(")
     assert journal.database["events"].count_documents({}) == 1
-    with pytest.raises(SetupError, match="rights"):
+    with pytest.raises(SetupError, match="privileges"):
         installer.plan("somebody")
 
 

@@ -77,7 +77,7 @@ def test_a_database_supports_only_one_foreign_journal(foreign: MysqlSubject) -> 
 
 def test_bridge_events_is_dropped_only_on_request(ours: MysqlSubject) -> None:
     ours.commit(("p", 1))
-    with pytest.raises(SetupError, match="holds rows"):
+    with pytest.raises(SetupError, match="holds events"):
         ours.installer().uninstall(None, drop_events=False)
     ours.installer().uninstall(None, drop_events=True)
     assert schema_dump(ours.url) == ""

@@ -53,7 +53,7 @@ def test_plans_match_the_executed_statements(foreign: SqliteSubject) -> None:
 
 def test_bridge_events_is_dropped_only_on_request(ours: SqliteSubject) -> None:
     ours.commit(("p", 1))
-    with pytest.raises(SetupError, match="holds rows"):
+    with pytest.raises(SetupError, match="holds events"):
         ours.installer().uninstall(None, drop_events=False)
     assert ours.run("SELECT count(*) FROM bridge_events") == [(1,)]
     assert "only if it is empty" in ours.installer().removal_plan(None, drop_events=False)[0]

@@ -163,7 +163,7 @@ def test_bridge_events_with_rows_is_kept(foreign: ForeignJournal) -> None:
         " timestamp_ms) VALUES ('p', 1, 'e', '', 0);"
         "INSERT INTO {schema}.bridge_state VALUES ('shop', 'orders', 'witness', 'w')",
     )
-    with pytest.raises(SetupError, match="holds rows"):
+    with pytest.raises(SetupError, match="holds events"):
         uninstall(owner, BRIDGE, pause=lambda: None, limit_s=5.0)
     assert errors(owner, BRIDGE) == []
     uninstall(owner, BRIDGE, pause=lambda: None, limit_s=5.0, drop_events=True)
