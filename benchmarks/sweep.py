@@ -27,8 +27,9 @@ from bridge.core.model.sharding import Shard
 from bridge.core.watermark.planner import WatermarkSettings
 from bridge.core.watermark.requests import EntitiesListed, EventRange, EventsRead
 from bridge.envelope.published_heads import encode_head
-from bridge.journals.cassandra.factory import cassandra_table
+from bridge.journals.cassandra.factory import table_of
 from bridge.journals.cassandra.store import CassandraStore
+from bridge.journals.ports.backend import Target
 from bridge.journals.watermark.journal import WatermarkJournal
 from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, heads_topic_name
 from bridge.kafka.factory import kafka_topics, published_heads
@@ -117,8 +118,8 @@ def _measure(path: Path, percent: int) -> None:
         print(f"heads recalled {state}: {time.perf_counter() - began:.1f} s, {peak_mb():.0f} MB")
         heads.close()
     print(f"the cache takes {sum(f.stat().st_size for f in cache.rglob('*')) / 2**20:.0f} MB")
-    journal = config.journals[JOURNAL]
-    store = _CountingStore((config.app, JOURNAL), journal.read_url(), cassandra_table(journal))
+    target = Target(config.app, JOURNAL, config.journals[JOURNAL])
+    store = _CountingStore(target.relay, target.url, table_of(target))
     settings = WatermarkSettings(delay_ms=0, sweep_share=percent / 100)
     reader = WatermarkJournal(store, heads, PageLimits(5_000, 2**23), settings, Shard(0, 1))
     with closing(reader):

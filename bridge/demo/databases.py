@@ -13,7 +13,7 @@ from bridge.demo.scenario import TAG, Deposit
 from bridge.drivers.extras import require_driver
 from bridge.errors import ConfigError
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.sqlite.db.session import database_errors, path_of
+from bridge.journals.sqlite.db.connection import database_errors, path_of
 
 __all__ = ["BEGINNING", "DemoDatabase", "DemoSession", "SqliteDatabase", "open_database"]
 
@@ -210,7 +210,7 @@ class PostgresDatabase:
             session.create()
 
     def connect(self) -> DemoSession:
-        from bridge.journals.postgres.db.session import (  # noqa: PLC0415 - an extra
+        from bridge.journals.postgres.db.connection import (  # noqa: PLC0415 - an extra
             connect,
             database_errors,
         )

@@ -13,8 +13,8 @@ from bridge.demo.cleanup import remove_topics_on_exit, warn_if_not_removed
 from bridge.demo.counts import count_deliveries, fold
 from bridge.demo.databases import DemoDatabase, open_database
 from bridge.demo.mock_cluster import MockCluster
-from bridge.demo.pipeline import BridgePipeline
 from bridge.demo.readmodel import ReadModel
+from bridge.demo.relay_and_projection import BridgePipeline
 from bridge.demo.result import DemoProgress, DemoResult, ReaderResult
 from bridge.demo.scenario import TAG, Deposit
 from bridge.demo.timestamp_reader import TimestampReader

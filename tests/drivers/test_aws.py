@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from bridge.journals.aws import session
+from bridge.journals.aws import clients as session
 from tests.drivers.probes import HOST, LOGIN, OUTAGE, PRIVILEGE, TLS, UNKNOWN, outcome, verify
 from tests.services.database_tls import SERVER_NAME, tls_files
 

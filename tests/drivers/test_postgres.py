@@ -12,7 +12,7 @@ import pytest
 from bridge.drivers import failures
 from bridge.errors import UnavailableError
 from bridge.journals.generic.session import GenericSession
-from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.wal.stream import WalStream
 from bridge.projections import SqlStore
 from tests.drivers.probes import (
@@ -187,4 +187,4 @@ def test_the_replication_stream_has_a_timeout(postgres, database_url, monkeypatc
             way.silence()
             monkeypatch.setattr(failures, "RESPONSE_TIMEOUT_S", 0.2)
             with pytest.raises(UnavailableError, match="did not respond"):
-                wait_until(lambda: stream.ask(0) or (stream.next(0.1) and None), 60)
+                wait_until(lambda: stream.request_reply(0) or (stream.next(0.1) and None), 60)

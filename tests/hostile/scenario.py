@@ -82,7 +82,7 @@ class Scenario:
                 hostilities=writers.done,
                 writing_s=writing_s,
                 findings=check(written, reader.read(), lambda tag: f"{app}.{tag}"),
-                verified=bridge.ops.verify(),
+                verified=bridge.verify(),
             )
 
 

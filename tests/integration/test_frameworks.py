@@ -52,7 +52,7 @@ def test_a_running_framework_notices_nothing_and_loses_nothing(
         writer.stop()
         bridge.run("relay", "--until-caught-up")
         _require_whole(writer, reader)
-        bridge.ops.verify()
+        bridge.verify()
 
         writer.start()
         _wait_for_more(writer)
@@ -82,7 +82,7 @@ def test_what_pekko_writes_to_cassandra_arrives_whole(
         writer.stop()
     bridge.run("relay", "--until-caught-up", timeout_s=_LIMIT_S)
     _require_whole(writer, reader)
-    assert bridge.ops.verify()["rows"] == len(writer.written)
+    assert bridge.verify()["rows"] == len(writer.written)
     string_serializer = b"20"
     assert {dict(record.headers)["event_ser_id"] for record in reader.read()} == {string_serializer}
 

@@ -114,7 +114,7 @@ def _sqlite(layout: str, request: pytest.FixtureRequest) -> MeasuredJournal:
         return connection
 
     patch: pytest.MonkeyPatch = request.getfixturevalue("monkeypatch")
-    patch.setattr("bridge.journals.sqlite.db.session.sqlite3.connect", counting)
+    patch.setattr("bridge.journals.sqlite.db.connection.sqlite3.connect", counting)
     insert = _BRIDGE if ours else _FOREIGN
     return subject, insert.format(**_SQLITE), lambda: steps[0] // 10
 
@@ -183,7 +183,7 @@ def test_a_purge_step_reads_few_of_a_million_rows(made: MeasuredJournal, publish
     reading.journal.close()
     before = examined()
     with closing(subject.outbox()) as outbox:
-        claim = outbox.claim()
+        claim = outbox.checkpoint()
         assert claim is not None
         outbox.release(claim, reading.cursor, [])
         outbox.purge()

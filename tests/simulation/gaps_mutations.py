@@ -25,11 +25,11 @@ def _no_second_read() -> AbstractContextManager[object]:
     """Apply a passed horizon to a read from before it passed."""
     page = GapsJournal._page
 
-    def fence_first(journal: GapsJournal, *read: Any) -> Any:
-        journal._ask_fence()
+    def horizon_first(journal: GapsJournal, *read: Any) -> Any:
+        journal._check_horizon()
         return page(journal, *read)
 
-    return patch.object(GapsJournal, "_page", fence_first)
+    return patch.object(GapsJournal, "_page", horizon_first)
 
 
 def _fence_before_first_read() -> AbstractContextManager[object]:

@@ -1,6 +1,7 @@
 """The guarantees hold under injected faults, and the simulation detects mutations."""
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -78,8 +79,10 @@ def test_worlds_that_once_failed_hold(plan: Plan) -> None:
 def test_deliberate_faults_are_found(mutation: Mutation) -> None:
     plans = sorted(mutation.plans(), key=lambda plan: plan.seed != _FIRST_SEEDS.get(mutation.name))
     with mutation.apply():
-        failures = (run_plan(plan).failure for plan in plans)
-        assert any(failures), f"not found within {mutation.within} seeds"
+        failure = next(filter(None, (run_plan(plan).failure for plan in plans)), None)
+    assert failure, f"not found within {mutation.within} seeds"
+    # A mutation that no longer fits the code crashes the run, which proves nothing.
+    assert not re.search("AttributeError|NameError|TypeError", failure), failure
 
 
 def test_a_seed_decides_everything_whatever_the_process() -> None:

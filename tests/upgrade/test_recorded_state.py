@@ -71,4 +71,4 @@ def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(tmp
     with Relay(bridge):
         bridge.call("dlq", "replay", "parked")
     assert published()[4:] == ["a/4", "a/5", "parked/1", "parked/2", "parked/3"]
-    bridge.ops.verify()
+    bridge.verify()

@@ -147,4 +147,4 @@ def test_init_upgrades_under_writers_and_an_old_relay(
         bridge.call("dlq", "replay", "parked")
         wait_until(lambda: published("parked") == [1, 2], 60, "the parked entity is released")
     assert published("busy") == written
-    bridge.ops.verify()
+    bridge.verify()

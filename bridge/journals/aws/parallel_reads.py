@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.watermark.requests import EventRange, EventsRead
-from bridge.journals.aws.session import AT_ONCE
+from bridge.journals.aws.clients import AT_ONCE
 
 __all__ = ["read_in_groups"]
 

@@ -10,10 +10,10 @@ from bridge.journals.cassandra.verify import CassandraSource
 from bridge.journals.ports.backend import Target
 from bridge.journals.watermark.factory import WatermarkFactories
 
-__all__ = ["FACTORIES"]
+__all__ = ["FACTORIES", "table_of"]
 
 
-def _table(target: Target) -> CassandraTable:
+def table_of(target: Target) -> CassandraTable:
     journal = target.journal
     return CassandraTable(
         journal.layout,
@@ -26,9 +26,11 @@ def _table(target: Target) -> CassandraTable:
 
 
 FACTORIES: Final = WatermarkFactories(
-    new_store=lambda target, shard: CassandraStore(target.relay, target.url, _table(target), shard),
-    new_installer=lambda target: CassandraInstaller(target.relay, target.url, _table(target)),
+    new_store=lambda target, shard: CassandraStore(
+        target.relay, target.url, table_of(target), shard
+    ),
+    new_installer=lambda target: CassandraInstaller(target.relay, target.url, table_of(target)),
     new_source=lambda target, heads, max_bytes: CassandraSource(
-        target.url, _table(target), heads, max_bytes
+        target.url, table_of(target), heads, max_bytes
     ),
 )

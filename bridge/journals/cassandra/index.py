@@ -48,7 +48,7 @@ class TimeIndex:
         self._warned: set[str] = set()
 
     def read(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """Execute a :class:`bridge.core.watermark.requests.ReadIndex`."""
+        """Return up to `limit` index keys after `after`, up to time `until_ms`."""
         start = after or (0, "", 0)
         with cassandra_errors("reading the index by time"):
             later = (key for key in self._keys(start[0], until_ms) if key > start)

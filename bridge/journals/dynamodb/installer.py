@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Any
 
-from bridge.journals.dynamodb.session import Clients
+from bridge.journals.dynamodb.clients import Clients
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.journals.dynamodb.table_changes import (
     STREAM_TAG,

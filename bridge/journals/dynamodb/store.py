@@ -13,9 +13,9 @@ from bridge.core.watermark.requests import (
     IndexRead,
 )
 from bridge.drivers.failures import not_connected
-from bridge.journals.aws.session import AT_ONCE
+from bridge.journals.aws.clients import AT_ONCE
+from bridge.journals.dynamodb.clients import Clients
 from bridge.journals.dynamodb.event_reader import DynamodbEventReader
-from bridge.journals.dynamodb.session import Clients
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.stream_shards import StreamShards
 from bridge.journals.dynamodb.sweep import EntityLister

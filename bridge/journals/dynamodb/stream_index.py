@@ -60,7 +60,7 @@ class StreamFeed:
         self._idle_since_ms: int | None = None
 
     def read(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """Execute a :class:`bridge.core.watermark.requests.ReadIndex`."""
+        """Return up to `limit` index keys after `after`, up to time `until_ms`."""
         now_ms, start = self._now_ms(), after or _BEGINNING
         if self._cursor is None:
             self._cursor = self._returned = start

@@ -74,5 +74,5 @@ def wrong_keys(found: TableDescription, table: DynamodbTable) -> str | None:
     wanted = ((table.entity, "S"), (table.number, "N"))
     if found.keys == wanted:
         return None
-    display_name = ", ".join(f"{name} ({kind})" for name, kind in found.keys)
-    return f"table {table.name} has the keys {display_name}: it does not have layout {table.layout}"
+    keys = ", ".join(f"{name} ({kind})" for name, kind in found.keys)
+    return f"table {table.name} has the keys {keys}: it does not have layout {table.layout}"

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
 
-from bridge.journals.dynamodb.session import Clients
+from bridge.journals.dynamodb.clients import Clients
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.journals.ports.heads import HeadsView
 from bridge.journals.watermark.verify import StoredEvent, UnorderedSource

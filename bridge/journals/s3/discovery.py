@@ -6,7 +6,7 @@ from itertools import islice, takewhile
 from cachetools import LRUCache
 
 from bridge.core.watermark.requests import EntitiesListed, IndexKey, IndexRead
-from bridge.journals.s3.appends import read_append
+from bridge.journals.s3.append_parser import read_append
 from bridge.journals.s3.session import S3Session
 from bridge.writer.s3_keys import (
     EVENTS,
@@ -33,7 +33,7 @@ class S3Discovery:
         self._long_ids: LRUCache[str, str] = LRUCache(_LONG_IDS_KEPT)
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """Execute a `ReadIndex`; an append has one key, that of its last event."""
+        """Return index keys after `after`. An append has one key, that of its last event."""
         limit = min(limit, LISTED_MAX)
         start_after = "" if after is None else IndexEntry(*after).key
         listed = self._objects.listed(IndexEntry.of, INDEX, start_after, limit)
@@ -43,7 +43,7 @@ class S3Discovery:
         return IndexRead(keys, entries[-1][:] if len(entries) == limit else None)
 
     def entities(self, after: str) -> EntitiesListed:
-        """Execute a `ListEntities`.
+        """Return the entities after a paging token.
 
         An entity's first key shows its last sequence number, so the next request skips its others.
         """

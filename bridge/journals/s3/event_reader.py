@@ -10,7 +10,7 @@ from bridge.core.model.paging import PageLimits, cut_page
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange, EventsRead
 from bridge.journals.aws.parallel_reads import read_in_groups
-from bridge.journals.s3.appends import read_append
+from bridge.journals.s3.append_parser import read_append
 from bridge.journals.s3.session import S3Session
 from bridge.writer.s3_keys import ListedAppend, append_key, entity_folder, entity_name
 

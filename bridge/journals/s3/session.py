@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 
-from bridge.journals.aws.session import AT_ONCE, StoreClock, make_client, url_options
+from bridge.journals.aws.clients import AT_ONCE, StoreClock, make_client, url_options
 from bridge.writer.aws_errors import s3_errors
 from bridge.writer.s3_objects import JournalObjects
 

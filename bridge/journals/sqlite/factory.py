@@ -9,7 +9,7 @@ from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import Outbox
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.shared.checkpoints import PurgePolicy
-from bridge.journals.sqlite.db.session import path_of
+from bridge.journals.sqlite.db.connection import path_of
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.health import SqliteHealth
 from bridge.journals.sqlite.polling.journal import SqliteJournal

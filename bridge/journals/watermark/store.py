@@ -44,15 +44,15 @@ class UnorderedStore(Protocol):
         """Return the store's clock in epoch milliseconds."""
 
     def index(self, after: IndexKey | None, until_ms: int, limit: int) -> IndexRead:
-        """Execute a :class:`bridge.core.watermark.requests.ReadIndex`."""
+        """Return up to `limit` keys of the time index after `after`, up to time `until_ms`."""
 
     def entities(self, after: str) -> EntitiesListed:
-        """Execute a `ListEntities`. Each sweep must list every entity."""
+        """Return the entities after a paging token. Each sweep must list every entity."""
 
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool
     ) -> Sequence[EventsRead]:
-        """Execute a `ReadEvents` within `limits`. Every acknowledged write must be found.
+        """Return the events in `ranges`, within `limits`. Every acknowledged write must be found.
 
         Raises:
             OperatorError: the very first event cannot be read; a later one ends the response.
@@ -65,13 +65,13 @@ class UnorderedStore(Protocol):
 
 
 class ChangeFeed(Protocol):
-    """A store's events in commit order; raises the same errors as the store."""
+    """A resumable stream of events in commit order, such as MongoDB's change stream."""
 
     def end(self) -> str:
-        """Execute a `GetFeedEnd`."""
+        """Return the resume token of the current end of the feed."""
 
     def read(self, after: str, limits: PageLimits) -> FeedRead | FeedLost:
-        """Execute a `ReadFeed` without waiting for events."""
+        """Return the events after a resume token, without waiting. Raises the store's errors."""
 
 
 @runtime_checkable

@@ -1,1 +1,1 @@
-"""Readers of the relay's compacted state topics: cursors, parked entities, published heads."""
+"""The relay's compacted state topics: cursors, parked entities, published heads."""

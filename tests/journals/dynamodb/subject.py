@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
+from bridge.journals.dynamodb.clients import DynamodbUrl
 from bridge.journals.dynamodb.installer import DynamodbInstaller
-from bridge.journals.dynamodb.session import DynamodbUrl
 from bridge.journals.dynamodb.store import DynamodbStore
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.dynamodb_items import event_item

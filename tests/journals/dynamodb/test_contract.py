@@ -25,7 +25,7 @@ class DynamodbContract(UnorderedJournalContract):
     ) -> None:
         """Stream times are whole seconds, so the stream would cut a page at a second's boundary."""
         if request.function.__name__ in _OF_WHOLE_PAGES:
-            monkeypatch.setattr(StreamFeed, "_hear", lambda *_: None)
+            monkeypatch.setattr(StreamFeed, "_poll", lambda *_: None)
 
     def test_the_previous_witness_stays_valid_alongside_the_new_one(
         self, subject: JournalSubject

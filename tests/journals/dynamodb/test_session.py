@@ -5,8 +5,8 @@ from email.utils import formatdate
 import pytest
 
 from bridge.errors import ConfigError
-from bridge.journals.aws.session import StoreClock
-from bridge.journals.dynamodb.session import DynamodbUrl
+from bridge.journals.aws.clients import StoreClock
+from bridge.journals.dynamodb.clients import DynamodbUrl
 
 
 def test_a_url_has_no_credentials() -> None:

@@ -148,7 +148,7 @@ def test_the_last_event_of_an_entity_is_found_even_if_the_stream_omits_it(
     reading = Reading(journal)
     journal.commit(("p", 1), ("q", 1))
     assert len(reading.poll()) == 2
-    monkeypatch.setattr(StreamFeed, "_hear", lambda *_: None)
+    monkeypatch.setattr(StreamFeed, "_poll", lambda *_: None)
     journal.commit(("p", 2), timestamp_ms=900)
     assert keys(reading.poll()) == [("p", 2)]
     assert reading.poll() == []
@@ -184,10 +184,10 @@ def test_a_table_of_another_layout_is_refused(dynamodb: DynamodbServer) -> None:
     journal = ActorTsSubject(dynamodb)
     other = SUBJECTS["bridge"].__new__(SUBJECTS["bridge"])
     other.url, other.table = journal.url, journal.table.__class__("bridge", journal.table.name)
-    assert "none of layout bridge" in other.installer().inspect().errors[0].what
-    with pytest.raises(SetupError, match="none of layout bridge"):
+    assert "does not have layout bridge" in other.installer().inspect().errors[0].what
+    with pytest.raises(SetupError, match="does not have layout bridge"):
         other.make_store().connect()
-    with pytest.raises(SetupError, match="none of layout bridge"):
+    with pytest.raises(SetupError, match="does not have layout bridge"):
         other.installer().uninstall(None, drop_events=True)
 
 

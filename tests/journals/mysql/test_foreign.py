@@ -212,7 +212,7 @@ def test_waiting_events_that_cannot_be_copied_in_order_are_refused(
         subject.installer().install(None)
     assert len(subject.run("SHOW TABLES")) == 1
     monkeypatch.setattr(unnumbered, "MAX_UNNUMBERED", 1)
-    with pytest.raises(SetupError, match="more than 1 events without numbers"):
+    with pytest.raises(SetupError, match="more than 1 events without sequence numbers"):
         subject.installer().install(None)
     monkeypatch.undo()
     subject.run("ALTER TABLE outbox ADD n BIGINT NOT NULL")

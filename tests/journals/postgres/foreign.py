@@ -11,7 +11,7 @@ import psycopg
 from psycopg import sql
 
 from bridge.journals.postgres.db.table import Install, JournalTable
-from bridge.journals.postgres.setup.install import install, uninstall
+from bridge.journals.postgres.setup.plan_and_apply import install, uninstall
 from bridge.journals.shared.lock_retry import random_pause
 
 __all__ = ["ForeignJournal", "Writers"]

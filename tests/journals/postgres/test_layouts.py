@@ -14,7 +14,7 @@ from bridge.journals.ports.verify import RowState
 from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.polling.health import PostgresHealth
 from bridge.journals.postgres.polling.verify import PostgresSource
-from bridge.journals.postgres.setup import install
+from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.wal.verify import PostgresWalSource
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.journals.dumps import schema_dump
@@ -137,7 +137,7 @@ def test_outbox_table_rows_are_numbered_on_insert(
     subject.write("a", 0, "1", 0)
     subject.write("b", 0, "2", 0)
     monkeypatch.setattr(install, "MAX_UNNUMBERED", 1)
-    with pytest.raises(SetupError, match="more than 1 events without numbers"):
+    with pytest.raises(SetupError, match="more than 1 events without sequence numbers"):
         subject.installer().install(None)
     monkeypatch.undo()
     for _ in range(2):

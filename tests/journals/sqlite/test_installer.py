@@ -131,7 +131,7 @@ def test_a_key_that_equates_different_ids_is_warned_of(foreign: SqliteSubject) -
 def test_installing_waits_for_a_writer_longer_than_a_relay_would(
     foreign: SqliteSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.journals.sqlite.db.session.BUSY_TIMEOUT_S", 0.0)
+    monkeypatch.setattr("bridge.journals.sqlite.db.connection.BUSY_TIMEOUT_S", 0.0)
     writing = foreign.begin()
     writing.append("p", 1)
     with ThreadPoolExecutor(1) as pool:

@@ -109,7 +109,7 @@ def test_a_cursor_of_another_ordering_is_refused(ours: SqliteSubject) -> None:
 def test_a_lock_held_by_a_writer_is_a_retriable_error(
     ours: SqliteSubject, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.journals.sqlite.db.session.BUSY_TIMEOUT_S", 0.05)
+    monkeypatch.setattr("bridge.journals.sqlite.db.connection.BUSY_TIMEOUT_S", 0.05)
     reading = Reading(ours)
     ours.commit(("p", 1))
     writing = ours.begin()

@@ -68,7 +68,7 @@ def test_events_below_the_cursor_are_not_lost(
         for statement in _RESETS[database]:
             connection.execute(text(statement))
     write("q", 3)
-    _expect_named(bare_shop, "the cursor stands behind 5")
+    _expect_named(bare_shop, "the cursor is after id 5")
     write("s", 6)
     _expect_named(bare_shop, "belongs to event")
     assert "were reused" in bare_shop.relay(code=6)

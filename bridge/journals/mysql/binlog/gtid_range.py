@@ -71,10 +71,10 @@ def end_at_snapshot(session: MysqlSession) -> GtidState:
     if not session.is_mariadb:
         _await_commits(session)
         return end_now(session)
-    display_name = {name.lower(): value for name, value in session.rows(load("binlog", "snapshot"))}
+    status = {name.lower(): value for name, value in session.rows(load("binlog", "snapshot"))}
     file, place = (
-        display_name["binlog_snapshot_file"],
-        int(display_name["binlog_snapshot_position"]),
+        status["binlog_snapshot_file"],
+        int(status["binlog_snapshot_position"]),
     )
     gtids = session.value(load("binlog", "gtids_at"), {"file": file, "place": place})
     if gtids is None:

@@ -20,7 +20,7 @@ __all__ = [
 ]
 
 MAX_ID_CHARACTERS = 255
-"""Width of `persistence_id` in our own tables."""
+"""Width of `persistence_id` in bridge's tables."""
 
 _ANY_TEXT = MysqlColumn("text", None, numbers_rows=False)
 
@@ -44,7 +44,7 @@ def stand_in(text: str) -> str:
 
 
 def stored_id(persistence_id: str) -> str:
-    """Return the id under which our own tables list an entity whose id may be longer."""
+    """Return the id under which bridge's tables list an entity whose id may be longer."""
     fits = len(persistence_id) <= MAX_ID_CHARACTERS
     return persistence_id if fits else stand_in_id(persistence_id.encode())
 
@@ -63,7 +63,7 @@ class RowExpressions:
     Args:
         columns: of the table; one that is missing counts as text.
         row: name of the row in the statement.
-        copied: ids must fit our own tables.
+        copied: rows go to the outbox, so an id over `MAX_ID_CHARACTERS` gets a stand-in.
     """
 
     def __init__(

@@ -101,7 +101,7 @@ class MysqlSession:
                 yield block
 
     def value(self, statement: str, params: Mapping[str, object] | None = None) -> Any:
-        """Return the first column of the only row."""
+        """Execute a statement, and return the first column of its first row."""
         return self.rows(statement, params)[0][0]
 
     @contextmanager

@@ -18,7 +18,7 @@ __all__ = ["TriggerChange", "require_own_triggers"]
 def require_own_triggers(triggers: Triggers, table: MysqlTable) -> None:
     """Raise `SetupError` if a trigger of our names is another journal's.
 
-    On a journal that was installed, it is ours: it has followed its table through a rename.
+    On a journal that was installed, it is bridge's own: it followed its table through a rename.
     """
     for name, found in triggers.installed.items():
         if found.table != table.triggers[name] and "install" not in triggers.state:

@@ -10,7 +10,7 @@ from psycopg import Connection, sql
 from psycopg.rows import TupleRow, class_row
 
 from bridge.errors import UnavailableError
-from bridge.journals.postgres.db.session import database_errors
+from bridge.journals.postgres.db.connection import database_errors
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import read_source, with_parameters

@@ -10,7 +10,7 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
-from bridge.journals.postgres.setup.steps import Names
+from bridge.journals.postgres.setup.install_step import Names
 from bridge.layouts import TagTable
 
 __all__ = ["CatalogWatch"]

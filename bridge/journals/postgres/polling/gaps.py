@@ -12,11 +12,11 @@ from bridge.core.model.rows import JournalRow, RowKey
 from bridge.drivers.failures import not_connected
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.catalog import relation
+from bridge.journals.postgres.db.connection import connect, database_errors, interrupt
 from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.id_holders import Allocation, SequenceHorizon, allocation
 from bridge.journals.postgres.db.read_queries import Query, ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
-from bridge.journals.postgres.db.session import connect, database_errors, interrupt
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import JournalTable

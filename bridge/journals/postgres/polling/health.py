@@ -11,8 +11,8 @@ from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position, WindowPosition
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize
 from bridge.journals.postgres.db.catalog import relation_oids
+from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.read_queries import backfill_condition
-from bridge.journals.postgres.db.session import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable

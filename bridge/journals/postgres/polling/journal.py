@@ -19,11 +19,11 @@ from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, UnavailableError
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
+from bridge.journals.postgres.db.connection import connect, database_errors, interrupt
 from bridge.journals.postgres.db.durability import DurabilityBarrier, lsn
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
-from bridge.journals.postgres.db.session import connect, database_errors, interrupt
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import JournalTable

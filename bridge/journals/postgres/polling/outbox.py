@@ -13,7 +13,7 @@ from psycopg.rows import TupleRow
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition, progress_key
 from bridge.journals.ports.outbox import ParkedRange
-from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable

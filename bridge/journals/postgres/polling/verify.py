@@ -28,7 +28,7 @@ from bridge.journals.ports.verify import (
     text_of,
 )
 from bridge.journals.postgres.db import catalog
-from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import (

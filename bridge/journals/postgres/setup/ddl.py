@@ -18,11 +18,17 @@ from bridge.journals.postgres.db.table import (
     Relation,
 )
 from bridge.journals.postgres.db.table_expressions import stored_source
-from bridge.journals.postgres.setup.columns_index import index_steps
 from bridge.journals.postgres.setup.install_record import Damage, record_statement
+from bridge.journals.postgres.setup.install_step import (
+    InstallStep,
+    Names,
+    locked,
+    on_member,
+    transaction,
+)
 from bridge.journals.postgres.setup.repair import begin_repair, copy_waiting, repairs
-from bridge.journals.postgres.setup.steps import InstallStep, Names, locked, on_member, transaction
 from bridge.journals.postgres.setup.triggers import TableTraits, columns_function, outbox_function
+from bridge.journals.postgres.setup.txid_index import index_steps
 from bridge.layouts import Layout, TagTable
 
 __all__ = [

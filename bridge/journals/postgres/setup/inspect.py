@@ -24,8 +24,8 @@ from bridge.journals.postgres.setup.entity_checks import (
     check_lossy_columns,
     check_merged_ids,
 )
-from bridge.journals.postgres.setup.install import MIN_SERVER_VERSION, installed
 from bridge.journals.postgres.setup.install_record import drift
+from bridge.journals.postgres.setup.plan_and_apply import MIN_SERVER_VERSION, installed
 from bridge.journals.postgres.setup.required_columns import wrong_columns, wrong_read_columns
 from bridge.journals.postgres.wal.checks import check_log
 from bridge.layouts import TagTable

@@ -12,7 +12,7 @@ from psycopg import sql
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import FUNCTIONS, JournalTable
-from bridge.journals.postgres.setup.steps import Names
+from bridge.journals.postgres.setup.install_step import Names
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 
 __all__ = ["FORMAT", "Damage", "Drift", "drift", "record_statement"]

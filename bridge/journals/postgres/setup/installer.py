@@ -10,9 +10,10 @@ from psycopg.rows import TupleRow
 
 from bridge.journals.ports.findings import Inspection
 from bridge.journals.ports.journal import Installer
-from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.setup import ddl, install
+from bridge.journals.postgres.setup import ddl
+from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.setup.bypassed_rows import bypassed_rows
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.shared.lock_retry import random_pause

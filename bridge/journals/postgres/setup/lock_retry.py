@@ -14,10 +14,10 @@ from psycopg.rows import class_row
 
 from bridge.errors import SetupError
 from bridge.journals.postgres.db.catalog import Connection, relation_oids
-from bridge.journals.postgres.db.session import is_pooled
+from bridge.journals.postgres.db.connection import is_pooled
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
-from bridge.journals.postgres.setup.steps import InstallStep
+from bridge.journals.postgres.setup.install_step import InstallStep
 from bridge.journals.shared.lock_retry import LockRetry
 
 __all__ = ["execute"]

@@ -12,7 +12,7 @@ from bridge.journals.postgres.setup.bypassed_rows import (
     missing_condition,
 )
 from bridge.journals.postgres.setup.install_record import Damage
-from bridge.journals.postgres.setup.steps import Names
+from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.postgres.setup.triggers import UNCOPIED, TableTraits
 from bridge.layouts import Layout
 

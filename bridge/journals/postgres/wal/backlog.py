@@ -5,9 +5,9 @@ from contextlib import closing
 
 from bridge.core.model.positions import Position, WalPosition
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.read_queries import ReadQueries
-from bridge.journals.postgres.db.session import connect, database_errors
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.decoding import Decoder
 from bridge.journals.postgres.wal.reader import WalReader

@@ -15,9 +15,10 @@ from bridge.errors import SetupError
 from bridge.journals.ports.findings import Inspection
 from bridge.journals.ports.journal import Installer
 from bridge.journals.postgres.db import catalog
-from bridge.journals.postgres.db.session import connect, database_errors, is_pooled
+from bridge.journals.postgres.db.connection import connect, database_errors, is_pooled
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
-from bridge.journals.postgres.setup import ddl, install
+from bridge.journals.postgres.setup import ddl
+from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
 from bridge.journals.postgres.wal.checks import check_server

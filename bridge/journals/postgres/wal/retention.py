@@ -10,7 +10,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import WalPosition
 from bridge.journals.ports.outbox import PurgeCheckpoint
-from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.slot import (

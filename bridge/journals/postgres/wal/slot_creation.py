@@ -12,8 +12,8 @@ import psycopg
 from psycopg import Connection, sql
 
 from bridge.errors import SetupError
+from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn
-from bridge.journals.postgres.db.session import connect
 from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
 from bridge.journals.postgres.wal.slot import Slot, WalNames, slot_status
 

@@ -14,7 +14,7 @@ from psycopg import sql
 
 from bridge.drivers import failures
 from bridge.errors import UnavailableError
-from bridge.journals.postgres.db.session import connect, database_errors
+from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.wal.pgoutput import Keepalive, Message, parse, status_update
 
 __all__ = ["WalStream", "lsn_text"]

@@ -16,7 +16,7 @@ from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 from bridge.journals.shared.interruptions import require_uninterrupted
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.witness import new_token
-from bridge.journals.sqlite.db.session import immediate
+from bridge.journals.sqlite.db.connection import immediate
 
 __all__ = ["SqliteState", "read_state", "write_state"]
 

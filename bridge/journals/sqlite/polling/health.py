@@ -12,8 +12,8 @@ from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.journals.shared.witness import Witness
+from bridge.journals.sqlite.db.connection import connect, database_errors
 from bridge.journals.sqlite.db.lookups import place_params
-from bridge.journals.sqlite.db.session import connect, database_errors
 from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
 

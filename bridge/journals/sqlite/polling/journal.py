@@ -18,9 +18,15 @@ from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.id_reuse import IdReuseDetector
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.witness import REANCHOR, Witness, new_token
+from bridge.journals.sqlite.db.connection import (
+    connect,
+    database_errors,
+    file_id,
+    immediate,
+    path_of,
+)
 from bridge.journals.sqlite.db.durability import flush_files
 from bridge.journals.sqlite.db.pages import SqlitePageReader
-from bridge.journals.sqlite.db.session import connect, database_errors, file_id, immediate, path_of
 from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.id_reuse import SqliteSentinels

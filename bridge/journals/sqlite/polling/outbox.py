@@ -13,7 +13,13 @@ from bridge.journals.ports.outbox import ParkedRange
 from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy, SqlOutbox
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.witness import Witness
-from bridge.journals.sqlite.db.session import connect, database_errors, file_id, immediate, path_of
+from bridge.journals.sqlite.db.connection import (
+    connect,
+    database_errors,
+    file_id,
+    immediate,
+    path_of,
+)
 from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
 

@@ -20,9 +20,9 @@ from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
 from bridge.journals.shared.verify_tags import tag_reader
+from bridge.journals.sqlite.db.connection import sqlite_error
 from bridge.journals.sqlite.db.functions import add_functions
 from bridge.journals.sqlite.db.required_columns import has_text_ids, without_rowid
-from bridge.journals.sqlite.db.session import sqlite_error
 from bridge.journals.sqlite.db.table import SqliteTable, quoted
 from bridge.journals.sqlite.polling.verify_payloads import PayloadDigests
 

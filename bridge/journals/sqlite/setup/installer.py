@@ -13,13 +13,13 @@ from bridge.journals.shared.messages import holds_events, refuse_role
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.witness import new_token
 from bridge.journals.sqlite.db.column_sql import literal
+from bridge.journals.sqlite.db.connection import connect, database_errors, immediate
 from bridge.journals.sqlite.db.required_columns import (
     has_unique_key,
     table_exists,
     without_rowid,
     wrong_columns,
 )
-from bridge.journals.sqlite.db.session import connect, database_errors, immediate
 from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import STATE_TABLE, SqliteTable
 from bridge.journals.sqlite.setup.inspect import inspect, installed, order_problem

@@ -9,8 +9,8 @@ import psycopg
 import pytest
 
 from bridge.errors import SetupError, UnavailableError
+from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import DurabilityBarrier, lsn
-from bridge.journals.postgres.db.session import connect
 from bridge.journals.postgres.wal.stream import WalStream
 from tests.services import PostgresServer
 from tests.services.postgres import find_postgres_binaries
@@ -42,7 +42,7 @@ def test_a_logical_reader_is_not_a_standby(database_url: str) -> None:
         conn.execute("SELECT pg_create_logical_replication_slot(%s, 'pgoutput')", [slot])
         [(now,)] = conn.execute("SELECT pg_current_wal_flush_lsn()::text")
         with closing(WalStream(database_url, "test", slot, 0)) as stream:
-            stream.ask(lsn(now))
+            stream.request_reply(lsn(now))
             wait_until(lambda: conn.execute(_FLUSHED).fetchone() == (now,), 60, "it has flushed")
             with pytest.raises(UnavailableError, match="0 physical standbys are connected"):
                 DurabilityBarrier(1).wait_for(conn, lsn(now))

@@ -7,7 +7,7 @@ import psycopg
 import pytest
 
 from bridge.errors import SetupError
-from bridge.journals.postgres.db.session import connect, is_pooled
+from bridge.journals.postgres.db.connection import connect, is_pooled
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.installer import WalInstaller
 from tests.contracts.journal_subject import APP, NAME

@@ -83,7 +83,7 @@ def test_a_swapped_table_without_a_trigger(application: MakeApplication) -> None
     reading = running(app)
     app.run(f"{insert(2)}; {SWAP}")
     for attempt in (reading.page, reading.restart):
-        with pytest.raises(SetupError, match="it was swapped or recreated"):
+        with pytest.raises(SetupError, match="was swapped or recreated"):
             attempt()
     app.init()
     with pytest.raises(OperatorError, match="found rows that no relay has seen"):

@@ -50,7 +50,7 @@ def test_interrupted_index_build_is_replaced(
     """An old snapshot anywhere in the database keeps a concurrent build from ending."""
     only_the_build_is_limited = partial(LockRetry, clock=lambda: 0.0)
     monkeypatch.setattr(
-        "bridge.journals.postgres.setup.install.LockRetry", only_the_build_is_limited
+        "bridge.journals.postgres.setup.plan_and_apply.LockRetry", only_the_build_is_limited
     )
     if partitioned:
         foreign.make_partitioned()

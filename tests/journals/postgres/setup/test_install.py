@@ -9,7 +9,7 @@ from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.setup.bypassed_rows import bypassed_rows
 from bridge.journals.postgres.setup.ddl import plan
 from bridge.journals.postgres.setup.inspect import inspect
-from bridge.journals.postgres.setup.install import plan_for, uninstall
+from bridge.journals.postgres.setup.plan_and_apply import plan_for, uninstall
 from tests.journals.dumps import schema_dump
 from tests.journals.postgres.foreign import ForeignJournal, Writers
 from tests.waiting import wait_until

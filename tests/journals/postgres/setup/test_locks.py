@@ -9,7 +9,7 @@ import pytest
 
 from bridge.errors import SetupError
 from bridge.journals.postgres.db.table import Install
-from bridge.journals.postgres.setup.install import install
+from bridge.journals.postgres.setup.plan_and_apply import install
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
 from tests.journals.dumps import schema_dump
 from tests.journals.postgres.foreign import ForeignJournal, Writers
@@ -32,7 +32,7 @@ def test_times_out_naming_the_blocker_and_lets_writers_through(
         wait_until(lambda: writers.total() > written[-1] + 4, what="writers get through")
 
     a_second_a_pause = partial(LockRetry, clock=lambda: len(written))
-    monkeypatch.setattr("bridge.journals.postgres.setup.install.LockRetry", a_second_a_pause)
+    monkeypatch.setattr("bridge.journals.postgres.setup.plan_and_apply.LockRetry", a_second_a_pause)
     with blocker.transaction():
         foreign.append(blocker, "slow", 1)
         writers.start()
@@ -58,7 +58,7 @@ def test_names_a_prepared_transaction(foreign: ForeignJournal) -> None:
     writer.execute("BEGIN")
     foreign.append(writer, "p", 1)
     writer.execute("PREPARE TRANSACTION 'forgotten'")
-    with pytest.raises(SetupError, match="held up by prepared transaction 'forgotten' "):
+    with pytest.raises(SetupError, match="blocked by prepared transaction 'forgotten' "):
         foreign.install("outbox", limit_s=0.3)
 
 

@@ -5,7 +5,7 @@ from functools import cached_property
 from typing import Any
 from urllib.parse import urlsplit
 
-from bridge.journals.aws.session import StoreClock, make_client, url_options
+from bridge.journals.aws.clients import StoreClock, make_client, url_options
 from bridge.writer.aws_errors import dynamodb_errors
 
 __all__ = ["Clients", "DynamodbUrl"]

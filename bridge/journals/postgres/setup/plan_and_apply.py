@@ -20,9 +20,9 @@ from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup.checks import check_copy, check_our_triggers
 from bridge.journals.postgres.setup.entity_checks import KEY_HINT, check_key, has_unique_key
 from bridge.journals.postgres.setup.install_record import Damage, drift
+from bridge.journals.postgres.setup.install_step import InstallStep
 from bridge.journals.postgres.setup.lock_retry import execute
 from bridge.journals.postgres.setup.required_columns import has_formatted_headers, wrong_columns
-from bridge.journals.postgres.setup.steps import InstallStep
 from bridge.journals.postgres.setup.triggers import TableTraits
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events

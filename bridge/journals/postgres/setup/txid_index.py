@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from psycopg import sql
 
 from bridge.journals.postgres.db.table import COLUMNS_INDEX, Relation
-from bridge.journals.postgres.setup.steps import InstallStep, Names, on_member, transaction
+from bridge.journals.postgres.setup.install_step import InstallStep, Names, on_member, transaction
 
 __all__ = ["index_steps"]
 
