@@ -31,7 +31,8 @@ from bridge.journals.cassandra.factory import table_of
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.ports.backend import Target
 from bridge.journals.watermark.journal import WatermarkJournal
-from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, heads_topic_name
+from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG
+from bridge.kafka.admin.topics import heads_topic_name
 from bridge.kafka.factory import kafka_topics, published_heads
 from bridge.logs import configure_logging
 from tests.hostile.stores import STORES

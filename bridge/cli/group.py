@@ -18,6 +18,7 @@ from bridge.cli.relay import relay
 from bridge.cli.state import CliState
 from bridge.cli.status import status
 from bridge.cli.tail import tail
+from bridge.cli.topics import topics
 from bridge.cli.verify import verify
 
 __all__ = ["bridge"]
@@ -35,6 +36,7 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     uninstall,
     check,
     acls,
+    topics,
     config,
     relay,
     project,

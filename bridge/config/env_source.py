@@ -83,7 +83,7 @@ def _key(path: KeyPath, segment: str) -> str | None:
     # Variable names can hold neither "-" nor ".", and these names can hold no "_".
     if path == ("journals",):
         return segment.replace("_", "-")
-    if path in (("kafka", "properties"), ("kafka", "property_files")):
+    if path in (("kafka", "properties"), ("kafka", "property_files"), ("topics", "config")):
         return segment if segment == _UNDERSCORED_PROPERTY else segment.replace("_", ".")
     return None  # a tag is case-sensitive: topics.map can only be given as a whole
 

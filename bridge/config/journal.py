@@ -13,6 +13,7 @@ from pydantic import (
 )
 
 from bridge.config.columns import Columns, shape_of
+from bridge.config.records import Records
 from bridge.config.secret_files import read_secret
 from bridge.config.section import Section, Violation, refuse
 from bridge.config.topics import TopicRouting
@@ -123,6 +124,7 @@ class Journal(Section):
             problem. It stops nothing.
         source: the records' ``ce_source``.
         topics: overrides of the top-level ``topics`` for this journal.
+        records: overrides of the top-level ``records`` for this journal.
     """
 
     url: SecretStr | None = None
@@ -167,6 +169,7 @@ class Journal(Section):
     kept_log_max_bytes: LogBytes = 10_737_418_240
     source: SourceUri
     topics: TopicRouting | None = None
+    records: Records | None = None
 
     @model_validator(mode="before")
     @classmethod

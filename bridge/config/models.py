@@ -15,6 +15,7 @@ from pydantic import (
 from bridge.config.journal import Journal, Watermark
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
+from bridge.config.records import Records
 from bridge.config.secret_files import read_property_files
 from bridge.config.section import Section, refuse
 from bridge.config.security import security_violations
@@ -172,6 +173,7 @@ class Config(Section):
     kafka: Kafka
     journals: Annotated[Mapping[Name, Journal], Field(min_length=1)]
     topics: Topics = Topics()
+    records: Records = Records()
     relay: Relay = Relay()
     service: Service = Service()
     _origins: Mapping[KeyPath, str] = PrivateAttr(default_factory=dict)
@@ -209,6 +211,10 @@ class Config(Section):
     def topics_of(self, journal: str) -> Topics:
         """Return the top-level `topics` with the keys that the journal sets itself."""
         return self.topics.overridden_by(self.journals[journal].topics)
+
+    def records_of(self, journal: str) -> Records:
+        """Return the top-level `records` with the keys that the journal sets itself."""
+        return self.records.overridden_by(self.journals[journal].records)
 
     @property
     def origins(self) -> Mapping[KeyPath, str]:

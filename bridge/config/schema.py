@@ -33,7 +33,8 @@ def config_schema() -> Schema:
     }
     kafka = keys["kafka"]["properties"]
     kafka["bootstrap_servers"] = {"type": ["string", "array"], "items": {"type": "string"}}
-    kafka["properties"]["additionalProperties"] = {"type": ["string", "number", "boolean"]}
+    for mapping in (kafka["properties"], keys["topics"]["properties"]["config"]):
+        mapping["additionalProperties"] = {"type": ["string", "number", "boolean"]}
 
     journal = keys["journals"]["additionalProperties"]
     journal["required"] = ["layout"]  # the defaults of `table` and `source` are derived

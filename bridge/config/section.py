@@ -1,7 +1,7 @@
 """The base class of configuration sections, and errors for rules that span several keys."""
 
 from collections.abc import Iterable
-from typing import Final
+from typing import Final, Self
 
 from pydantic import BaseModel, ConfigDict, model_validator
 from pydantic_core import PydanticCustomError
@@ -29,6 +29,12 @@ class Section(BaseModel):
     model_config = ConfigDict(
         frozen=True, strict=True, extra="forbid", hide_input_in_errors=True, validate_default=True
     )
+
+    def overridden_by(self, own: "Section | None") -> Self:
+        """Return this section with the keys that `own` sets explicitly."""
+        if own is None:
+            return self
+        return self.model_copy(update={key: getattr(own, key) for key in own.model_fields_set})
 
     @model_validator(mode="before")
     @classmethod

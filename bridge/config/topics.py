@@ -16,6 +16,7 @@ from bridge.config.values import (
     OneOrMany,
     Partitions,
     ReplicationFactor,
+    SettingValue,
     TopicCount,
 )
 
@@ -30,6 +31,7 @@ _ALL_IS_MAPPED: Final = (
 
 _PLACEHOLDERS: Final = ("{app}", "{journal}", "{tag}")
 _PLACEHOLDER: Final = re.compile(r"\{[^{}]*\}")
+_SETTING: Final = re.compile(r"[a-z][a-z0-9_.-]*")
 _LEGAL: Final = re.compile(r"[A-Za-z0-9._-]*")
 Texts = Annotated[tuple[str, ...], Field(strict=False), OneOrMany]
 
@@ -84,17 +86,31 @@ class Topics(TopicRouting):
         partitions: the partition count of new topics.
         replication_factor: the replication factor of new topics. -1 is the broker's default.
         max_topics: how many tag topics the relay may create.
+        config: Kafka settings of new topics, such as ``retention.ms``.
+        create: whether relays create missing topics.
     """
 
     partitions: Partitions = 6
     replication_factor: ReplicationFactor = -1
     max_topics: TopicCount = 500
+    config: Mapping[str, SettingValue] = {}
+    create: bool = True
 
-    def overridden_by(self, own: TopicRouting | None) -> "Topics":
-        """Return these settings with the keys that a journal sets itself."""
-        if own is None:
-            return self
-        return self.model_copy(update={key: getattr(own, key) for key in own.model_fields_set})
+    @field_validator("config")
+    @classmethod
+    def _settings_are_harmless(cls, settings: Mapping[str, str]) -> Mapping[str, str]:
+        refuse(_setting_problems(settings))
+        return settings
+
+
+def _setting_problems(settings: Mapping[str, str]) -> Iterator[Violation]:
+    for name, value in settings.items():
+        if not _SETTING.fullmatch(name):
+            yield (name,), "is not the name of a topic setting, such as retention.ms"
+        elif name == "cleanup.policy" and value != "delete":
+            yield (name,), "must be delete: compaction keeps only the last event of each entity"
+        elif name in ("partitions", "replication.factor"):
+            yield (name,), f"is not a topic setting: use topics.{name.replace('.', '_')}"
 
 
 def _template_problems(template: str) -> Iterator[Violation]:

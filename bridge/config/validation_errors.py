@@ -19,6 +19,7 @@ __all__ = ["explain"]
 _EXPECTED: Final = {
     "string_type": "text (put numbers, true and null in quotes)",
     "int_type": "a whole number, without quotes or leading zeros",
+    "bool_type": "true or false, without quotes",
     "tuple_type": "a list",
     "path_type": "the path of a file",
     "model_type": "a mapping of keys",

@@ -61,6 +61,7 @@ __all__ = [
     "ReplicationFactor",
     "RetentionMs",
     "SessionMs",
+    "SettingValue",
     "Shards",
     "SourceUri",
     "StallMs",
@@ -125,6 +126,11 @@ def problem(message: str) -> PydanticCustomError:
 def _whole(value: object) -> object:
     """Accept 1.048576e+06 as 1048576: Helm and others print large integers that way."""
     return int(value) if isinstance(value, float) and value.is_integer() else value
+
+
+def _setting(value: object) -> object:
+    """Spell a YAML number or boolean as Kafka reads it."""
+    return str(_whole(value)).lower() if isinstance(value, int | float) else value
 
 
 def _name(value: str) -> str:
@@ -205,6 +211,7 @@ class Standbys(BaseModel):
 
 
 Name = Annotated[str, AfterValidator(_name)]
+SettingValue = Annotated[str, BeforeValidator(_setting)]
 Identifier = Annotated[str, AfterValidator(_identifier)]
 JsonPath = Annotated[str, AfterValidator(_json_path)]
 BootstrapServers = Annotated[str, BeforeValidator(_joined), AfterValidator(_servers)]

@@ -21,12 +21,12 @@ from confluent_kafka.admin import ResourceType, TopicDescription, TopicMetadata
 
 from bridge.config import Config
 from bridge.core.relay.effects import Failed
-from bridge.kafka.admin.topics import (
+from bridge.kafka.admin.topic_settings import (
     COMPACTED_TOPIC_CONFIG,
     TAG_TOPIC_CONFIG,
-    KafkaTopics,
     TopicDefaults,
 )
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.errors import to_bridge_error

@@ -17,7 +17,7 @@ from bridge.envelope.parked_codec import (
     request_key,
     truncate_text,
 )
-from bridge.envelope.records import OutboundRecord, TopicFacts, exact_size, mark_late
+from bridge.envelope.records import SEND_TIME, OutboundRecord, TopicFacts, exact_size, mark_late
 from bridge.errors import shortened
 
 __all__ = ["PAYLOAD_HEADER", "REASON_HEADER", "SIZE_HEADER", "ParkingRecords"]
@@ -34,8 +34,6 @@ PAYLOAD_HEADER = "bridge_dlq_payload"
 In every case the journal keeps the event, and a release reads it from there.
 """
 
-_NOW = 0
-"""The client replaces timestamp 0 with the current time. The event's own may be invalid."""
 
 Row = EncodedRow[OutboundRecord]
 
@@ -108,7 +106,7 @@ class ParkingRecords:
             yield self._entry(request_key(pid), None)
 
     def _entry(self, key: bytes, value: bytes | None) -> OutboundRecord:
-        return OutboundRecord(self._parked.name, self._partition, key, value, _NOW, [])
+        return OutboundRecord(self._parked.name, self._partition, key, value, SEND_TIME, [])
 
     def _letter(self, row: JournalRow, reason: str) -> OutboundRecord | None:
         """Return the event's dead letter, dropping payload and then headers to make it fit."""
@@ -131,7 +129,9 @@ class ParkingRecords:
                 (SIZE_HEADER, str(size)),
                 (PAYLOAD_HEADER, how),
             ]
-            letter = OutboundRecord(topic.name, partition, key, value, _NOW, [*headers, *about])
+            letter = OutboundRecord(
+                topic.name, partition, key, value, SEND_TIME, [*headers, *about]
+            )
             if _fits(letter, topic):
                 return letter
         return None

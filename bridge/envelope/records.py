@@ -19,13 +19,16 @@ from bridge.envelope.headers import (
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import shortened
 
-__all__ = ["OutboundRecord", "RowEncoder", "TopicFacts", "exact_size", "mark_late"]
+__all__ = ["SEND_TIME", "OutboundRecord", "RowEncoder", "TopicFacts", "exact_size", "mark_late"]
 
 _BATCH_OVERHEAD = 61
 """The size of a record batch's header in Kafka's message format 2."""
 
 _OVERHEAD = _BATCH_OVERHEAD + 34
 """Adds the maximum size of a record's own fields: lengths, attributes, deltas, header count."""
+
+SEND_TIME = 0
+"""The timestamp that the producer replaces with the current time."""
 
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
@@ -114,6 +117,7 @@ class RowEncoder:
         late: reserve room for the headers that the relay adds after the size check.
         limits: an event that exceeds them cannot be sent.
         stored_in: where a release reads an event again; appended to the reason for parking it.
+        event_times: give records the event time as their timestamp, not the time of publishing.
     """
 
     def __init__(
@@ -124,7 +128,9 @@ class RowEncoder:
         late: bool = False,
         limits: EventLimits = _LIMITS,
         stored_in: str | None = None,
+        event_times: bool = True,
     ) -> None:
+        self._event_times = event_times
         self._limits = limits
         self._max_payload_bytes = limits.payload_bytes
         self._stored_in = f"; it is read from {stored_in}" if stored_in else ""
@@ -195,7 +201,7 @@ class RowEncoder:
                 return facts
             singles = tuple(((name, p),) for p in range(facts.partitions))
             limit = facts.max_message_bytes - self._reserved
-            targets.append((facts, name, singles, limit, facts.limits_time))
+            targets.append((facts, name, singles, limit, self._event_times and facts.limits_time))
         return tuple(targets)
 
     def _encode_row(
@@ -224,7 +230,9 @@ class RowEncoder:
         size += _OVERHEAD + len(key) + headers_size
         if isinstance(targets, str):
             return self._unsendable(row, size, targets)
-        if not 0 < timestamp_ms <= _INT64_MAX:  # librdkafka replaces 0; Java rejects less
+        if not self._event_times:
+            timestamp_ms = SEND_TIME
+        elif not 0 < timestamp_ms <= _INT64_MAX:  # librdkafka replaces 0; Java rejects less
             timestamp_ms = 1 if timestamp_ms <= 0 else _INT64_MAX
         records: tuple[OutboundRecord, ...] = ()
         partitions: tuple[tuple[str, int], ...] = ()

@@ -10,9 +10,9 @@ from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
+from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import (
     KafkaTopics,
-    TopicDefaults,
     cursor_topic_name,
     heads_topic_name,
     parked_topic_name,
@@ -28,11 +28,13 @@ __all__ = [
     "cursor_store",
     "kafka_settings",
     "kafka_topics",
+    "literal_tags",
     "parked_store",
     "published_heads",
     "read_parked",
     "relay_group",
     "routing_of",
+    "topic_defaults",
     "topic_names",
 ]
 
@@ -44,8 +46,13 @@ def kafka_settings(config: Config) -> KafkaSettings:
 
 def kafka_topics(config: Config) -> KafkaTopics:
     """Return topic administration with the configured defaults."""
-    defaults = TopicDefaults(config.topics.partitions, config.topics.replication_factor)
-    return KafkaTopics(kafka_settings(config), defaults)
+    return KafkaTopics(kafka_settings(config), topic_defaults(config))
+
+
+def topic_defaults(config: Config) -> TopicDefaults:
+    """Return the configured way to create topics."""
+    topics = config.topics
+    return TopicDefaults(topics.partitions, topics.replication_factor, topics.config, topics.create)
 
 
 def cursor_store(
@@ -122,6 +129,12 @@ def topic_names(config: Config, journal: str) -> TopicNames:
     """Return a journal's mapping from tags to topics."""
     others = [_own_names(config, name) for name in config.journals if name != journal]
     return _own_names(config, journal, others)
+
+
+def literal_tags(config: Config, journal: str) -> tuple[str, ...]:
+    """Return the tags that the configuration names without a wildcard."""
+    topics = config.topics_of(journal)
+    return (*(tag for tag in topics.include if not set(tag) & set("*?[")), *topics.map)
 
 
 def _own_names(config: Config, journal: str, others: Sequence[TopicNames] = ()) -> TopicNames:

@@ -189,6 +189,7 @@ class KafkaShardFactory:
                     late=True,
                     limits=limits.event,
                     stored_in=_stored_in(config.journals[journal]),
+                    event_times=config.records_of(journal).timestamp == "event",
                 ),
                 TopicCatalog(
                     self._brokers.topics,

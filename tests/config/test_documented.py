@@ -40,7 +40,7 @@ def test_defaults_and_bounds_are_those_of_the_model(title: str, section: type[Se
     for name, field in section.model_fields.items():
         row = row_of(title, name)
         if isinstance(field.default, int):
-            assert f"| {field.default} |" in row
+            assert f"| {str(field.default).lower()} |" in row
         for bound in field.metadata:
             if isinstance(bound, annotated_types.Ge):
                 assert f"{bound.ge}" in row

@@ -171,4 +171,5 @@ def _place(message: Message) -> tuple[str, int, int]:
 def _record(message: Message) -> Record:
     topic, partition, offset = _place(message)
     headers = cast("list[tuple[str, bytes | None]]", message.headers() or [])
-    return Record(topic, partition, offset, message.key(), message.value(), tuple(headers))
+    key, value, (_, timestamp_ms) = message.key(), message.value(), message.timestamp()
+    return Record(topic, partition, offset, key, value, tuple(headers), timestamp_ms)

@@ -17,7 +17,8 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topic_settings import TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from tests.waiting import wait_until
 

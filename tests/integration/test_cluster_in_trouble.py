@@ -7,7 +7,8 @@ from contextlib import suppress
 import pytest
 
 from bridge.errors import UnavailableError
-from bridge.kafka.admin.topics import TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG, TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from tests.contracts.missing_markers import OutageContract
 from tests.hostile.relays import Relay

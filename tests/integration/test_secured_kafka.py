@@ -18,7 +18,8 @@ from ruamel.yaml import YAML
 
 from bridge.config import load_config
 from bridge.errors import BridgeError, SetupError, UnavailableError
-from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topic_settings import TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client import diagnosis
 from bridge.kafka.client import oauth_tokens as tokens
 from bridge.kafka.client.diagnosis import diagnose

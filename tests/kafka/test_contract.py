@@ -11,7 +11,8 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.errors import UnavailableError
-from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topic_settings import TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.state.cursors import KafkaCursorStore

@@ -2,7 +2,8 @@
 
 import pytest
 
-from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults, heads_topic_name
+from bridge.kafka.admin.topic_settings import TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics, heads_topic_name
 from bridge.kafka.client.settings import KafkaSettings
 from tests.integration.administration import Administrator
 from tests.journals.cassandra.subject import SUBJECTS, BridgeSubject

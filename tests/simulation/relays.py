@@ -6,7 +6,7 @@ from functools import partial
 from itertools import count
 
 from bridge.errors import BridgeError
-from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
+from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
 from bridge.relay.process.instance import (
     InstanceSettings,
     Membership,

@@ -7,7 +7,7 @@ from bridge.core.model.parking import ReleaseRequest
 from bridge.core.model.sharding import Shard
 from bridge.envelope.parked_codec import encode_request, request_key
 from bridge.envelope.records import OutboundRecord
-from bridge.kafka.admin.topics import TAG_TOPIC_CONFIG
+from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG
 from tests.simulation.cluster import PARKED, SimBroker
 from tests.simulation.oracle import POISONED, Oracle, topic_of
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from confluent_kafka import Producer
 
 from bridge.config import load_config
-from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
+from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG, TAG_TOPIC_CONFIG
 from bridge.kafka.factory import kafka_topics
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config

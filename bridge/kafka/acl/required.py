@@ -15,7 +15,7 @@ from bridge.kafka.admin.topics import (
 )
 from bridge.kafka.client.settings import READER_GROUP
 from bridge.kafka.consume.membership import relay_group_name
-from bridge.kafka.factory import topic_names
+from bridge.kafka.factory import literal_tags, topic_names
 
 __all__ = [
     "ROLES",
@@ -82,9 +82,9 @@ def internal_topics(config: Config, journal: str) -> list[Resource]:
 def tag_topics(config: Config, journal: str) -> list[Resource]:
     """Return patterns that cover every topic to which a journal's events may go."""
     topics, names = config.topics_of(journal), topic_names(config, journal)
-    literal_tags = tuple(tag for tag in topics.include if not set(tag) & set("*?["))
-    known = names.of_tags((*literal_tags, *topics.map))
-    if len(literal_tags) == len(topics.include):
+    literal = literal_tags(config, journal)
+    known = names.of_tags(literal)
+    if len(literal) == len(topics.include) + len(topics.map):  # no wildcard
         return [Resource("topic", name) for name in known]
     template = topics.name.replace("{app}", config.app).replace("{journal}", journal)
     if not (prefix := template.partition("{tag}")[0]):
@@ -96,8 +96,9 @@ def tag_topics(config: Config, journal: str) -> list[Resource]:
 def _relay(config: Config, journal: str) -> Iterator[Acl]:
     app = config.app
     for topic in (*internal_topics(config, journal), *tag_topics(config, journal)):
-        yield from (Acl(topic, "Create"), Acl(topic, "DescribeConfigs"))
-        yield from (Acl(topic, "Read"), Acl(topic, "Write"))
+        if config.topics.create:
+            yield Acl(topic, "Create")
+        yield from (Acl(topic, "DescribeConfigs"), Acl(topic, "Read"), Acl(topic, "Write"))
     yield Acl(Resource("transactionalId", f"{app}--{journal}--", prefixed=True), "Write")
     yield Acl(Resource("group", relay_group_name(app, journal)), "Read")
     yield Acl(_CLUSTER, "DescribeConfigs")  # `check --connect`

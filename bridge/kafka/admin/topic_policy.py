@@ -6,7 +6,7 @@ from confluent_kafka import KafkaError
 
 from bridge.errors import SetupError
 
-__all__ = ["accepted_settings", "is_refusal", "optional_settings"]
+__all__ = ["accepted_settings", "is_refusal", "optional_settings", "require_accepted"]
 
 _TUNING = frozenset(
     {
@@ -31,6 +31,17 @@ def is_refusal(error: KafkaError) -> bool:
         # Apache Kafka before 3.6 does not know the timestamp limits, and must not be used.
         return "Unknown topic config" not in error.str()
     return bool(error.code() == KafkaError.POLICY_VIOLATION)
+
+
+def require_accepted(topic: str, error: KafkaError, user_settings: Collection[str]) -> None:
+    """Raise `SetupError` if a topic was rejected because of one of the user's settings."""
+    rejected = error.code() in (KafkaError.INVALID_CONFIG, KafkaError.POLICY_VIOLATION)
+    if rejected and any(name in error.str() for name in user_settings):
+        raise SetupError(
+            f"Kafka rejects topics.config for topic {topic}: {error.str()}",
+            "correct or remove that setting",
+            code="topic-settings",
+        )
 
 
 def optional_settings(wanted: Mapping[str, str], brokers: Sequence[Mapping[str, str]]) -> set[str]:

@@ -1,9 +1,18 @@
-"""The topic settings under which records would be lost; relays and `bridge check` share them."""
+"""The requirements on existing topics, which relays and `bridge check` share."""
 
 from bridge.envelope.records import TopicFacts
 from bridge.errors import SetupError
 
-__all__ = ["require_compacted", "require_not_compacted", "uneven_partitions"]
+__all__ = ["missing_topic", "require_compacted", "require_not_compacted", "uneven_partitions"]
+
+
+def missing_topic(name: str) -> SetupError:
+    """Return the error for a topic that is needed, but that relays may not create."""
+    return SetupError(
+        f"topics.create is false, and topic {name} does not exist",
+        "create it with the settings that `bridge topics plan` prints",
+        code="topic-missing",
+    )
 
 
 def require_not_compacted(topic: TopicFacts) -> None:

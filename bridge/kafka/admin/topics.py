@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import Future
-from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
@@ -24,7 +23,14 @@ from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import collision_key
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.kafka.acl.errors import AclError
-from bridge.kafka.admin.topic_policy import accepted_settings, is_refusal, optional_settings
+from bridge.kafka.admin.topic_policy import (
+    accepted_settings,
+    is_refusal,
+    optional_settings,
+    require_accepted,
+)
+from bridge.kafka.admin.topic_requirements import missing_topic
+from bridge.kafka.admin.topic_settings import NO_LIMIT_MS, TopicDefaults, in_sync_settings
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S, await_result, fetch_metadata
 from bridge.kafka.client.deadline import Deadline
 from bridge.kafka.client.errors import outage, to_bridge_error
@@ -36,7 +42,6 @@ from bridge.retry import attempts
 
 __all__ = [
     "KafkaTopics",
-    "TopicDefaults",
     "cursor_topic_name",
     "dead_letter_topic_name",
     "heads_topic_name",
@@ -48,28 +53,6 @@ T = TypeVar("T")
 _log = structlog.get_logger("bridge.kafka")
 
 _METADATA_PAUSE_S = 0.02
-
-_FOREVER = str(2**63 - 1)
-
-TAG_TOPIC_CONFIG = {
-    "cleanup.policy": "delete",
-    # The topic is the log that projections are rebuilt from.
-    "retention.ms": "-1",
-    "retention.bytes": "-1",
-    # Timestamps are event times: old ones would roll segments early, distant ones be rejected.
-    "segment.ms": _FOREVER,
-    "message.timestamp.type": "CreateTime",
-    "message.timestamp.after.max.ms": _FOREVER,
-    "message.timestamp.before.max.ms": _FOREVER,
-}
-
-COMPACTED_TOPIC_CONFIG = {
-    "cleanup.policy": "compact",
-    "segment.bytes": str(16 * 1024 * 1024),
-    "segment.ms": "600000",
-    "min.cleanable.dirty.ratio": "0.1",
-    "unclean.leader.election.enable": "false",
-}
 
 
 def cursor_topic_name(app: str, journal: str) -> str:
@@ -92,14 +75,6 @@ def heads_topic_name(app: str, journal: str) -> str:
     return f"{app}--{journal}--heads"
 
 
-@dataclass(frozen=True, slots=True)
-class TopicDefaults:
-    """Defaults for new topics; `replication_factor` -1 means the broker's default."""
-
-    partitions: int
-    replication_factor: int
-
-
 class KafkaTopics:
     """Topic administration; every call raises errors of :mod:`bridge.errors`."""
 
@@ -108,24 +83,29 @@ class KafkaTopics:
         self._admin = create_client(AdminClient, self._client)
         self._offsets = KafkaOffsets(settings)
         self._connection = settings
-        self._defaults = defaults
+        self.defaults = defaults
 
     def ensure(self, names: Iterable[str]) -> dict[str, TopicFacts]:
         """Create the missing topics, and return the facts of all."""
         wanted = list(names)
         described = self._describe(wanted)
         if missing := [name for name in wanted if name not in described]:
-            self.create(missing, self._defaults.partitions, TAG_TOPIC_CONFIG)
+            self.create(missing, self.defaults.partitions, self.defaults.tag_settings)
         return self.facts(wanted)
 
     def create(self, names: Iterable[str], partitions: int, config: Mapping[str, str]) -> None:
         """Create topics and wait until they have leaders; existing ones are left as they are.
 
         Tuning that the cluster's policy refuses is dropped with a warning.
+
+        Raises:
+            SetupError: creating topics is turned off, or the cluster rejects their settings.
         """
         names = list(names)
+        if not self.defaults.create:
+            raise missing_topic(", ".join(names))
         self._refuse_collisions(names)
-        config = {**config, **self._in_sync()}
+        config = self._with_in_sync(config)
         created = [name for name in names if self._create(name, partitions, config)]
         described = self._await(names)
         # Metadata names a leader some time before that broker has the log and serves it.
@@ -137,7 +117,7 @@ class KafkaTopics:
         Raises:
             BridgeError: `create` would fail.
         """
-        config = {**config, **self._in_sync()}
+        config = self._with_in_sync(config)
         if self._refusal_of(name, partitions, config) is None:
             return []
         return list(self._negotiate(name, partitions, config)[1])
@@ -166,7 +146,7 @@ class KafkaTopics:
             brokers = list(self.broker_settings().values())
         except (AclError, SetupError):
             brokers = []
-        optional = optional_settings(config, brokers)
+        optional = optional_settings(config, brokers) - self.defaults.config.keys()
         return accepted_settings(
             name, config, optional, partial(self._refusal_of, name, partitions)
         )
@@ -182,7 +162,7 @@ class KafkaTopics:
     def _request_creation(
         self, name: str, partitions: int, config: Mapping[str, str], *, validate_only: bool
     ) -> KafkaError | None:
-        topic = NewTopic(name, partitions, self._defaults.replication_factor, config=dict(config))
+        topic = NewTopic(name, partitions, self.defaults.replication_factor, config=dict(config))
         requests = self._admin.create_topics(
             [topic],
             validate_only=validate_only,
@@ -193,6 +173,7 @@ class KafkaTopics:
             self._result(requests[name])
         except KafkaException as e:
             error: KafkaError = e.args[0]
+            require_accepted(name, error, self.defaults.config)
             return error
         return None
 
@@ -366,12 +347,11 @@ class KafkaTopics:
                     code="topic-collision",
                 )
 
-    def _in_sync(self) -> dict[str, str]:
-        """Require two in-sync replicas if there are three or more; else keep the default."""
-        replicas = self._defaults.replication_factor
+    def _with_in_sync(self, config: Mapping[str, str]) -> dict[str, str]:
+        replicas = self.defaults.replication_factor
         if replicas == -1:
             replicas = len(_brokers(self._metadata("counting brokers")))
-        return {"min.insync.replicas": "2"} if replicas >= 3 else {}
+        return {**config, **in_sync_settings(replicas), **config}  # keeps the order of `config`
 
 
 def _brokers(cluster: ClusterMetadata) -> set[int]:
@@ -388,15 +368,14 @@ def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicF
     def number(name: str, default: int) -> int:
         return int(settings[name]) if name in settings else default
 
-    forever = int(_FOREVER)
     return TopicFacts(
         name=description.name,
         topic_id=str(description.topic_id),
         partitions=len(description.partitions),
         max_message_bytes=number("max.message.bytes", 1_048_588),
         retention_ms=number("retention.ms", -1),
-        timestamp_before_max_ms=number("message.timestamp.before.max.ms", forever),
-        timestamp_after_max_ms=number("message.timestamp.after.max.ms", forever),
+        timestamp_before_max_ms=number("message.timestamp.before.max.ms", NO_LIMIT_MS),
+        timestamp_after_max_ms=number("message.timestamp.after.max.ms", NO_LIMIT_MS),
         append_time=settings.get("message.timestamp.type") == "LogAppendTime",
         cleanup_policy=settings.get("cleanup.policy", "unknown"),
     )

@@ -14,7 +14,7 @@ from bridge.envelope.published_heads import decode_head
 from bridge.envelope.records import OutboundRecord, TopicFacts
 from bridge.envelope.topic_names import collision_key
 from bridge.errors import BridgeError, OperatorError, UnavailableError
-from bridge.kafka.admin.topics import TAG_TOPIC_CONFIG
+from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.triage import triage
 from bridge.kafka.memory.broker import BrokerError, MemoryBroker, ProducerSession

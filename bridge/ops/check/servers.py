@@ -10,10 +10,8 @@ from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.registry import open_installer
 from bridge.journals.shared.witness import REANCHOR
-from bridge.kafka.admin.topic_requirements import uneven_partitions
+from bridge.kafka.admin.topic_requirements import missing_topic, uneven_partitions
 from bridge.kafka.admin.topics import (
-    COMPACTED_TOPIC_CONFIG,
-    TAG_TOPIC_CONFIG,
     KafkaTopics,
     cursor_topic_name,
     dead_letter_topic_name,
@@ -41,11 +39,9 @@ from bridge.ops.status.collect import (
 )
 from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.retained_wal import retained_wal_problems
+from bridge.ops.topics.plan import TAG_ROWS
 
 __all__ = ["check_servers"]
-
-TAG_ROWS = 100_000
-"""Rows sampled for their tags; scanning a large journal would take too long."""
 
 
 def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[CheckResult]:
@@ -127,22 +123,25 @@ class _JournalTopics:
             compacted[heads_topic_name(app, name)] = "published head"
         dead_letters = dead_letter_topic_name(app, name)
         found = self._topics.facts_and_settings([*compacted, dead_letters])
-        shards = self._config.relay.shards
+        shards, defaults = self._config.relay.shards, self._topics.defaults
         for topic, kind in compacted.items():
             if topic in found:
                 yield from check_compacted_topic(self._about, kind, *found[topic], shards)
             else:
-                yield from self._check_policy(topic, shards, COMPACTED_TOPIC_CONFIG)
+                yield from self._check_creation(topic, shards, defaults.compacted_settings)
         if dead_letters in found:
             yield from check_dead_letter_topic(self._about, *found[dead_letters])
         else:  # it is created with the settings of tag topics
-            partitions = self._config.topics.partitions
-            yield from self._check_policy(dead_letters, partitions, TAG_TOPIC_CONFIG)
+            yield from self._check_creation(
+                dead_letters, defaults.partitions, defaults.tag_settings
+            )
 
-    def _check_policy(
+    def _check_creation(
         self, topic: str, partitions: int, settings: Mapping[str, str]
     ) -> Iterator[CheckResult]:
-        if refused := self._topics.refused_tuning(topic, partitions, settings):
+        if not self._topics.defaults.create:
+            yield result_of_error(self._about, missing_topic(topic))
+        elif refused := self._topics.refused_tuning(topic, partitions, settings):
             what = f"the cluster refuses {', '.join(refused)} for topic {topic}"
             hint = "the relay will use the cluster's defaults for these; no event is lost"
             yield CheckResult("warning", self._about, what, hint)
@@ -189,13 +188,24 @@ class _JournalTopics:
         found = self._topics.facts_and_settings(sorted(wanted))
         facts = {name: facts for name, (facts, _) in found.items()}
         yield from check_known_topics(self._about, stored, facts)
+        yield from self._check_new_topics(sorted(tag_topics - known - found.keys()))
+        event_times = self._config.records_of(self._name).timestamp == "event"
         waiting = unpublished_rows(self._config, self._name, health, cursor)
         for topic, settings in (found[name] for name in sorted(found.keys() - internal)):
             if problem := uneven_partitions(topic, self._config.relay.shards):
                 yield CheckResult(
                     "error", self._about, problem, "recreate it with another partition count"
                 )
-            yield from check_tag_topic(self._about, topic, settings, waiting, self._now_ms)
+            yield from check_tag_topic(
+                self._about, topic, settings, waiting, self._now_ms, event_times=event_times
+            )
+
+    def _check_new_topics(self, names: list[str]) -> Iterator[CheckResult]:
+        defaults = self._topics.defaults
+        if defaults.create:  # all get the same settings, so one topic tests the user's
+            names = names[:1] if defaults.config else []
+        for name in names:
+            yield from self._check_creation(name, defaults.partitions, defaults.tag_settings)
 
     def _check_names(self, wanted: set[str], limit: int) -> Iterator[CheckResult]:
         for one, other in colliding_topics([*wanted, *self._topics.existing()]):

@@ -70,22 +70,34 @@ def check_known_topics(
 
 
 def check_tag_topic(
-    about: str, facts: TopicFacts, settings: Mapping[str, str], waiting: Lag | None, now_ms: int
+    about: str,
+    facts: TopicFacts,
+    settings: Mapping[str, str],
+    waiting: Lag | None,
+    now_ms: int,
+    *,
+    event_times: bool = True,
 ) -> Iterator[CheckResult]:
     """Check the settings of a tag topic, which bridge may not have created.
 
     Args:
         waiting: the unpublished rows; None if unknown.
+        event_times: records carry the event time, which the topic may reject.
     """
-    findings = list(_findings(about, facts, settings, waiting, now_ms))
+    findings = list(_findings(about, facts, settings))
+    if event_times:
+        findings += _times(about, facts, waiting, now_ms)
+    elif 0 <= facts.retention_ms < _FAR_MS:
+        what = (
+            f"topic {facts.name} has retention.ms={facts.retention_ms}: old events will be deleted"
+        )
+        findings.append(CheckResult("warning", about, what, _UNLIMITED["retention.ms"]))
     yield from findings
     if not findings:
         yield CheckResult("ok", about, f"topic {facts.name}, {facts.partitions} partitions")
 
 
-def _findings(
-    about: str, facts: TopicFacts, settings: Mapping[str, str], waiting: Lag | None, now_ms: int
-) -> Iterator[CheckResult]:
+def _findings(about: str, facts: TopicFacts, settings: Mapping[str, str]) -> Iterator[CheckResult]:
     topic = f"topic {facts.name}"
     try:
         require_not_compacted(facts)
@@ -101,18 +113,19 @@ def _findings(
         yield CheckResult(
             "warning", about, what, "set retention.bytes=-1 if projections rebuild from it"
         )
-    yield from _times(about, facts, waiting, now_ms)
 
 
 def _times(
     about: str, facts: TopicFacts, waiting: Lag | None, now_ms: int
 ) -> Iterator[CheckResult]:
-    """Check the topic's timestamp limits. Records carry the event time, not the publish time."""
+    """Check the topic's timestamp limits against event times."""
     bounds = (waiting.oldest_ms, waiting.newest_ms) if waiting else ()
     refusals = [r for ms in bounds if ms is not None and (r := facts.refusal(ms, now_ms))]
     for refusal in refusals:
         what = f"topic {facts.name}: it would reject an unpublished event, {refusal}"
-        yield CheckResult("error", about, what, "raise the topic's limit")
+        yield CheckResult(
+            "error", about, what, "raise the topic's limit, or set records.timestamp: publish"
+        )
     if refusals or facts.append_time:
         return
     limits = {

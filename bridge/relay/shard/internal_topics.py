@@ -3,7 +3,6 @@
 from bridge.envelope.records import TopicFacts
 from bridge.errors import SetupError
 from bridge.kafka.admin.topics import (
-    COMPACTED_TOPIC_CONFIG,
     KafkaTopics,
     cursor_topic_name,
     dead_letter_topic_name,
@@ -55,7 +54,7 @@ def _ensure_compacted(
     """Validate a compacted topic, or create it with `partitions` (default: one per shard)."""
     found = topics.facts_and_settings([name]).get(name)
     if found is None:
-        topics.create([name], partitions or shards, COMPACTED_TOPIC_CONFIG)
+        topics.create([name], partitions or shards, topics.defaults.compacted_settings)
         return topics.facts([name])[name]
     facts, _ = found
     policy = facts.cleanup_policy

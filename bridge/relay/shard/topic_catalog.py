@@ -16,7 +16,7 @@ from bridge.kafka.admin.topic_requirements import (
 
 __all__ = ["TagTopicAdmin", "TopicCatalog"]
 
-_CONNECTION_REFUSED = ("kafka-login", "kafka-tls", "kafka-host", "kafka-protocol")
+_FATAL_FOR_ALL = ("kafka-login", "kafka-tls", "kafka-host", "kafka-protocol", "topic-settings")
 
 
 class TagTopicAdmin(TopicLister, Protocol):
@@ -89,7 +89,7 @@ class TopicCatalog:
             try:
                 facts = self._admin.ensure([name])[name]
             except (SetupError, OperatorError) as e:
-                if e.code in _CONNECTION_REFUSED:
+                if e.code in _FATAL_FOR_ALL:
                     raise  # not this topic's fault, so its entities must not be parked
                 refused[name] = f"topic {name} cannot be created: {e.what}"
             else:

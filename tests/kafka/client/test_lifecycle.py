@@ -10,6 +10,7 @@ import pytest
 from bridge.drivers import failures
 from bridge.errors import ConfigError, UnavailableError
 from bridge.kafka.admin import topics
+from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.client import diagnosis
 from bridge.kafka.client import lifecycle as clients
 from bridge.kafka.client.settings import KafkaSettings
@@ -26,7 +27,7 @@ def test_an_outage_leaks_no_client(monkeypatch):
     gc.disable()
     try:
         with pytest.raises(UnavailableError) as outage:
-            topics.KafkaTopics(settings, topics.TopicDefaults(1, 1)).existing()
+            topics.KafkaTopics(settings, TopicDefaults(1, 1)).existing()
         assert outage.value.code == "kafka-unavailable"
         del outage
         wait_until(lambda: set(clients._loggers_of_live_clients) <= before, what="no client lives")
@@ -60,7 +61,7 @@ def test_a_wrong_host_name_is_distinguished_from_a_dns_outage(monkeypatch, errno
 def test_a_missing_ca_file_is_named(tmp_path):
     properties = {"security.protocol": "SSL", "ssl.ca.location": str(tmp_path / "ca.crt")}
     with pytest.raises(ConfigError, match=r"ssl\.ca\.location names no readable file"):
-        topics.KafkaTopics(KafkaSettings("localhost:1", properties), topics.TopicDefaults(1, 1))
+        topics.KafkaTopics(KafkaSettings("localhost:1", properties), TopicDefaults(1, 1))
 
 
 _KEEPS_A_CLIENT = """

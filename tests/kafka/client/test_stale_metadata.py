@@ -15,7 +15,8 @@ from confluent_kafka.admin import AdminClient
 from bridge import retry
 from bridge.errors import UnavailableError
 from bridge.kafka.admin.log_ranges import LogRangeReader
-from bridge.kafka.admin.topics import TAG_TOPIC_CONFIG, KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topic_settings import TAG_TOPIC_CONFIG, TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client import offsets, stale_metadata
 from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind
 from bridge.kafka.client.settings import KafkaSettings

@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topic_settings import TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.group_consumer import GroupConsumer
 from bridge.kafka.consume.membership import GroupMembership, RelayGroup

@@ -4,7 +4,8 @@ import pytest
 
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.records import OutboundRecord
-from bridge.kafka.admin.topics import KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topic_settings import TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.publisher import KafkaPublisher
 from tests.services import KafkaFactory

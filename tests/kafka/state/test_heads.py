@@ -15,7 +15,8 @@ from bridge.core.model.published_head import PublishedHead
 from bridge.envelope.published_heads import HeadRecords, encode_head
 from bridge.errors import OperatorError
 from bridge.kafka.admin.log_ranges import LogRangeReader
-from bridge.kafka.admin.topics import COMPACTED_TOPIC_CONFIG, KafkaTopics, TopicDefaults
+from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG, TopicDefaults
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.state.heads import KafkaHeads

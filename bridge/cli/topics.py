@@ -1,0 +1,72 @@
+"""``bridge topics``."""
+
+import click
+
+from bridge.cli.options import journals_option
+from bridge.cli.state import CliState, pass_state
+from bridge.errors import BridgeError
+
+__all__ = ["topics"]
+
+
+@click.group()
+def topics() -> None:
+    """Plan the Kafka topics, for clusters where others create them."""
+
+
+@topics.command()
+@click.option(
+    "--format",
+    "format_",
+    type=click.Choice(["kafka-topics", "strimzi"]),
+    default="kafka-topics",
+    show_default=True,
+    help="A shell script, or KafkaTopic resources.",
+)
+@click.option("--cluster", metavar="NAME", help="For strimzi: the name of the Kafka resource.")
+@click.option(
+    "--api-version",
+    type=click.Choice(["v1", "v1beta2"]),
+    default="v1",
+    show_default=True,
+    help="For strimzi: releases before 0.49 need v1beta2.",
+)
+@click.option("--tag", "tags", metavar="TAG", multiple=True, help="A further tag; may be repeated.")
+@click.option("--offline", is_flag=True, help="Do not sample the database for tags.")
+@journals_option
+@pass_state
+def plan(
+    state: CliState,
+    format_: str,
+    cluster: str | None,
+    api_version: str,
+    tags: tuple[str, ...],
+    offline: bool,
+    journal: str | None,
+) -> None:
+    """Print the topics that relays need, with their settings.
+
+    Covers the internal topics, the tags that the configuration names, and the tags in a sample of
+    the journal. Does not connect to Kafka.
+    """
+    from bridge.kafka.factory import kafka_settings  # noqa: PLC0415 - slow
+    from bridge.ops.topics.formats import kafka_topics_script, strimzi_topics  # noqa: PLC0415
+    from bridge.ops.topics.plan import planned_topics, sampled_tags  # noqa: PLC0415
+
+    if (format_ == "strimzi") != bool(cluster):
+        raise click.UsageError("--format strimzi and --cluster NAME must be given together")
+    if "" in tags:
+        raise click.UsageError("--tag must not be empty")
+    config = state.config
+    planned = []
+    for name in state.journals(journal):
+        try:
+            found = () if offline else sampled_tags(config, name)
+        except BridgeError:
+            click.echo(f"journal {name} cannot be sampled; --offline plans without it", err=True)
+            raise
+        planned += planned_topics(config, name, (*tags, *found))
+    if cluster:
+        click.echo(strimzi_topics(planned, cluster, api_version))
+    else:
+        click.echo(kafka_topics_script(planned, ",".join(kafka_settings(config).addresses)))

@@ -1,0 +1,71 @@
+"""The settings with which topics are created."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+__all__ = [
+    "COMPACTED_TOPIC_CONFIG",
+    "NO_LIMIT_MS",
+    "TAG_TOPIC_CONFIG",
+    "TopicDefaults",
+    "in_sync_settings",
+]
+
+NO_LIMIT_MS = 2**63 - 1
+_FOREVER = str(NO_LIMIT_MS)
+_IN_SYNC = "min.insync.replicas"
+
+TAG_TOPIC_CONFIG = {
+    "cleanup.policy": "delete",
+    # The topic is the log that projections are rebuilt from.
+    "retention.ms": "-1",
+    "retention.bytes": "-1",
+    # Timestamps are event times: old ones would roll segments early, distant ones be rejected.
+    "segment.ms": _FOREVER,
+    "message.timestamp.type": "CreateTime",
+    "message.timestamp.after.max.ms": _FOREVER,
+    "message.timestamp.before.max.ms": _FOREVER,
+}
+
+COMPACTED_TOPIC_CONFIG = {
+    "cleanup.policy": "compact",
+    "segment.bytes": str(16 * 1024 * 1024),
+    "segment.ms": "600000",
+    "min.cleanable.dirty.ratio": "0.1",
+    "unclean.leader.election.enable": "false",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class TopicDefaults:
+    """How new topics are created.
+
+    Attributes:
+        replication_factor: -1 means the broker's default.
+        config: the user's settings, which override bridge's and are never dropped.
+        create: whether missing topics may be created at all.
+    """
+
+    partitions: int
+    replication_factor: int
+    config: Mapping[str, str] = field(default_factory=dict)
+    create: bool = True
+
+    @property
+    def tag_settings(self) -> dict[str, str]:
+        """The settings of tag topics and of the dead-letter topic."""
+        settings = dict(TAG_TOPIC_CONFIG)
+        if self.config.get("retention.ms", "-1") != "-1":
+            del settings["segment.ms"]  # retention deletes whole segments, so they must roll
+        return {**settings, **self.config}
+
+    @property
+    def compacted_settings(self) -> dict[str, str]:
+        """The settings of state topics. Retention or size limits could lose the relay's state."""
+        in_sync = {_IN_SYNC: self.config[_IN_SYNC]} if _IN_SYNC in self.config else {}
+        return {**COMPACTED_TOPIC_CONFIG, **in_sync}
+
+
+def in_sync_settings(replicas: int) -> dict[str, str]:
+    """Require two in-sync replicas if there are three or more; else keep the broker's default."""
+    return {_IN_SYNC: "2"} if replicas >= 3 else {}

@@ -1,0 +1,1 @@
+"""`bridge topics`: the topics that a configuration needs."""
