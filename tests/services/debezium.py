@@ -1,0 +1,172 @@
+"""Debezium's PostgreSQL connector on a stand-alone Kafka Connect worker."""
+
+import json
+import signal
+import uuid
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from http.client import HTTPConnection
+from typing import Any
+from urllib.parse import unquote, urlsplit
+
+import psycopg
+
+from tests.services.kafka_jars import kafka_jars
+from tests.services.maven import ServerJars
+from tests.services.ports import reserve_port
+from tests.services.processes import (
+    ProcessRunner,
+    ServerStartError,
+    scratch_folder,
+    wait_until_started,
+)
+from tests.waiting import wait_until
+
+__all__ = ["ConnectWorker", "connect_worker", "outbox_connector"]
+
+_JARS = ServerJars("debezium")
+_LIMIT_S = 120.0
+_HEAP = ("-Xms128m", "-Xmx768m", "-XX:+UseSerialGC")
+_JSON_CONVERTER = "org.apache.kafka.connect.json.JsonConverter"
+_LOG4J = """\
+status=error
+rootLogger.level=error
+rootLogger.appenderRef.c.ref=C
+appender.c.type=Console
+appender.c.name=C
+appender.c.layout.type=PatternLayout
+appender.c.layout.pattern=%d %p %c %m%n%ex{8}
+"""
+
+
+def outbox_connector(database_url: str, options: Mapping[str, str] | None = None) -> dict[str, str]:
+    """Return the configuration of a connector that routes the table ``public.outbox``.
+
+    The router is the transform ``outbox``. The connector has its own slot and publication, and
+    creates no topics unless `options` has ``topic.creation.*``.
+    """
+    url = urlsplit(database_url)
+    unique = f"dbz_{uuid.uuid4().hex[:10]}"
+    return {
+        "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+        "database.hostname": url.hostname or "127.0.0.1",
+        "database.port": str(url.port or 5432),
+        "database.user": unquote(url.username or "postgres"),
+        "database.password": unquote(url.password or ""),
+        "database.dbname": url.path.removeprefix("/"),
+        "topic.prefix": unique,
+        "plugin.name": "pgoutput",
+        "slot.name": unique,
+        "publication.name": unique,
+        "publication.autocreate.mode": "filtered",
+        "table.include.list": "public.outbox",
+        "poll.interval.ms": "50",
+        "statistics.metrics.enabled": "false",
+        "transforms": "outbox",
+        "transforms.outbox.type": "io.debezium.transforms.outbox.EventRouter",
+        **(options or {}),
+    }
+
+
+class ConnectWorker:
+    """A running worker. Its converters are Kafka's defaults: JsonConverter, with schemas."""
+
+    def __init__(self, runner: ProcessRunner, port: int) -> None:
+        self._runner = runner
+        self._port = port
+
+    def start_connector(self, name: str, config: Mapping[str, str]) -> None:
+        """Create a connector, or recreate one at its stored offset. See `wait_until_streaming`."""
+        self._request("PUT", f"/connectors/{name}/config", config)
+
+    def wait_until_streaming(self, name: str, database_url: str) -> None:
+        """Wait until the connector has finished its snapshot and reads its replication slot."""
+        slot = self._request("GET", f"/connectors/{name}/config")["slot.name"]
+        query = (
+            "SELECT 1 FROM pg_replication_slots s JOIN pg_stat_replication r"
+            " ON r.pid = s.active_pid WHERE s.slot_name = %s AND r.state = 'streaming'"
+        )
+        with psycopg.connect(database_url, autocommit=True) as connection:
+
+            def streaming() -> object:
+                self.require_healthy(name)
+                return connection.execute(query, (slot,)).fetchone()
+
+            wait_until(streaming, _LIMIT_S, f"connector {name} streams")
+
+    def require_healthy(self, name: str) -> None:
+        """Raise `AssertionError` with the stack trace if the connector or its task has failed."""
+        status = self._request("GET", f"/connectors/{name}/status")
+        for part in (status["connector"], *status["tasks"]):
+            if part["state"] == "FAILED":
+                raise AssertionError(f"connector {name} failed:\n{part.get('trace')}")
+
+    def stop_connector(self, name: str) -> None:
+        """Delete a connector in an orderly way. Its offset and its replication slot remain."""
+        self._request("DELETE", f"/connectors/{name}")
+
+    def kill(self) -> None:
+        """Crash the worker: SIGKILL."""
+        self._runner.kill()
+
+    def start(self) -> None:
+        """Start the worker, without connectors, and wait until it serves."""
+        self._runner.start()
+        wait_until_started(self._serves, _LIMIT_S, f"Kafka Connect on port {self._port}")
+
+    def _serves(self) -> bool:
+        if not self._runner.running:
+            raise ServerStartError(f"Kafka Connect ended at start:\n{self._runner.log_tail()}")
+        try:
+            self._request("GET", "/health")
+        except (OSError, RuntimeError):
+            return False
+        return True
+
+    def _request(self, method: str, path: str, body: Mapping[str, str] | None = None) -> Any:
+        connection = HTTPConnection("127.0.0.1", self._port, timeout=_LIMIT_S)
+        try:
+            data = None if body is None else json.dumps(dict(body))
+            connection.request(method, path, data, {"Content-Type": "application/json"})
+            response = connection.getresponse()
+            text = response.read().decode()
+        finally:
+            connection.close()
+        if response.status >= 300:
+            raise RuntimeError(f"{method} {path}: {response.status} {text}")
+        return json.loads(text) if text else None
+
+
+@contextmanager
+def connect_worker(bootstrap_servers: str) -> Iterator[ConnectWorker]:
+    """Run a worker that has Debezium as a plugin. Kafka's jars include Kafka Connect."""
+    plugin, jars = _JARS.folder(), kafka_jars()
+    folder = scratch_folder("kafka-connect")
+    (folder / "plugins").mkdir()
+    (folder / "plugins" / "debezium").symlink_to(plugin)
+    port = reserve_port()
+    properties = {
+        "bootstrap.servers": bootstrap_servers,
+        "listeners": f"http://127.0.0.1:{port.number}",
+        "plugin.path": folder / "plugins",
+        "plugin.discovery": "service_load",  # scanning every class takes many seconds
+        "key.converter": _JSON_CONVERTER,
+        "value.converter": _JSON_CONVERTER,
+        "offset.storage.file.filename": folder / "offsets",
+        "offset.flush.interval.ms": 1000,
+    }
+    (folder / "worker.properties").write_text("".join(f"{k}={v}\n" for k, v in properties.items()))
+    (folder / "log4j2.properties").write_text(_LOG4J)
+    command = [
+        *("java", *_HEAP, f"-Dlog4j2.configurationFile={folder}/log4j2.properties"),
+        *("-cp", f"{jars}/*", "org.apache.kafka.connect.cli.ConnectStandalone"),
+        str(folder / "worker.properties"),
+    ]
+    runner = ProcessRunner(command, folder, stop_signal=signal.SIGTERM)
+    try:
+        worker = ConnectWorker(runner, port.number)
+        worker.start()
+        yield worker
+    finally:
+        runner.close()
+        port.release()
