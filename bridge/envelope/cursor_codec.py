@@ -35,7 +35,7 @@ from bridge.envelope.parked_codec import persistence_id_bytes
 __all__ = ["decode_cursor", "encode_cursor"]
 
 _AVRO = AvroObject(
-    "cursor", "cursor-5.avsc", "cursor-4.avsc", "cursor-3.avsc", "cursor-2.avsc", "cursor.avsc"
+    "cursor", *(f"cursor-{version}.avsc" for version in (6, 5, 4, 3, 2)), "cursor.avsc"
 )
 
 
@@ -86,6 +86,7 @@ def _routing_record(routing: Routing) -> Record:
         "mapping": dict(routing.mapping),
         "everything": routing.everything,
         "columns": routing.columns,
+        "format": routing.format,
     }
 
 

@@ -13,9 +13,13 @@ from bridge.core.model.rows import JournalRow
 
 __all__ = [
     "APPENDED_HEADER_BYTES",
+    "DIGEST_HEADER",
+    "FORMAT_HEADER",
     "HEADER_FRAME",
     "LATE_HEADER",
+    "TIME_INDEX",
     "TRANSACTION_HEADER",
+    "TYPE_INDEX",
     "Envelope",
     "Header",
     "HeaderFactory",
@@ -35,6 +39,15 @@ non-negative murmur2 hash, the headers, and an upper bound on the headers' encod
 
 LATE_HEADER = ("bridge_late", "true")
 """Marks a record that is out of order within its entity."""
+
+FORMAT_HEADER = "bridge_format"
+"""Names the format of a record that may differ from the stored event; absent from raw records."""
+
+DIGEST_HEADER = "bridge_digest"
+"""Ties such a record to the stored event; see `bridge.envelope.digest`."""
+
+TYPE_INDEX, TIME_INDEX = 3, 5
+"""The positions of the event's type and time among the headers that `HeaderFactory` builds."""
 
 DEFAULT_EVENT_TYPE = "bridge.event"
 """The ``ce_type`` of rows without a type; CloudEvents requires one."""

@@ -3,19 +3,22 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import NamedTuple
+from itertools import chain
 
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedRow
+from bridge.envelope.formats.base import UnencodableError
+from bridge.envelope.formats.formatter import Formatter
 from bridge.envelope.headers import (
     APPENDED_HEADER_BYTES,
+    HEADER_FRAME,
     LATE_HEADER,
-    Header,
     HeaderFactory,
     HeaderNameError,
     ReservedHeaderError,
 )
+from bridge.envelope.outbound import OutboundRecord
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import shortened
 
@@ -32,17 +35,6 @@ SEND_TIME = 0
 
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
-
-
-class OutboundRecord(NamedTuple):
-    """A record for the producer."""
-
-    topic: str
-    partition: int
-    key: bytes
-    value: bytes | None
-    timestamp_ms: int
-    headers: list[Header]
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +110,7 @@ class RowEncoder:
         limits: an event that exceeds them cannot be sent.
         stored_in: where a release reads an event again; appended to the reason for parking it.
         event_times: give records the event time as their timestamp, not the time of publishing.
+        formatter: rewrites the raw records; None publishes them as they are.
     """
 
     def __init__(
@@ -129,7 +122,9 @@ class RowEncoder:
         limits: EventLimits = _LIMITS,
         stored_in: str | None = None,
         event_times: bool = True,
+        formatter: Formatter | None = None,
     ) -> None:
+        self._formatter = formatter
         self._event_times = event_times
         self._limits = limits
         self._max_payload_bytes = limits.payload_bytes
@@ -211,22 +206,17 @@ class RowEncoder:
         persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, place = row
         if not targets:
             return _unrouted(row)
-        if payload is None:
+        formatter = self._formatter
+        if payload is None and not (formatter and formatter.publishes_null):
             why = "its payload is NULL, which Kafka would take as a deletion"
             return self._unsendable(row, 0, why)
-        size = len(payload)
+        size = len(payload) if payload else 0
         if size > self._max_payload_bytes:  # SQL readers have not even fetched it
             return self._unsendable(row, size, self._limits.size_problem(size, 0))
         try:
             key, key_hash, headers, headers_size = self._headers.envelope(row)
-        except UnicodeEncodeError as e:
-            return self._unsendable(row, size, f"it holds text that is not Unicode ({e})")
-        except HeaderNameError as e:
-            why = f"its metadata has the name {shortened(str(e))}, which holds U+0000"
-            return self._unsendable(row, size, why)
-        except ReservedHeaderError as e:
-            why = f"its metadata has the reserved name {shortened(str(e))}"
-            return self._unsendable(row, size, why)
+        except (UnicodeEncodeError, ReservedHeaderError) as e:
+            return self._unsendable(row, size, _header_problem(e))
         size += _OVERHEAD + len(key) + headers_size
         if isinstance(targets, str):
             return self._unsendable(row, size, targets)
@@ -236,9 +226,16 @@ class RowEncoder:
             timestamp_ms = 1 if timestamp_ms <= 0 else _INT64_MAX
         records: tuple[OutboundRecord, ...] = ()
         partitions: tuple[tuple[str, int], ...] = ()
+        total = 0
         for facts, topic, singles, limit, limits_time in targets:
             partition = key_hash % len(singles)
             record = _record((topic, partition, key, payload, timestamp_ms, headers))
+            if formatter:
+                try:
+                    record = formatter.format(row, record, len(singles))
+                except UnencodableError as e:
+                    return self._unsendable(row, size, str(e))
+                partition, size = record.partition, _size_bound(record)
             if size > limit and (exact := exact_size(record)) > limit:
                 return self._unsendable(
                     row, exact, f"topic {topic} takes max.message.bytes={facts.max_message_bytes}"
@@ -247,8 +244,16 @@ class RowEncoder:
                 return self._unsendable(row, size, f"topic {topic}: {refusal}")
             records += (record,)
             partitions += singles[partition]
-        size *= len(records)
-        return _row((persistence_id, sequence_nr, place, records, size, partitions, None, row))
+            total += size
+        return _row((persistence_id, sequence_nr, place, records, total, partitions, None, row))
+
+
+def _header_problem(error: UnicodeEncodeError | ReservedHeaderError) -> str:
+    if isinstance(error, UnicodeEncodeError):
+        return f"it holds text that is not Unicode ({error})"
+    if isinstance(error, HeaderNameError):
+        return f"its metadata has the name {shortened(str(error))}, which holds U+0000"
+    return f"its metadata has the reserved name {shortened(str(error))}"
 
 
 def mark_late(row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord]:
@@ -268,6 +273,17 @@ def exact_size(record: OutboundRecord) -> int:
     body = 3 + _varint_length(len(record.headers))
     body += sum(_varint_length(len(field)) + len(field) for field in fields)
     return _BATCH_OVERHEAD + _varint_length(body) + body
+
+
+def _size_bound(record: OutboundRecord) -> int:
+    """Return an upper bound of `exact_size`, at a fraction of its cost."""
+    _, _, key, value, _, headers = record
+    try:
+        text = "".join(chain.from_iterable(headers))  # type: ignore[arg-type]
+    except TypeError:  # a value is bytes or null
+        return exact_size(record)
+    size = len(text.encode()) + (HEADER_FRAME + 2) * len(headers)
+    return _OVERHEAD + len(key) + len(value or b"") + size
 
 
 def _varint_length(number: int) -> int:

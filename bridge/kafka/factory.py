@@ -156,7 +156,8 @@ def routing_of(config: Config, journal: str) -> Routing:
     topics = config.topics_of(journal)
     template = topics.name.replace("{app}", config.app).replace("{journal}", journal)
     columns = _routing_columns(config.journals[journal].shape)
-    return Routing(template, tuple(sorted(topics.map.items())), topics.all, columns)
+    mapping = tuple(sorted(topics.map.items()))
+    return Routing(template, mapping, topics.all, columns, config.records_of(journal).description)
 
 
 def _routing_columns(shape: Layout | None) -> str:

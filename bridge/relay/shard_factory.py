@@ -25,6 +25,7 @@ from bridge.kafka.factory import (
 )
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.produce.publisher import KafkaPublisher
+from bridge.kafka.record_formats import formatter_of
 from bridge.kafka.state.cursors import KafkaSiblings
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.relay.process.standby import ShardClients, Standby
@@ -190,6 +191,7 @@ class KafkaShardFactory:
                     limits=limits.event,
                     stored_in=_stored_in(config.journals[journal]),
                     event_times=config.records_of(journal).timestamp == "event",
+                    formatter=formatter_of(config, journal, source),
                 ),
                 TopicCatalog(
                     self._brokers.topics,

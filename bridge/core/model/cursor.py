@@ -62,19 +62,21 @@ class Resharding:
 
 @dataclass(frozen=True, slots=True)
 class Routing:
-    """The part of the configuration that decides an event's topics and key.
+    """The part of the configuration that decides an event's topics, key and format.
 
     Attributes:
         template: topic name in which only ``{tag}`` is left to fill in.
         mapping: (tag, topic), sorted.
         everything: the topic that gets every event, if there is one.
         columns: a readable description of the columns for persistence id, sequence number and tags.
+        format: a readable description of the record format.
     """
 
     template: str
     mapping: tuple[tuple[str, str], ...]
     everything: str | None
     columns: str
+    format: str = "raw"
 
 
 class EventDigest(NamedTuple):
@@ -133,6 +135,11 @@ class Cursor:
     def in_use(self) -> bool:
         """Whether the shard still exists; resharding may have removed it."""
         return self.shard < self.shards
+
+    @property
+    def format(self) -> str:
+        """The format of the shard's records; versions that did not store it had only ``raw``."""
+        return self.routing.format if self.routing else "raw"
 
     def moved(self, position: Position, rows: int, at_ms: int) -> "Cursor":
         """Return the cursor at `position`, with `rows` added to its row count."""
