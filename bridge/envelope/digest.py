@@ -60,8 +60,8 @@ def _raw_digest(payload: bytes | None, headers: Sequence[Header]) -> int:
     kind, time = headers[TYPE_INDEX][1], headers[TIME_INDEX][1]
     return _digest(
         payload or b"",
-        kind if isinstance(kind, bytes) else kind.encode(),
-        time if isinstance(time, bytes) else time.encode(),
+        kind.encode() if isinstance(kind, str) else kind or b"",
+        time.encode() if isinstance(time, str) else time or b"",
     )
 
 

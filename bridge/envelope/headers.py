@@ -29,8 +29,10 @@ __all__ = [
     "unreserved_metadata",
 ]
 
-Header = tuple[str, str | bytes]
-"""Name and value. A value is bytes only if it holds U+0000: see `encode_nul_values`."""
+Header = tuple[str, str | bytes | None]
+"""Name and value. A value is bytes only if it holds U+0000: see `encode_nul_values`. Only format
+``debezium`` writes null values.
+"""
 
 Envelope = tuple[bytes, int, list[Header], int]
 """The parts that all records of a row share: the key (the persistence id in UTF-8), its

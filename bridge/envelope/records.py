@@ -269,7 +269,7 @@ def exact_size(record: OutboundRecord) -> int:
     """Return the size of an uncompressed batch of just this record, in message format 2."""
     fields = [record.key, record.value or b""]
     for name, value in record.headers:
-        fields += [name.encode(), value if isinstance(value, bytes) else value.encode()]
+        fields += [name.encode(), value.encode() if isinstance(value, str) else value or b""]
     body = 3 + _varint_length(len(record.headers))
     body += sum(_varint_length(len(field)) + len(field) for field in fields)
     return _BATCH_OVERHEAD + _varint_length(body) + body
