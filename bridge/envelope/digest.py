@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from hashlib import blake2b
+from hashlib import blake2b, sha256
 from zlib import crc32
 
 from bridge.core.model.rows import JournalRow
@@ -16,29 +16,36 @@ from bridge.envelope.headers import (
 )
 from bridge.envelope.outbound import OutboundRecord
 
-__all__ = ["RowDigests", "content_digest", "digest_header"]
+__all__ = ["RowDigests", "content_digest", "digest_header", "stored_digests"]
 
-_DIGEST = re.compile(rb"[0-9a-f]{16}")
+_DIGEST = re.compile(rb"[0-9a-f]{24}")
+
+
+def stored_digests(value: bytes | None, headers: Mapping[str, bytes | None]) -> tuple[int, int]:
+    """Return the digests of the payload and the type that the journal stores for a record.
+
+    The payload's is the start of its SHA-256, which a database can compute. A formatted record
+    carries both in a header, and yields the right one only with the value that the relay wrote.
+    """
+    if (given := headers.get(DIGEST_HEADER)) and _DIGEST.fullmatch(given):
+        payload = int.from_bytes(bytes.fromhex(given[:16].decode()), signed=True)
+        return payload ^ crc32(value or b""), int(given[16:], 16)
+    return _payload_digest(value or b""), crc32(headers.get("ce_type") or b"")
 
 
 def content_digest(value: bytes | None, headers: Mapping[str, bytes | None]) -> int:
-    """Return a signed 64-bit digest of a record's payload, type and time.
+    """Return a signed 64-bit digest of the stored payload, type and time of a record's event.
 
-    Tags and other headers are excluded, because another version may write them differently. For a
-    formatted record, it is the digest of the stored event, provided that the value is the one that
-    the relay wrote.
+    Tags and other headers are excluded, because another version may write them differently.
     """
-    if (given := headers.get(DIGEST_HEADER)) and _DIGEST.fullmatch(given):
-        return int.from_bytes(bytes.fromhex(given.decode()), signed=True) ^ crc32(value or b"")
-    event_type = headers.get("ce_type") or b""
     time = headers.get("ce_time") or headers.get("bridge_timestamp_ms") or b""
-    return _digest(value or b"", event_type, time)
+    return _combined(*stored_digests(value, headers), time)
 
 
 def digest_header(raw: OutboundRecord, value: bytes | None) -> Header:
-    """Return the header with which a formatted `value` has the content digest of its raw record."""
-    digest = _raw_digest(raw.value, raw.headers) ^ crc32(value or b"")
-    return DIGEST_HEADER, digest.to_bytes(8, signed=True).hex()
+    """Return the header with which a formatted `value` has the digests of its raw record."""
+    payload = (_payload_digest(raw.value) ^ crc32(value or b"")).to_bytes(8, signed=True)
+    return DIGEST_HEADER, f"{payload.hex()}{crc32(_value_at(raw.headers, TYPE_INDEX)):08x}"
 
 
 class RowDigests:
@@ -53,18 +60,19 @@ class RowDigests:
             _, _, headers, _ = self._headers.envelope(row)
         except (UnicodeEncodeError, ReservedHeaderError):
             return None
-        return _raw_digest(row.payload, headers)
+        event_type = crc32(_value_at(headers, TYPE_INDEX))
+        return _combined(_payload_digest(row.payload), event_type, _value_at(headers, TIME_INDEX))
 
 
-def _raw_digest(payload: bytes | None, headers: Sequence[Header]) -> int:
-    kind, time = headers[TYPE_INDEX][1], headers[TIME_INDEX][1]
-    return _digest(
-        payload or b"",
-        kind.encode() if isinstance(kind, str) else kind or b"",
-        time.encode() if isinstance(time, str) else time or b"",
-    )
+def _payload_digest(payload: bytes | None) -> int:
+    return 0 if payload is None else int.from_bytes(sha256(payload).digest()[:8], signed=True)
 
 
-def _digest(payload: bytes, event_type: bytes, time: bytes) -> int:
-    framed = b"%d:%b%d:%b%b" % (len(event_type), event_type, len(time), time, payload)
+def _value_at(headers: Sequence[Header], index: int) -> bytes:
+    value = headers[index][1]
+    return value.encode() if isinstance(value, str) else value or b""
+
+
+def _combined(payload: int, event_type: int, time: bytes) -> int:
+    framed = b"%d:%d:%b" % (payload, event_type, time)
     return int.from_bytes(blake2b(framed, digest_size=8).digest(), signed=True)

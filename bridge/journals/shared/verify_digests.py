@@ -10,6 +10,7 @@ from hashlib import sha256
 from typing import NamedTuple
 from zlib import crc32
 
+from bridge.envelope.digest import stored_digests
 from bridge.envelope.headers import DEFAULT_EVENT_TYPE
 from bridge.layouts import Layout
 
@@ -49,7 +50,7 @@ class RowContent(NamedTuple):
 
 
 def payload_digest(payload: bytes | None) -> bytes:
-    """Return the SHA-256 of a payload; no bytes for NULL, which matches no record."""
+    """Return the SHA-256 of a payload; no bytes for NULL, which matches no raw record."""
     return b"" if payload is None else sha256(payload).digest()
 
 
@@ -77,8 +78,8 @@ def row_content(
 
 def record_content(value: bytes | None, headers: Mapping[str, bytes | None]) -> RecordContent:
     """Return the content of a record."""
-    payload = int.from_bytes(sha256(value or b"").digest()[:8], signed=True)
-    return payload, crc32(headers.get("ce_type") or b""), _time_ms(headers)
+    payload, event_type = stored_digests(value, headers)
+    return payload, event_type, _time_ms(headers)
 
 
 def _time_ms(headers: Mapping[str, bytes | None]) -> int | None:
