@@ -16,6 +16,7 @@ __all__ = [
     "entity_key",
     "is_request",
     "lost_key",
+    "note_key",
     "persistence_id_bytes",
     "request_key",
     "truncate_text",
@@ -66,6 +67,11 @@ def lost_key(persistence_id: str) -> bytes:
     return b"lost/" + persistence_id_bytes(persistence_id)
 
 
+def note_key(name: str) -> bytes:
+    """Return the key of a command's note. Notes are in partition 0, and relays ignore them."""
+    return b"note/" + name.encode()
+
+
 def encode_entity(entity: ParkedEntity) -> bytes:
     """Encode an entity's parked state."""
     return _ENTITY.encode(
@@ -108,12 +114,14 @@ class ParkedLedger:
         discarded: the request that discarded each (persistence id, sequence number).
         lost: by persistence id, the sequence numbers of events that the topics hold and a restored
             journal has lost.
+        notes: the undecoded notes of commands, by name.
     """
 
     entities: dict[str, ParkedEntity] = field(default_factory=dict)
     requests: dict[str, ReleaseRequest] = field(default_factory=dict)
     discarded: dict[tuple[str, int], ReleaseRequest] = field(default_factory=dict)
     lost: dict[str, Runs] = field(default_factory=dict)
+    notes: dict[str, bytes] = field(default_factory=dict)
 
     def has_lost(self, persistence_id: str, sequence_nr: int) -> bool:
         """Return whether the topics hold a lost event with this sequence number."""
@@ -134,6 +142,8 @@ class ParkedLedger:
                 _put(self.entities, _text(rest), entity)
             case b"request":
                 _put(self.requests, _text(rest), request)
+            case b"note":
+                _put(self.notes, _text(rest), value)
             case b"lost":
                 _put(self.lost, _text(rest), None if value is None else _decode_lost(value))
             case b"discarded" if (number := rest.rpartition(b"/")[2]).isdigit():
@@ -148,6 +158,7 @@ class ParkedLedger:
         self.requests |= other.requests
         self.discarded |= other.discarded
         self.lost |= other.lost
+        self.notes |= other.notes
 
 
 def _put(found: dict[K, V], key: K, value: V | None) -> None:
