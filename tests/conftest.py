@@ -27,6 +27,7 @@ from tests.services import (
     resolve_mysql,
     resolve_postgres,
 )
+from tests.services.apicurio import Apicurio, local_apicurio
 from tests.services.mysql import READABLE_LOG
 from tests.services.pgbouncer import PgBouncer
 from tests.services.shared_kafka import offer_to_workers, shared_broker
@@ -71,7 +72,7 @@ _SHARED_POSTGRES = {
     "fsync": "off",
 }
 
-_DEAR_SERVERS = ("cassandra", "fragile_kafka")
+_DEAR_SERVERS = ("apicurio", "cassandra", "fragile_kafka")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -128,6 +129,19 @@ def postgres() -> Iterator[PostgresServer]:
     """The PostgreSQL server that tests share. To break a server, take `private_postgres`."""
     with _or_fail(resolve_postgres).start(_SHARED_POSTGRES) as server:
         yield server
+
+
+@pytest.fixture(scope="session")
+def _apicurio_process() -> Iterator[Apicurio]:
+    with local_apicurio() as registry:
+        yield registry
+
+
+@pytest.fixture
+def apicurio(_apicurio_process: Apicurio) -> Apicurio:
+    """The schema registry that tests share. A test may kill it; the next one starts it again."""
+    _apicurio_process.start()
+    return _apicurio_process
 
 
 @pytest.fixture(scope="session")

@@ -32,6 +32,7 @@ _SERVER_NAMES = {
         "seaweedfs",
         "object_storage",
         "conda",
+        "apicurio",
     ),
 }
 # These have their own targets in helm.mk.

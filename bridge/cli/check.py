@@ -2,18 +2,23 @@
 
 import json
 import time
+from collections.abc import Iterable
 from itertools import chain
+from typing import TYPE_CHECKING, NoReturn
 
 import click
 
 from bridge.cli.options import journals_option, json_option
 from bridge.cli.state import CliState, pass_state
 
-__all__ = ["check"]
+if TYPE_CHECKING:
+    from bridge.ops.check.result import CheckResult
+
+__all__ = ["check", "print_checks"]
 
 
 @click.command()
-@click.option("--connect", is_flag=True, help="Also check the brokers and the databases.")
+@click.option("--connect", is_flag=True, help="Also check the servers.")
 @journals_option
 @json_option
 @pass_state
@@ -22,15 +27,21 @@ def check(state: CliState, connect: bool, journal: str | None, as_json: bool) ->
 
     Exits with code 3 if a check fails, and with code 4 if a server is unreachable.
     """
-    from bridge.ops.check.configuration import check_configuration  # noqa: PLC0415
-    from bridge.ops.check.result import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
+    from bridge.ops.check.configuration import check_configuration  # noqa: PLC0415 - slow
     from bridge.ops.check.servers import check_servers  # noqa: PLC0415
 
     names = state.journals(journal)
     now_ms = time.time_ns() // 1_000_000
     servers = check_servers(state.config, names, now_ms) if connect else ()
+    print_checks(chain(check_configuration(state.config, names), servers), as_json=as_json)
+
+
+def print_checks(checks: "Iterable[CheckResult]", *, as_json: bool) -> NoReturn:
+    """Print the results as they come, and exit with their code."""
+    from bridge.ops.check.result import checks_json, checks_text, exit_code  # noqa: PLC0415 - slow
+
     results = []
-    for result in chain(check_configuration(state.config, names), servers):
+    for result in checks:
         results.append(result)
         if not as_json:
             click.echo(checks_text(result))

@@ -107,6 +107,31 @@ def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> No
 
 @cursors.command()
 @journal_option
+@click.option("--dry-run", is_flag=True, help="Print the change without making it.")
+@pass_state
+def accept_format(state: CliState, journal: str | None, *, dry_run: bool) -> None:
+    """Accept a change of the record format.
+
+    Needed after a change under records that alters keys or values. Stop the relays first.
+    Published records keep their format, so consumers must be able to read both.
+    """
+    from bridge.ops.cursors.accept_format import FormatUpdater
+
+    name = state.journal(journal)
+    updater = FormatUpdater(state.config, name)
+    if not updater.before:
+        click.echo(f"journal {name}: no records in another format; nothing to accept")
+        return
+    click.echo(f"journal {name}: from ({'; '.join(updater.before)}) to ({updater.after})")
+    if dry_run:
+        click.echo("nothing was changed")
+        return
+    updater.run()
+    click.echo("accepted: start the relays; earlier records keep their format")
+
+
+@cursors.command()
+@journal_option
 @click.option("--yes", is_flag=True, help="Skip the prompt: confirm that no transaction is open.")
 @pass_state
 def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:

@@ -15,6 +15,7 @@ from bridge.cli.dlq import dlq
 from bridge.cli.install import init, uninstall
 from bridge.cli.project import project
 from bridge.cli.relay import relay
+from bridge.cli.schema import schema
 from bridge.cli.state import CliState
 from bridge.cli.status import status
 from bridge.cli.tail import tail
@@ -37,6 +38,7 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     check,
     acls,
     topics,
+    schema,
     config,
     relay,
     project,

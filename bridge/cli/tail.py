@@ -29,10 +29,16 @@ def tail(
     as_json: bool,
 ) -> None:
     """Follow the committed records of a tag's topic."""
-    from bridge.ops.tail import record_json, record_text, tail_tag  # noqa: PLC0415 - slow
+    from bridge.kafka.record_formats import payload_decoder  # noqa: PLC0415 - slow
+    from bridge.ops.tail import payload_of, record_json, record_text, tail_tag  # noqa: PLC0415
 
     name = state.journal(journal)
     found = tail_tag(state.config, name, tag, from_beginning=from_beginning)
+    decoder = payload_decoder(state.config)
     with closing(found) as records:
         for record in islice(records, limit):
-            click.echo(json.dumps(record_json(record)) if as_json else record_text(record))
+            payload = payload_of(record, decoder)
+            if as_json:
+                click.echo(json.dumps(record_json(record, payload)))
+            else:
+                click.echo(record_text(record, payload))

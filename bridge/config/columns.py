@@ -44,6 +44,7 @@ class Columns(BaseModel):
         timestamp: the event's own time.
         timestamp_format: a date and time, or epoch milliseconds or seconds.
         event_type: becomes ``ce_type``.
+        event_type_path: the path to the type in a JSON payload, which overrides `event_type`.
         headers: scalar columns that become headers of the same names.
         metadata: a column with a JSON object whose members become headers.
         deleted: a column that is true in rows that are not events.
@@ -64,6 +65,7 @@ class Columns(BaseModel):
     timestamp: Identifier | None = None
     timestamp_format: TimeFormat | None = None
     event_type: Identifier | None = None
+    event_type_path: JsonPath | None = None
     headers: Identifiers | None = None
     metadata: Identifier | None = None
     deleted: Identifier | None = None

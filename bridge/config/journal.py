@@ -252,7 +252,7 @@ def _violations(journal: Journal) -> Iterator[Violation]:
     if journal.shape is None:
         if journal.install is not None:
             yield ("install",), "must be absent: layout bridge has its own ordering columns"
-        if journal.columns is not None:
+        if journal.columns is not None and journal.columns.model_fields_set != {"event_type_path"}:
             yield ("columns",), "must be absent: layout bridge has fixed columns"
     else:
         yield from _shape_problems(journal, journal.shape)

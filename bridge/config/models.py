@@ -15,7 +15,9 @@ from pydantic import (
 from bridge.config.journal import Journal, Watermark
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
+from bridge.config.record_rules import effective_records, record_violations
 from bridge.config.records import Records
+from bridge.config.schema_registry import SchemaRegistry
 from bridge.config.secret_files import read_property_files
 from bridge.config.section import Section, refuse
 from bridge.config.security import security_violations
@@ -174,6 +176,7 @@ class Config(Section):
     journals: Annotated[Mapping[Name, Journal], Field(min_length=1)]
     topics: Topics = Topics()
     records: Records = Records()
+    schema_registry: SchemaRegistry = SchemaRegistry()
     relay: Relay = Relay()
     service: Service = Service()
     _origins: Mapping[KeyPath, str] = PrivateAttr(default_factory=dict)
@@ -208,13 +211,18 @@ class Config(Section):
         refuse(shared_topic_violations(self.app, self.topics, own))
         return self
 
+    @model_validator(mode="after")
+    def _records_fit_journals(self) -> "Config":
+        refuse(record_violations(self.records, self.journals, self.schema_registry))
+        return self
+
     def topics_of(self, journal: str) -> Topics:
         """Return the top-level `topics` with the keys that the journal sets itself."""
         return self.topics.overridden_by(self.journals[journal].topics)
 
     def records_of(self, journal: str) -> Records:
         """Return the top-level `records` with the keys that the journal sets itself."""
-        return self.records.overridden_by(self.journals[journal].records)
+        return effective_records(self.records, self.journals[journal])
 
     @property
     def origins(self) -> Mapping[KeyPath, str]:

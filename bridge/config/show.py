@@ -77,6 +77,8 @@ def _leaves(value: object, path: KeyPath) -> Iterator[tuple[KeyPath, object]]:
         case Mapping() if value:
             for key, below in value.items():
                 yield from _leaves(below, (*path, key))
+        case SecretStr() if path[-1] == "password":
+            yield path, MASK
         case _:
             yield path, _plain(value)
 

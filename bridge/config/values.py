@@ -58,6 +58,7 @@ __all__ = [
     "Percent",
     "PollIntervalMs",
     "Port",
+    "RegistryTimeoutMs",
     "ReplicationFactor",
     "RetentionMs",
     "SessionMs",
@@ -239,6 +240,7 @@ StallMs = Annotated[int, _Whole, Field(ge=STALL_MS_MIN, le=STALL_MS_MAX)]
 PollIntervalMs = Annotated[int, _Whole, Field(ge=1, le=POLL_INTERVAL_MS_MAX)]
 HoldRetryMs = Annotated[int, _Whole, Field(ge=100, le=3_600_000)]
 CheckIntervalMs = Annotated[int, _Whole, Field(ge=100, le=600_000)]
+RegistryTimeoutMs = Annotated[int, _Whole, Field(ge=100, le=30_000)]
 Port = Annotated[int, _Whole, Field(ge=1, le=65_535)]
 IntervalMs = Annotated[int, _Whole, Field(ge=0, le=INTERVAL_MS_MAX)]
 PartitionSize = Annotated[int, _Whole, Field(ge=1, le=PARTITION_SIZE_MAX)]

@@ -12,7 +12,7 @@ from fastavro.schema import fingerprint, to_parsing_canonical_form
 import bridge
 from bridge.errors import OperatorError
 
-__all__ = ["AvroObject", "Record"]
+__all__ = ["AvroObject", "Record", "schema_text"]
 
 Record = dict[str, Any]
 """A decoded Avro record."""
@@ -78,10 +78,15 @@ class AvroObject:
         return dict(_load(name) for name in self._files)
 
 
-def _load(name: str) -> tuple[bytes, Any]:
+def schema_text(name: str) -> str:
+    """Return one of the package's own schema files."""
     package = Path(bridge.__file__).parent
     installed = package / "schemas" / name
     path = installed if installed.exists() else package.parent / "schemas" / name
-    schema = json.loads(path.read_text(encoding="utf-8"))
+    return path.read_text(encoding="utf-8")
+
+
+def _load(name: str) -> tuple[bytes, Any]:
+    schema = json.loads(schema_text(name))
     print_ = fingerprint(to_parsing_canonical_form(schema), "CRC-64-AVRO")
     return _MARKER + bytes.fromhex(print_), parse_schema(schema)

@@ -13,6 +13,7 @@ from bridge.core.model.rows import JournalRow
 
 __all__ = [
     "APPENDED_HEADER_BYTES",
+    "DEFAULT_EVENT_TYPE",
     "DIGEST_HEADER",
     "FORMAT_HEADER",
     "HEADER_FRAME",
@@ -27,6 +28,7 @@ __all__ = [
     "ReservedHeaderError",
     "encode_nul_values",
     "unreserved_metadata",
+    "with_content_type",
 ]
 
 Header = tuple[str, str | bytes | None]
@@ -174,6 +176,13 @@ def encode_nul_values(headers: Iterable[Header]) -> list[Header]:
             raise HeaderNameError(repr(name))
         found.append((name, value.encode() if isinstance(value, str) and "\0" in value else value))
     return found
+
+
+def with_content_type(headers: Iterable[Header], content_type: str) -> list[Header]:
+    """Return a copy of the headers with another media type."""
+    replaced = [header for header in headers if header[0] != "content-type"]
+    replaced.append(("content-type", content_type))
+    return replaced
 
 
 def unreserved_metadata(metadata: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:

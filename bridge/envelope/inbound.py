@@ -7,7 +7,9 @@ from datetime import UTC, datetime, timedelta
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from bridge.envelope.headers import LATE_HEADER
+from bridge.envelope.formats.base import Payload
+from bridge.envelope.formats.decoder import PayloadDecoder
+from bridge.envelope.headers import FORMAT_HEADER, LATE_HEADER
 
 __all__ = ["Event", "InboundRecord", "MalformedRecordError", "decode"]
 
@@ -15,6 +17,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MS = timedelta(milliseconds=1)
 _OWN_PREFIXES = ("ce_", "bridge_")
 _REQUIRED = ("ce_source", "ce_type", "ce_tags", "ce_sequence")
+_WITHOUT_REGISTRY = PayloadDecoder()
 
 
 class MalformedRecordError(ValueError):
@@ -43,7 +46,8 @@ class Event:
     Attributes:
         persistence_id: the entity's id.
         sequence_nr: the event's sequence number within the entity.
-        payload: the bytes as stored in the journal.
+        payload: the bytes as stored in the journal, unless the relay unwraps or converts them.
+            A typed Avro record arrives as JSON.
         type: the event's type or manifest.
         content_type: the media type of the payload; None if the journal has none.
         tags: all tags of the event, including those that the projection does not read.
@@ -83,21 +87,30 @@ class Event:
             return None
 
 
-def decode(record: InboundRecord, journal: str) -> Event:
+def decode(
+    record: InboundRecord, journal: str, decoder: PayloadDecoder = _WITHOUT_REGISTRY
+) -> Event:
     """Return a record's event. Raises MalformedRecordError, which never quotes the payload."""
-    if record.key is None or record.value is None:
-        raise MalformedRecordError("it has no key or no value")
     try:
         headers = {name: (value or b"").decode() for name, value in record.headers}
+        formatted = FORMAT_HEADER in headers
+        if record.key is None or (record.value is None and not formatted):
+            raise MalformedRecordError("it has no key or no value")
         missing = [name for name in _REQUIRED if name not in headers]
         if missing:
             raise MalformedRecordError(f"it has no header {missing[0]}")
+        if formatted:
+            persistence_id = headers["ce_subject"]
+            payload, content_type = _payload(record.value, headers, decoder)
+        else:
+            persistence_id = record.key.decode()
+            payload, content_type = record.value or b"", headers.get("content-type")
         return Event(
-            persistence_id=record.key.decode(),
+            persistence_id=persistence_id,
             sequence_nr=int(headers["ce_sequence"]),
-            payload=record.value,
+            payload=payload,
             type=headers["ce_type"],
-            content_type=headers.get("content-type"),
+            content_type=content_type,
             tags=_tags(headers["ce_tags"]),
             timestamp_ms=_timestamp_ms(headers),
             metadata=_metadata(headers),
@@ -113,7 +126,14 @@ def decode(record: InboundRecord, journal: str) -> Event:
     except (KeyError, ValueError) as e:
         if isinstance(e, MalformedRecordError):
             raise
-        raise MalformedRecordError("ce_sequence, ce_time or ce_tags is invalid") from e
+        raise MalformedRecordError("ce_sequence, ce_subject, ce_time or ce_tags is invalid") from e
+
+
+def _payload(value: bytes | None, headers: Mapping[str, str], decoder: PayloadDecoder) -> Payload:
+    try:
+        return decoder.payload(value, headers)
+    except ValueError as e:
+        raise MalformedRecordError(str(e)) from e
 
 
 def _tags(text: str) -> tuple[str, ...]:

@@ -1,10 +1,10 @@
-"""Decide whether a change of the configuration would move events to other topics or keys."""
+"""Decide whether a change of the configuration would change events' topics, keys or format."""
 
 from bridge.core.model.cursor import Cursor, Routing
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError, shortened
 
-__all__ = ["require_same_routing", "routing_changes"]
+__all__ = ["changes_format", "require_same_routing", "routing_changes"]
 
 _SHOWN = 3
 
@@ -16,8 +16,7 @@ def routing_changes(cursor: Cursor, configured: Routing) -> list[str]:
     for a cursor that was written before cursors held the routing.
     """
     stored = cursor.routing
-    internal = f"{cursor.app}--"
-    used = {topic.name for topic in cursor.topics if not topic.name.startswith(internal)}
+    used = _tag_topics(cursor)
     if stored is None or stored == configured or not used:
         return []
     old, new = _names(cursor, stored), _names(cursor, configured)
@@ -43,8 +42,21 @@ def routing_changes(cursor: Cursor, configured: Routing) -> list[str]:
     return found
 
 
+def changes_format(cursor: Cursor, configured: Routing) -> bool:
+    """Return whether later records would have another format than those published so far."""
+    return cursor.format != configured.format and bool(_tag_topics(cursor))
+
+
 def require_same_routing(cursor: Cursor, configured: Routing) -> None:
-    """Raise `OperatorError` if the configured routing would move events."""
+    """Raise `OperatorError` if the configured routing would move events or change their format."""
+    if changes_format(cursor, configured):
+        raise OperatorError(
+            f"journal {cursor.journal}: the configuration would change the format of records from "
+            f"({cursor.format}) to ({configured.format})",
+            "undo the change, or prepare the consumers for both formats, stop the relays and run "
+            "`bridge cursors accept-format`",
+            code="format-changed",
+        )
     found = routing_changes(cursor, configured)
     if not found:
         return
@@ -56,6 +68,10 @@ def require_same_routing(cursor: Cursor, configured: Routing) -> None:
         "stop the relays and run `bridge cursors accept-routing`",
         code="routing-changed",
     )
+
+
+def _tag_topics(cursor: Cursor) -> set[str]:
+    return {topic.name for topic in cursor.topics if not topic.name.startswith(f"{cursor.app}--")}
 
 
 def _names(cursor: Cursor, routing: Routing) -> TopicNames:

@@ -1,14 +1,69 @@
-"""Builds a journal's record format from the configuration."""
+"""Builds a journal's record format, and the decoder of all formats, from the configuration."""
+
+from contextlib import closing
+from functools import partial
 
 from bridge.config import Config
+from bridge.envelope.formats.actor_ts import unwrap
+from bridge.envelope.formats.avro.records import AvroEnvelopeFormat, TypedAvroFormat
+from bridge.envelope.formats.avro.schema import AvroSchema, load_schemas
+from bridge.envelope.formats.base import RawFormat, RecordFormat, RowTransform
+from bridge.envelope.formats.cloudevents import CloudEventsFormat
+from bridge.envelope.formats.decoder import PayloadDecoder
+from bridge.envelope.formats.event_type import type_from_payload
 from bridge.envelope.formats.formatter import Formatter
 from bridge.kafka.debezium_format import debezium_format
+from bridge.kafka.schema_registry.client import RegistryClient
+from bridge.kafka.schema_registry.schema_ids import SchemaIds
 
-__all__ = ["formatter_of"]
+__all__ = ["formatter_of", "payload_decoder", "schema_ids_of"]
 
 
-def formatter_of(config: Config, journal: str, source: str) -> Formatter | None:
-    """Return a journal's formatter; None if its records hold the stored events unchanged."""
-    if config.records_of(journal).format == "debezium":
-        return Formatter(source, debezium_format(config, journal))
-    return None
+def schema_ids_of(config: Config, journal: str, may_park: int = 0) -> SchemaIds | None:
+    """Return a new cache of a journal's schema ids; None unless its format is ``avro``."""
+    records, registry = config.records_of(journal), config.schema_registry
+    if records.format != "avro":
+        return None
+    return SchemaIds(
+        RegistryClient(registry),
+        registry.strategy_for(typed=records.schemas is not None),
+        auto_register=registry.auto_register,
+        may_park=may_park,
+    )
+
+
+def formatter_of(
+    config: Config, journal: str, source: str, schema_ids: SchemaIds | None = None
+) -> Formatter | None:
+    """Return a journal's formatter; None if its records hold the stored events unchanged.
+
+    Args:
+        schema_ids: the result of `schema_ids_of`.
+    """
+    records, columns = config.records_of(journal), config.journals[journal].columns
+    transforms: list[RowTransform] = [unwrap] if records.unwrap else []
+    if columns and columns.event_type_path:
+        path = tuple(columns.event_type_path.split(".")[1:])
+        transforms.append(partial(type_from_payload, path))
+    record_format: RecordFormat = RawFormat()
+    if schema_ids and records.schemas:
+        record_format = TypedAvroFormat(load_schemas(records.schemas), schema_ids.id_of)
+    elif schema_ids:
+        record_format = AvroEnvelopeFormat(source, schema_ids.id_of)
+    elif records.format == "json":
+        record_format = CloudEventsFormat(source)
+    elif records.format == "debezium":
+        record_format = debezium_format(config, journal)
+    elif not transforms:
+        return None
+    return Formatter(source, record_format, transforms)
+
+
+def payload_decoder(config: Config) -> PayloadDecoder:
+    """Return a decoder for the records of all journals."""
+
+    def fetch(schema_id: int, fingerprint: str) -> AvroSchema:
+        with closing(RegistryClient(config.schema_registry)) as client:
+            return client.schema(schema_id, fingerprint)
+
+    return PayloadDecoder(fetch)

@@ -5,12 +5,14 @@ from collections.abc import Generator
 from typing import Any
 
 from bridge.config import Config
+from bridge.envelope.formats.decoder import PayloadDecoder
+from bridge.envelope.headers import FORMAT_HEADER
 from bridge.errors import ConfigError, SetupError
 from bridge.kafka.consume.tail import TailedRecord, tail
 from bridge.kafka.factory import kafka_settings, kafka_topics, topic_names
 from bridge.ops.text import printable
 
-__all__ = ["record_json", "record_text", "tail_tag"]
+__all__ = ["payload_of", "record_json", "record_text", "tail_tag"]
 
 _PREVIEW_CHARACTERS = 120
 
@@ -38,20 +40,36 @@ def tail_tag(
     yield from tail(kafka_settings(config), topic, facts.partitions, from_beginning=from_beginning)
 
 
-def record_text(record: TailedRecord) -> str:
+def payload_of(record: TailedRecord, decoder: PayloadDecoder) -> bytes | None:
+    """Return the payload inside a formatted record; the value of any other, or if malformed.
+
+    Raises:
+        BridgeError: the registry does not give the record's schema.
+    """
+    if record.value is None or FORMAT_HEADER not in record.headers:
+        return record.value
+    decoder.load(decoder.unknown_schemas([(record.value, list(record.headers.items()))]))
+    headers = {name: value.decode(errors="replace") for name, value in record.headers.items()}
+    try:
+        return decoder.payload(record.value, headers).data
+    except ValueError:
+        return record.value
+
+
+def record_text(record: TailedRecord, payload: bytes | None = None) -> str:
     """Format a line: partition, offset, key, id, type, time, size and start of the payload."""
     value = record.value
     parts = [
         f"{record.partition}/{record.offset}",
         "-" if record.key is None else _shown(record.key),
         *(_shown(record.headers.get(name, b"-")) for name in ("ce_id", "ce_type", "ce_time")),
-        "null" if value is None else f"{len(value)} B  {_preview(value)}",
+        "null" if value is None else f"{len(value)} B  {_preview(payload or value)}",
     ]
     return "  ".join(parts)
 
 
-def record_json(record: TailedRecord) -> dict[str, Any]:
-    """Return the record as JSON. A key or value that is not UTF-8 goes to ``*_base64``."""
+def record_json(record: TailedRecord, payload: bytes | None = None) -> dict[str, Any]:
+    """Return the record as JSON. Bytes that are not UTF-8 go to ``*_base64``."""
     value = record.value
     return {
         "topic": record.topic,
@@ -65,6 +83,7 @@ def record_json(record: TailedRecord) -> dict[str, Any]:
         "headers": {name: _shown(value) for name, value in record.headers.items()},
         "size": None if value is None else len(value),
         **_json("value", value),
+        **(_json("payload", payload) if FORMAT_HEADER in record.headers else {}),
     }
 
 

@@ -17,6 +17,7 @@ from bridge.core.projection.offsets import (
     PartitionOwnership,
 )
 from bridge.core.projection.retry_policy import RetryPolicy
+from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, shortened
@@ -92,7 +93,9 @@ class Applier:
         subscription: Subscription,
         pause: Callable[[float], Awaitable[bool]],
         observer: WorkerObserver | None = None,
+        decoder: PayloadDecoder | None = None,
     ) -> None:
+        self._decoder = decoder or PayloadDecoder()
         self._observer = observer or WorkerObserver()
         self._projection = projection
         self._subscription = subscription
@@ -114,7 +117,10 @@ class Applier:
 
         Raises:
             OperatorError: an event has used up its attempts. All earlier events are applied.
+            BridgeError: the schema registry does not give a record's schema; nothing is applied.
         """
+        if unknown := self._decoder.unknown_schemas((r.value, r.headers) for r in records):
+            await asyncio.to_thread(self._decoder.load, unknown)
         rest, alone = list(records), 0
         while rest:
             if await self._pause(0):
@@ -268,7 +274,7 @@ class Applier:
 
     def _item(self, index: int, record: InboundRecord) -> _Item | None:
         try:
-            event = decode(record, self._subscription.journal_of(record.topic))
+            event = decode(record, self._subscription.journal_of(record.topic), self._decoder)
         except MalformedRecordError as e:
             return _Item(index, None, None, e)
         if not self._subscription.takes(event):

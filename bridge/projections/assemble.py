@@ -8,6 +8,7 @@ from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.group_consumer import GroupConsumer
 from bridge.kafka.factory import topic_names
+from bridge.kafka.record_formats import payload_decoder
 from bridge.projections.claimer import PartitionClaimer
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.spec import ProjectionSpec
@@ -37,6 +38,7 @@ def assemble_worker(
         topics,
         PartitionClaimer(projection, topics, logs),
         observer,
+        payload_decoder(config),
     )
 
 

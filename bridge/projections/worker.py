@@ -8,6 +8,7 @@ import structlog
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.offsets import PartitionOwnership
+from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, UnavailableError
@@ -49,6 +50,7 @@ class Worker:
         topics: TopicAdmin,
         claims: PartitionClaimer,
         observer: WorkerObserver | None = None,
+        decoder: PayloadDecoder | None = None,
     ) -> None:
         self.error: BridgeError | None = None
         self._projection = projection
@@ -57,7 +59,7 @@ class Worker:
         self._consumer = consumer
         self._topics = topics
         self._claimer = claims
-        self._applier = Applier(projection, subscription, self._pause, observer)
+        self._applier = Applier(projection, subscription, self._pause, observer, decoder)
         self._claims: dict[PartitionId, PartitionOwnership] = {}
         self._not_before: dict[PartitionId, float] = {}
         self._batch = asyncio.Lock()

@@ -25,7 +25,8 @@ from bridge.kafka.factory import (
 )
 from bridge.kafka.produce.open_transactions import KafkaTails
 from bridge.kafka.produce.publisher import KafkaPublisher
-from bridge.kafka.record_formats import formatter_of
+from bridge.kafka.record_formats import formatter_of, schema_ids_of
+from bridge.kafka.schema_registry.schema_ids import MAX_WAITING_EVENTS
 from bridge.kafka.state.cursors import KafkaSiblings
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.relay.process.standby import ShardClients, Standby
@@ -112,6 +113,7 @@ class KafkaShardFactory:
 
     def prepare(self) -> None:
         """Check the database connection, and create missing internal topics."""
+        self._require_format()
         if self._membership is not None:
             self._require_journal()
         self._internal = ensure_internal_topics(
@@ -131,6 +133,12 @@ class KafkaShardFactory:
 
     def interrupt(self) -> None:
         self._probed.put(())
+
+    def _require_format(self) -> None:
+        """A standby must not seem ready without the schemas or the extra that it would need."""
+        if schema_ids := schema_ids_of(self._config, self._journal):
+            with closing(schema_ids):
+                formatter_of(self._config, self._journal, "", schema_ids)
 
     def _require_journal(self) -> None:
         """A relay that cannot reach the database must not take shards from others that can.
@@ -173,6 +181,8 @@ class KafkaShardFactory:
         )
         cursor_topic = cursor_topic_name(config.app, journal)
         limits = config.relay.page_limits
+        schema_ids = schema_ids_of(config, journal, self._may_park())
+        formatter = formatter_of(config, journal, source, schema_ids)
         clients = self._clients(shard)
         rows = open_journal(config, journal, limits, shard, heads=clients.heads)
         until = self._step.until if self._step else None
@@ -191,7 +201,7 @@ class KafkaShardFactory:
                     limits=limits.event,
                     stored_in=_stored_in(config.journals[journal]),
                     event_times=config.records_of(journal).timestamp == "event",
-                    formatter=formatter_of(config, journal, source),
+                    formatter=formatter,
                 ),
                 TopicCatalog(
                     self._brokers.topics,
@@ -211,6 +221,7 @@ class KafkaShardFactory:
                 self._step.row_filter if self._step else None,
                 heads=heads,
                 routing=routing_of(config, journal),
+                schema_ids=schema_ids,
             ),
             ShardPublisher(
                 publisher,
@@ -229,6 +240,18 @@ class KafkaShardFactory:
             runtime,
             shard,
             self._observer,
+        )
+
+    def _may_park(self) -> int:
+        """Return how many events may be parked to wait for the registry; the others block.
+
+        A relay that is about to stop would not release them. A log reader may be unable to,
+        because outbox rows are often deleted at once.
+        """
+        reads_log = self._config.journals[self._journal].strategy in ("wal", "binlog")
+        ends = self._until_caught_up or self._step is not None
+        return (
+            0 if reads_log or ends or self._config.relay.on_poison == "stop" else MAX_WAITING_EVENTS
         )
 
     def _published(self, shard: int) -> KafkaHeads | None:

@@ -7,7 +7,8 @@ from bridge.config import Config, Journal, Topics
 from bridge.config.security import KafkaSecurity
 from bridge.envelope.topic_names import TopicNames, collision_key
 from bridge.kafka.factory import topic_names
-from bridge.ops.check.result import CheckResult
+from bridge.ops.check.result import CheckResult, catch_errors
+from bridge.ops.check.schemas import check_folder
 
 __all__ = ["ABOUT", "check_configuration", "colliding_topics"]
 
@@ -30,6 +31,11 @@ def check_configuration(config: Config, journals: Iterable[str]) -> Iterator[Che
         yield CheckResult("ok", ABOUT, what)
         if journal.topics is not None:
             yield CheckResult("ok", ABOUT, f"journal {name}: {_topics(config.topics_of(name))}")
+        records = config.records_of(name)
+        if records.description != "raw":
+            yield CheckResult("ok", ABOUT, f"journal {name}: records in {records.description}")
+        if records.schemas:
+            yield from catch_errors(ABOUT, check_folder(records.schemas))
         yield from _check_map(config.topics_of(name), topic_names(config, name))
     yield CheckResult("ok", ABOUT, _topics(config.topics))
 

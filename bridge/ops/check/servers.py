@@ -24,6 +24,7 @@ from bridge.ops.check import brokers as broker_checks
 from bridge.ops.check.acls import check_acls
 from bridge.ops.check.configuration import colliding_topics
 from bridge.ops.check.result import CheckResult, catch_errors, result_of_error, result_of_finding
+from bridge.ops.check.schemas import check_registry
 from bridge.ops.check.topics import (
     check_compacted_topic,
     check_dead_letter_topic,
@@ -55,6 +56,8 @@ def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[
     yield from brokers
     # An error has a code if it aborted the check: an outage or a refused connection.
     reachable = not any(check.level == "error" and check.code for check in brokers)
+    if any(config.records_of(name).format == "avro" for name in journals):
+        yield from catch_errors("schema registry", check_registry(config))
     for name in journals:
         about = f"journal {name}"
         database = list(catch_errors(about, _check_database(config, name)))

@@ -5,12 +5,9 @@ from dataclasses import replace
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.routing import routing_changes
-from bridge.errors import OperatorError
-from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import brokers_of
-from bridge.kafka.factory import cursor_store, routing_of, topic_names
-from bridge.ops.cursors.fenced_commit import commit_fenced
-from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.kafka.factory import routing_of, topic_names
+from bridge.ops.cursors.fenced_commit import cursors_in_use, update_cursors
 
 __all__ = ["RoutingUpdater"]
 
@@ -31,7 +28,7 @@ class RoutingUpdater:
         self._journal = journal
         self._brokers = brokers_of(config)
         self._routing = routing_of(config, journal)
-        self._cursors = self._read_cursors()
+        self._cursors = cursors_in_use(config, journal, self._brokers)
         found = (
             move for cursor in self._cursors for move in routing_changes(cursor, self._routing)
         )
@@ -44,27 +41,11 @@ class RoutingUpdater:
         Raises:
             FencedError: relays are running.
         """
-        require_no_running_relays(self._config, self._journal, self._brokers)
-        for cursor in self._cursors:
-            commit_fenced(self._config, self._journal, cursor.shard, self._brokers, self._accepted)
+        update_cursors(self._config, self._journal, self._brokers, self._cursors, self._accepted)
 
-    def _accepted(self, cursor: Cursor | None) -> Cursor:
-        if cursor is None:
-            raise OperatorError(
-                f"journal {self._journal}: a cursor was deleted while this command ran",
-                "run this again",
-                code="command-refused",
-            )
+    def _accepted(self, cursor: Cursor) -> Cursor:
         topics = tuple(topic for topic in cursor.topics if topic.name not in self.dropped)
-        return replace(cursor, owner=process_name(), routing=self._routing, topics=topics)
-
-    def _read_cursors(self) -> list[Cursor]:
-        config, journal = self._config, self._journal
-        name = cursor_topic_name(config.app, journal)
-        topic = self._brokers.topics.identities([name]).get(name)
-        shards = range(topic.partitions if topic else 0)
-        found = (cursor_store(config, journal, n, self._brokers.settings).latest() for n in shards)
-        return [cursor for cursor in found if cursor is not None and cursor.in_use]
+        return replace(cursor, routing=replace(self._routing, format=cursor.format), topics=topics)
 
     def _deleted_old_topics(self) -> list[str]:
         names, internal = topic_names(self._config, self._journal), f"{self._config.app}--"

@@ -1,20 +1,24 @@
 """Commit a shard's cursor from a command, fencing the shard's relay."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
+from dataclasses import replace
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.relay.effects import Failed
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.records import OutboundRecord
+from bridge.errors import OperatorError
+from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store
 from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.relay.factory import process_name, require_no_running_relays
 from bridge.relay.shard.stale_reads import StaleReadGuard
 from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
 
-__all__ = ["CursorUpdate", "commit_fenced"]
+__all__ = ["CursorUpdate", "commit_fenced", "cursors_in_use", "update_cursors"]
 
 CursorUpdate = Callable[[Cursor | None], Cursor]
 """Maps the last committed cursor to the next one."""
@@ -42,6 +46,42 @@ def commit_fenced(
         _require(publisher.begin())
         _require(publisher.send(records))
         _require(publisher.commit(encode_cursor(cursor), (), guard.check))
+
+
+def cursors_in_use(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:
+    """Return the committed cursors of a journal's shards."""
+    name = cursor_topic_name(config.app, journal)
+    topic = brokers.topics.identities([name]).get(name)
+    shards = range(topic.partitions if topic else 0)
+    found = (cursor_store(config, journal, n, brokers.settings).latest() for n in shards)
+    return [cursor for cursor in found if cursor is not None and cursor.in_use]
+
+
+def update_cursors(
+    config: Config,
+    journal: str,
+    brokers: Brokers,
+    cursors: Iterable[Cursor],
+    change: Callable[[Cursor], Cursor],
+) -> None:
+    """Apply `change` to the latest cursor of each of these shards, one after the other.
+
+    Raises:
+        FencedError: relays are running.
+    """
+
+    def changed(cursor: Cursor | None) -> Cursor:
+        if cursor is None:
+            raise OperatorError(
+                f"journal {journal}: a cursor was deleted while this command ran",
+                "run this again",
+                code="command-refused",
+            )
+        return replace(change(cursor), owner=process_name())
+
+    require_no_running_relays(config, journal, brokers)
+    for cursor in cursors:
+        commit_fenced(config, journal, cursor.shard, brokers, changed)
 
 
 def _require(failure: Failed | None) -> None:

@@ -108,6 +108,7 @@ def _routing_json(routing: Routing) -> dict[str, Any]:
         "map": dict(routing.mapping),
         "all": routing.everything,
         "columns": routing.columns,
+        "format": routing.format,
     }
 
 

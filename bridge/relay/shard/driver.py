@@ -244,6 +244,9 @@ class RelayDriver:
         """Record that the shard works: rows were committed, or a poll found none."""
         if self._reported_stall is not None:
             return
+        if (outage := self._reader.registry_outage) is not None:
+            self.report = replace(_WORKING, error=outage)
+            return
         if self.report.error is not None:
             self._log.info("recovered")
         self.report = _WORKING

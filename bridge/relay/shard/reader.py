@@ -1,6 +1,6 @@
 """Performs the state machine's reader effects: reads the shard's rows and encodes them."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
 from bridge.core.model.parking import ReleaseRequest
@@ -24,11 +24,13 @@ from bridge.core.relay.effects import (
     WitnessRenewed,
 )
 from bridge.envelope.dead_letters import ParkingRecords
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord, RowEncoder
 from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restore_digests import require_last_events
+from bridge.kafka.schema_registry.schema_ids import WAITS_FOR_REGISTRY, SchemaIds
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import ParkedStore, RowFilter, SiblingCursors, failed
 from bridge.relay.shard.runtime import Runtime
@@ -44,6 +46,7 @@ class ShardReader:
         row_filter: drops records that the topics already have; only used when re-anchoring.
         heads: the heads topic, for orderings that use one.
         routing: the configured routing, to compare with the cursor's; None skips the check.
+        schema_ids: the cache that the encoder uses, for format ``avro``.
     """
 
     def __init__(
@@ -61,7 +64,9 @@ class ShardReader:
         row_filter: RowFilter | None = None,
         heads: TopicIdentity | None = None,
         routing: Routing | None = None,
+        schema_ids: SchemaIds | None = None,
     ) -> None:
+        self._schema_ids = schema_ids
         self._routing = routing
         self._journal = journal
         self._encoder = encoder
@@ -75,6 +80,11 @@ class ShardReader:
         self._wall_ms = runtime.wall_ms
         self._row_filter = row_filter
         self._heads = [] if heads is None else [heads]
+
+    @property
+    def registry_outage(self) -> BridgeError | None:
+        """The schema registry's error, while events wait for it; any thread may read it."""
+        return self._schema_ids.outage if self._schema_ids else None
 
     def perform(self, effect: ReaderEffect) -> Outcome[OutboundRecord]:
         """Perform one effect."""
@@ -98,8 +108,10 @@ class ShardReader:
         self._journal.interrupt()
 
     def close(self) -> None:
-        """Close the journal."""
+        """Close the connections."""
         self._journal.close()
+        if self._schema_ids:
+            self._schema_ids.close()
 
     def _attach(self, cursor: Cursor | None) -> Attached:
         self._catalog.forget()
@@ -144,7 +156,12 @@ class ShardReader:
         return tuple(dict.fromkeys((*effect.stored, self._parking.state_topic)))
 
     def _requests(self, effect: CheckTopics) -> tuple[ReleaseRequest, ...]:
-        requests = tuple(self._parked.follow().requests.values())
+        ledger = self._parked.follow()
+        requests = tuple(ledger.requests.values())
+        if self._schema_ids:
+            self._schema_ids.refresh()
+        if self.registry_outage is None:
+            requests += tuple(_own_requests(ledger, self._wall_ms()))
         if requests:  # the operator may have raised a topic's limit since the check
             self._parking.update_topics(self._catalog.check(effect.stored, fresh=False))
         return requests
@@ -197,3 +214,10 @@ class ShardReader:
         rows = self._encoder.encode(found, topics, now_ms)
         smallest = min([self._batch_bytes, self._parking.batch_bytes, *limits])
         return rows, [*self._catalog.identities(names), *self._heads], smallest
+
+
+def _own_requests(ledger: ParkedLedger, now_ms: int) -> Iterator[ReleaseRequest]:
+    """Yield a request for each entity that was parked only because the registry was down."""
+    for key, entity in ledger.entities.items():
+        if WAITS_FOR_REGISTRY in entity.reason and key not in ledger.requests:
+            yield ReleaseRequest(key, f"{now_ms}/{key}", None, "relay", "", now_ms)

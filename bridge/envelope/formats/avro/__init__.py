@@ -1,0 +1,1 @@
+"""Format ``avro``: the envelope, and typed records from JSON, in Confluent's wire format."""

@@ -1,0 +1,79 @@
+"""Take the payload out of a record of any format."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+
+from bridge.envelope.formats.avro.records import (
+    SCHEMA_HEADER,
+    TypedAvroFormat,
+    decode_envelope,
+    decode_typed,
+    schema_id_of,
+)
+from bridge.envelope.formats.avro.schema import AvroSchema
+from bridge.envelope.formats.base import Payload
+from bridge.envelope.formats.cloudevents import decode_cloudevent
+from bridge.envelope.formats.debezium import decode_debezium
+from bridge.envelope.headers import FORMAT_HEADER
+
+__all__ = ["FetchSchema", "PayloadDecoder", "SchemaRef"]
+
+SchemaRef = tuple[int, str]
+"""A schema's id in the registry, and its fingerprint."""
+
+FetchSchema = Callable[[int, str], AvroSchema]
+"""Returns the schema with this id and fingerprint, blocking; or raises a `BridgeError`."""
+
+_TYPED = (FORMAT_HEADER, TypedAvroFormat.name.encode())
+
+
+class PayloadDecoder:
+    """Decodes each record by its own header ``bridge_format``, so a topic may mix formats.
+
+    Args:
+        fetch: gets the schemas of typed Avro records, the only ones that need the registry.
+    """
+
+    def __init__(self, fetch: FetchSchema | None = None) -> None:
+        self._fetch = fetch
+        self._schemas: dict[str, AvroSchema] = {}
+
+    def unknown_schemas(
+        self, records: Iterable[tuple[bytes | None, Sequence[tuple[str, bytes | None]]]]
+    ) -> set[SchemaRef]:
+        """Return the schemas to `load` before these (value, headers) can be decoded."""
+        found = set()
+        for value, headers in records:
+            if _TYPED in headers:
+                fingerprint = (dict(headers).get(SCHEMA_HEADER) or b"").decode(errors="replace")
+                if fingerprint and fingerprint not in self._schemas:
+                    with suppress(ValueError):  # `payload` reports it
+                        found.add((schema_id_of(value or b""), fingerprint))
+        return found
+
+    def load(self, schemas: Iterable[SchemaRef]) -> None:
+        """Fetch schemas; blocks, and raises the errors of `FetchSchema`."""
+        for schema_id, fingerprint in schemas:
+            if self._fetch is not None and fingerprint not in self._schemas:
+                self._schemas[fingerprint] = self._fetch(schema_id, fingerprint)
+
+    def payload(self, value: bytes | None, headers: Mapping[str, str]) -> Payload:
+        """Return a record's payload. Raises ValueError, without quoting it, if it is malformed."""
+        name = headers.get(FORMAT_HEADER, "raw")
+        try:
+            match name, value:
+                case "debezium", _:
+                    return decode_debezium(value, headers)
+                case "raw", bytes(data):
+                    return Payload(data, headers.get("content-type"))
+                case "json", bytes(data):
+                    return decode_cloudevent(data)
+                case "avro", bytes(data):
+                    return decode_envelope(data, headers[SCHEMA_HEADER])
+                case "avro-typed", bytes(data):
+                    return decode_typed(data, self._schemas[headers[SCHEMA_HEADER]])
+        except (ValueError, KeyError, TypeError, RecursionError) as e:
+            raise ValueError(f"its value is not in format {name}") from e
+        if value is None:
+            raise ValueError("it has no value")
+        raise ValueError(f"this version of bridge does not know its format {name[:50]!r}")

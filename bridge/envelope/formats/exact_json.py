@@ -1,0 +1,85 @@
+"""Read and write JSON without changing a number."""
+
+import base64
+import json
+from collections.abc import Iterable
+from datetime import date, time
+from decimal import Decimal
+from typing import Any, NoReturn
+from uuid import UUID
+
+from bridge.errors import shortened
+
+__all__ = ["is_json", "parse_json", "write_json"]
+
+
+def _refuse_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} is not a JSON number")
+
+
+def _unique(members: list[tuple[str, Any]]) -> dict[str, Any]:
+    found = dict(members)
+    if len(found) < len(members):
+        seen: set[str] = set()
+        for name, _ in members:
+            if name in seen:
+                raise ValueError(f"the name {shortened(repr(name))} occurs twice in an object")
+            seen.add(name)
+    return found
+
+
+_EXACT = json.JSONDecoder(
+    parse_float=Decimal, parse_constant=_refuse_constant, object_pairs_hook=_unique
+)
+_SYNTAX = json.JSONDecoder(parse_float=len, parse_int=len, parse_constant=_refuse_constant)
+
+
+def is_json(data: bytes) -> bool:
+    """Return whether the bytes are one JSON value in UTF-8, as RFC 8259 defines it."""
+    try:
+        _SYNTAX.decode(data.decode())
+    except (ValueError, RecursionError):
+        return False
+    return True
+
+
+def parse_json(data: bytes) -> Any:
+    """Parse JSON, with a `Decimal` for each number that has a fraction or an exponent.
+
+    Raises:
+        ValueError: it is not JSON, or parsing would drop a member whose name occurs twice.
+    """
+    try:
+        return _EXACT.decode(data.decode())
+    except ArithmeticError:
+        raise ValueError("a number's exponent is out of range") from None
+
+
+def write_json(value: object) -> bytes:
+    """Write what `parse_json` or an Avro reader returns; bytes as Base64, times as ISO 8601."""
+    # A lone surrogate can only be inside a string, where its escape is valid JSON.
+    return _text(value).encode("utf-8", "backslashreplace")
+
+
+def _text(value: object) -> str:
+    match value:
+        case dict():
+            return _joined("{}", (f"{_text(name)}:{_text(item)}" for name, item in value.items()))
+        case list():
+            return _joined("[]", map(_text, value))
+        case Decimal():
+            return str(value)
+        case bytes():
+            value = base64.b64encode(value).decode()
+        case date() | time():
+            value = value.isoformat()
+        case UUID():
+            value = str(value)
+    return _scalar(value)
+
+
+_scalar = json.JSONEncoder(ensure_ascii=False).encode
+
+
+def _joined(brackets: str, items: Iterable[str]) -> str:
+    return brackets[0] + ",".join(items) + brackets[1]

@@ -1,0 +1,1 @@
+"""The schema registry, through its Confluent-compatible API."""

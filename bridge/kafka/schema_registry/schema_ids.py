@@ -1,0 +1,138 @@
+"""The relay's cache of schema ids, which keeps known schemas flowing while the registry is down."""
+
+import time
+from collections import deque
+from collections.abc import Callable
+
+from bridge.config.schema_registry import SubjectStrategy
+from bridge.envelope.formats.avro.schema import AvroSchema
+from bridge.envelope.formats.base import UnencodableError
+from bridge.errors import BridgeError, SetupError, UnavailableError
+from bridge.kafka.schema_registry.client import RegistryClient, SchemaRefusedError
+
+__all__ = ["MAX_WAITING_EVENTS", "WAITS_FOR_REGISTRY", "SchemaIds", "subject_of"]
+
+WAITS_FOR_REGISTRY = "it waits for the schema registry, and is released when that is back"
+"""Marks the reason of an event that is parked during an outage. It is stored: do not reword it."""
+
+MAX_WAITING_EVENTS = 1_000
+"""The most events to park in one outage, well below the number of entities that stops a relay."""
+
+_RETRY_S = 2.0
+_CONFIRM_PAUSE_S = 30.0
+
+_Key = tuple[str, AvroSchema]
+
+
+def subject_of(strategy: SubjectStrategy, topic: str, schema: AvroSchema) -> str:
+    """Return a schema's subject, as Confluent's TopicName and TopicRecordName strategies do."""
+    return f"{topic}-{'value' if strategy == 'topic' else schema.name}"
+
+
+class SchemaIds:
+    """Resolves the schemas of one shard; not thread-safe.
+
+    Args:
+        may_park: how many events with unknown schemas to park in an outage, so that others pass.
+
+    Attributes:
+        outage: the registry's error, while events wait for it.
+    """
+
+    def __init__(
+        self,
+        client: RegistryClient,
+        strategy: SubjectStrategy,
+        *,
+        auto_register: bool,
+        may_park: int = 0,
+        clock_s: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._client = client
+        self._strategy: SubjectStrategy = strategy
+        self._auto_register = auto_register
+        self._may_park = may_park
+        self._clock_s = clock_s
+        self._ids: dict[_Key, int] = {}
+        self._to_confirm: deque[tuple[int, str]] = deque()
+        self._refused: dict[_Key, str] = {}
+        self._awaited: _Key | None = None
+        self._parked = 0
+        self._retry_at_s = self._confirm_at_s = 0.0
+        self.outage: BridgeError | None = None
+
+    def id_of(self, topic: str, schema: AvroSchema) -> int:
+        """Return the id of a schema for a topic.
+
+        Raises:
+            UnencodableError: the event is to be parked.
+            BridgeError: the registry failed, and the relay must wait or stop.
+        """
+        key = (topic, schema)
+        if (found := self._ids.get(key)) is not None:
+            return found
+        if key not in self._refused and (self.outage is None or self._is_retry_due()):
+            self._resolve(key)
+        if key in self._ids:
+            return self._ids[key]
+        if key in self._refused or self.outage is None:
+            raise UnencodableError(self._refused[key])
+        if not self._ids or self._parked >= self._may_park:
+            raise self.outage.detached()
+        self._parked += 1
+        raise UnencodableError(f"{WAITS_FOR_REGISTRY} ({self.outage.what})")
+
+    def refresh(self) -> None:
+        """Forget refusals; retry after an outage, or else confirm one cached id.
+
+        Raises:
+            OperatorError: the registry no longer has that id's schema.
+        """
+        self._refused.clear()
+        if self._awaited is not None:
+            self._resolve(self._awaited)
+        elif self._to_confirm and self._clock_s() >= self._confirm_at_s:
+            self._to_confirm.rotate()
+            try:
+                self._client.schema(*self._to_confirm[0])
+            except (
+                UnavailableError,
+                SetupError,
+            ):  # no event waits for it, so it must not delay any
+                self._confirm_at_s = self._clock_s() + _CONFIRM_PAUSE_S
+
+    def close(self) -> None:
+        """Close the connection to the registry."""
+        self._client.close()
+
+    def _is_retry_due(self) -> bool:
+        return self._clock_s() >= self._retry_at_s
+
+    def _resolve(self, key: _Key) -> None:
+        """Ask the registry, and store the id, the refusal or the outage."""
+        topic, schema = key
+        subject = subject_of(self._strategy, topic, schema)
+        try:
+            found = self._client.look_up(subject, schema)
+            if found is None and self._auto_register:
+                found = self._client.register(subject, schema)
+            for cached in self._to_confirm:
+                if cached[0] == found and cached[1] != schema.fingerprint:
+                    self._client.schema(*cached)  # raises: the id has been assigned twice
+        except UnavailableError as e:
+            self.outage, self._awaited = e.detached(), key
+            self._retry_at_s = self._clock_s() + _RETRY_S
+            return
+        except SchemaRefusedError as e:
+            self._refused[key] = f"the registry refuses {schema.name} for subject {subject}: {e}"
+        else:
+            if found is None:
+                self._refused[key] = (
+                    f"{schema.name} is not registered for subject {subject}; "
+                    "see `bridge schema check --register`"
+                )
+            else:
+                self._ids[key] = found
+                if (found, schema.fingerprint) not in self._to_confirm:
+                    self._to_confirm.append((found, schema.fingerprint))
+        self.outage, self._awaited, self._parked = None, None, 0
