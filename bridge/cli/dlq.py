@@ -25,6 +25,13 @@ wait_option = click.option(
     help="Seconds to wait for the relay to respond.",
 )
 
+type_option = click.option(
+    "--type",
+    "aggregate_type",
+    metavar="TYPE",
+    help="Only this aggregate type, as `dlq list` shows it.",
+)
+
 
 @click.group()
 def dlq() -> None:
@@ -51,29 +58,37 @@ def list_(state: CliState, journal: str | None, as_json: bool) -> None:
 
 @dlq.command()
 @click.argument("persistence_id", metavar="PID")
+@type_option
 @journal_option
 @click.option("--payload", is_flag=True, help="Also print the payloads.")
 @json_option
 @pass_state
 def show(
-    state: CliState, persistence_id: str, journal: str | None, *, payload: bool, as_json: bool
+    state: CliState,
+    persistence_id: str,
+    journal: str | None,
+    *,
+    aggregate_type: str | None,
+    payload: bool,
+    as_json: bool,
 ) -> None:
     """Print the dead letters of one parked entity."""
     from bridge.ops.dlq.listing import dead_letter_json, dead_letter_text, dead_letters  # noqa: PLC0415 - slow
     from bridge.ops.dlq.replay import find_parked  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
-    entity = find_parked(state.config, name, persistence_id)
-    for number, record in dead_letters(state.config, name, entity):
-        if as_json:
-            click.echo(json.dumps(dead_letter_json(number, record, payload=payload)))
-        else:
-            click.echo(dead_letter_text(number, record, payload=payload))
+    for entity in find_parked(state.config, name, persistence_id, aggregate_type):
+        for number, record in dead_letters(state.config, name, entity):
+            if as_json:
+                click.echo(json.dumps(dead_letter_json(number, record, payload=payload)))
+            else:
+                click.echo(dead_letter_text(number, record, payload=payload))
 
 
 @dlq.command()
 @click.argument("persistence_id", metavar="[PID]", required=False)
 @click.option("--all", "everything", is_flag=True, help="Replay all parked entities.")
+@type_option
 @journal_option
 @wait_option
 @click.pass_context
@@ -84,6 +99,7 @@ def replay(
     persistence_id: str | None,
     *,
     everything: bool,
+    aggregate_type: str | None,
     journal: str | None,
     wait_s: float,
 ) -> None:
@@ -101,11 +117,13 @@ def replay(
         )
     name = state.journal(journal)
     if persistence_id is None:
-        parked = list(read_parked(state.config, name, kafka_topics(state.config)).entities)
+        found = read_parked(state.config, name, kafka_topics(state.config)).entities.values()
+        parked = [entity for entity in found if aggregate_type in (None, entity.aggregate_type)]
     else:
-        parked = [find_parked(state.config, name, persistence_id).persistence_id]
+        parked = find_parked(state.config, name, persistence_id, aggregate_type)
     if not parked:
-        click.echo(f"journal {name}: nothing is parked")
+        how = "" if aggregate_type is None else f" by the type {aggregate_type!r}"
+        click.echo(f"journal {name}: nothing is parked{how}")
         return
     _print_results(context, release(state.config, name, dict.fromkeys(parked), "", wait_s))
 
@@ -136,22 +154,22 @@ def discard(
     from bridge.ops.dlq.replay import find_parked, release  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
-    entity = find_parked(state.config, name, persistence_id)
+    found = find_parked(state.config, name, persistence_id)
+    entity = next((one for one in found if one.holds(sequence_nr)), found[0])
     if sequence_nr != entity.first:
         raise ConfigError(
             f"the first parked event of {persistence_id!r} is {entity.first}, not {sequence_nr}",
             "only the first parked event can be discarded, so that the others stay in order",
         )
-    _print_results(
-        context, release(state.config, name, {persistence_id: sequence_nr}, note, wait_s)
-    )
+    _print_results(context, release(state.config, name, {entity: sequence_nr}, note, wait_s))
 
 
 def _print_results(context: click.Context, results: "ReleaseResults") -> None:
+    from bridge.ops.dlq.listing import entity_name  # noqa: PLC0415 - slow
     from bridge.ops.text import printable  # noqa: PLC0415 - slow, as all of its package
 
-    for pid, reason in results.items():
+    for entity, reason in results.items():
         outcome = "released" if reason is None else f"still parked: {reason}"
-        click.echo(f"{printable(pid)!r}: {printable(outcome)}")
+        click.echo(f"{entity_name(entity)}: {printable(outcome)}")
     if any(reason is not None for reason in results.values()):
         context.exit(OperatorError.exit_code)

@@ -98,12 +98,13 @@ class ParkingRecords:
 
     def _state(self, change: ParkingChange) -> Iterator[OutboundRecord]:
         pid, after = change.persistence_id, change.after
-        yield self._entry(entity_key(pid), None if after is None else encode_entity(after))
+        yield from (self._entry(entity_key(key), None) for key in change.absorbed)
+        yield self._entry(entity_key(change.key), None if after is None else encode_entity(after))
         if change.discarded is not None:
             number, request = change.discarded
             yield self._entry(discarded_key(pid, number), encode_request(request))
         if change.answered is not None:
-            yield self._entry(request_key(pid), None)
+            yield self._entry(request_key(change.key), None)
 
     def _entry(self, key: bytes, value: bytes | None) -> OutboundRecord:
         return OutboundRecord(self._parked.name, self._partition, key, value, SEND_TIME, [])

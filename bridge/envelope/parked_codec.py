@@ -1,9 +1,16 @@
 """The keys and values of the compacted topic of parked entities, and the state they build."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from bridge.core.model.parking import ParkedEntity, ReleaseRequest, Runs, in_runs
+from bridge.core.model.parking import (
+    ParkedEntity,
+    ParkingKey,
+    ReleaseRequest,
+    Runs,
+    in_runs,
+    parking_key,
+)
 from bridge.envelope.avro_object import AvroObject, Record
 from bridge.errors import OperatorError
 
@@ -29,6 +36,9 @@ _ENTITY = AvroObject("parked entity", "parked-entity.avsc")
 _REQUEST = AvroObject("release request", "parked-request.avsc")
 _LOST = AvroObject("lost events", "parked-lost.avsc")
 _MAX_TEXT = 2_000
+_BEFORE_TYPE = b"\xff"
+"""Separates id and aggregate type in a key; UTF-8 never has this byte."""
+
 _DECODE_ERRORS = (EOFError, ValueError, IndexError, KeyError, TypeError)
 
 
@@ -42,14 +52,14 @@ def persistence_id_bytes(persistence_id: str) -> bytes:
     return persistence_id.encode("utf-8", "surrogatepass")
 
 
-def entity_key(persistence_id: str) -> bytes:
+def entity_key(key: ParkingKey) -> bytes:
     """Return the key of an entity's parked state."""
-    return b"entity/" + persistence_id_bytes(persistence_id)
+    return b"entity/" + _key_bytes(key)
 
 
-def request_key(persistence_id: str) -> bytes:
+def request_key(key: ParkingKey) -> bytes:
     """Return the key of an entity's release request; it has at most one."""
-    return b"request/" + persistence_id_bytes(persistence_id)
+    return b"request/" + _key_bytes(key)
 
 
 def is_request(key: bytes | None, value: bytes | None) -> bool:
@@ -109,19 +119,30 @@ class ParkedLedger:
     """The state built by applying the topic's records in order.
 
     Attributes:
-        entities: the parked entities, by persistence id.
-        requests: the pending release requests, by persistence id.
+        entities: the parked entities.
+        requests: the pending release requests, by the key of their entity.
         discarded: the request that discarded each (persistence id, sequence number).
         lost: by persistence id, the sequence numbers of events that the topics hold and a restored
             journal has lost.
         notes: the undecoded notes of commands, by name.
+        aggregate_types: all types that have occurred in the keys of `entities`.
     """
 
-    entities: dict[str, ParkedEntity] = field(default_factory=dict)
-    requests: dict[str, ReleaseRequest] = field(default_factory=dict)
+    entities: dict[ParkingKey, ParkedEntity] = field(default_factory=dict)
+    requests: dict[ParkingKey, ReleaseRequest] = field(default_factory=dict)
     discarded: dict[tuple[str, int], ReleaseRequest] = field(default_factory=dict)
     lost: dict[str, Runs] = field(default_factory=dict)
     notes: dict[str, bytes] = field(default_factory=dict)
+    aggregate_types: set[str] = field(default_factory=set, compare=False)
+
+    def entities_of(self, persistence_id: str) -> list[ParkedEntity]:
+        """Return the parked entities with this id: the whole id, or some of its aggregate types."""
+        keys = (parking_key(persistence_id, one) for one in (None, *self.aggregate_types))
+        return [self.entities[key] for key in keys if key in self.entities]
+
+    def is_parked(self, persistence_id: str, sequence_nr: int) -> bool:
+        """Return whether this event is waiting."""
+        return any(entity.holds(sequence_nr) for entity in self.entities_of(persistence_id))
 
     def has_lost(self, persistence_id: str, sequence_nr: int) -> bool:
         """Return whether the topics hold a lost event with this sequence number."""
@@ -138,10 +159,14 @@ class ParkedLedger:
         request = None if value is None or not holds_request else _decode_request(value)
         match kind:
             case b"entity":
+                found, type_ = _parse_key(rest)
                 entity = None if value is None else _decode_entity(value)
-                _put(self.entities, _text(rest), entity)
+                _put(self.entities, found, entity and replace(entity, aggregate_type=type_))
+                if type_ is not None:
+                    self.aggregate_types.add(type_)
             case b"request":
-                _put(self.requests, _text(rest), request)
+                found, type_ = _parse_key(rest)
+                _put(self.requests, found, request and replace(request, aggregate_type=type_))
             case b"note":
                 _put(self.notes, _text(rest), value)
             case b"lost":
@@ -159,6 +184,18 @@ class ParkedLedger:
         self.discarded |= other.discarded
         self.lost |= other.lost
         self.notes |= other.notes
+        self.aggregate_types |= other.aggregate_types
+
+
+def _key_bytes(key: ParkingKey) -> bytes:
+    return _BEFORE_TYPE.join(map(persistence_id_bytes, (key,) if isinstance(key, str) else key))
+
+
+def _parse_key(data: bytes) -> tuple[ParkingKey, str | None]:
+    """Return an entity's key and its aggregate type."""
+    pid, typed, rest = data.partition(_BEFORE_TYPE)
+    aggregate_type = _text(rest) if typed else None
+    return parking_key(_text(pid), aggregate_type), aggregate_type
 
 
 def _put(found: dict[K, V], key: K, value: V | None) -> None:

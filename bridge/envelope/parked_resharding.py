@@ -47,10 +47,10 @@ def tombstones_for_moved(
 
 def _entries(ledger: ParkedLedger) -> Iterator[tuple[bytes, str, bytes]]:
     """Yield the key, persistence id and value of each entry in the ledger."""
-    for pid, entity in ledger.entities.items():
-        yield entity_key(pid), pid, encode_entity(entity)
-    for pid, request in ledger.requests.items():
-        yield request_key(pid), pid, encode_request(request)
+    for key, entity in ledger.entities.items():
+        yield entity_key(key), entity.persistence_id, encode_entity(entity)
+    for key, request in ledger.requests.items():
+        yield request_key(key), request.persistence_id, encode_request(request)
     for (pid, number), request in ledger.discarded.items():
         yield discarded_key(pid, number), pid, encode_request(request)
     for pid, numbers in ledger.lost.items():

@@ -105,6 +105,15 @@ class TopicNames:
             return None
         return self._mapping.get(tag) or self._from_template(tag)
 
+    def has_own_topic(self, tag: str) -> bool:
+        """Return whether no event with only other tags goes to a topic of this tag."""
+        topic = self.of_tag(tag)
+        if topic is None or self._everything is not None:
+            return self._everything is None
+        by_template = _unescaped(topic.removeprefix(self._before).removesuffix(self._after))
+        others = {by_template, *(t for t, name in self._mapping.items() if name == topic)} - {tag}
+        return all(self.of_tag(other) != topic for other in others)
+
     def tag_of(self, topic: str) -> str | None:
         """Return the tag of a topic; None for ``topics.all`` and for a hashed name."""
         mapped = [tag for tag, name in self._mapping.items() if name == topic]

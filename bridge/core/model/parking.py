@@ -4,14 +4,30 @@ An event that cannot be sent parks its entity: it and all later events wait, in 
 operator requests their release. Every batch step that changes the parked state carries the new
 state as a `ParkingChange`, because a transaction may be cut after any step and must commit the
 state at exactly that step.
+
+In Debezium's outbox table, aggregates of different types can have the same id. They are parked
+separately, each as an entity with an `aggregate_type`.
 """
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-__all__ = ["MAX_RUNS", "ParkedEntity", "ParkingChange", "ReleaseRequest", "Runs", "in_runs"]
+__all__ = [
+    "MAX_RUNS",
+    "ParkedEntity",
+    "ParkingChange",
+    "ParkingKey",
+    "ReleaseRequest",
+    "Runs",
+    "in_runs",
+    "joined_runs",
+    "parking_key",
+]
+
+ParkingKey = str | tuple[str, str]
+"""A persistence id, or a persistence id and an aggregate type."""
 
 Runs = tuple[tuple[int, int], ...]
 """Sequence numbers of one entity as sorted (first, last) ranges."""
@@ -31,6 +47,7 @@ class ParkedEntity:
             follow an already published higher one.
         reason: why the first waiting event cannot be sent, or could not be released.
         parked_at_ms: when the entity was parked, in Unix ms.
+        aggregate_type: only events with this tag wait; None if all events of the id do.
     """
 
     persistence_id: str
@@ -38,6 +55,12 @@ class ParkedEntity:
     order_from: int
     reason: str
     parked_at_ms: int
+    aggregate_type: str | None = None
+
+    @property
+    def key(self) -> ParkingKey:
+        """Its key among the parked entities."""
+        return parking_key(self.persistence_id, self.aggregate_type)
 
     @property
     def first(self) -> int:
@@ -62,13 +85,7 @@ class ParkedEntity:
         """Return the entity with one more waiting event."""
         if self.holds(sequence_nr):
             return self
-        runs: list[tuple[int, int]] = []
-        for first, last in sorted([*self.waiting, (sequence_nr, sequence_nr)]):
-            if runs and runs[-1][1] + 1 == first:
-                runs[-1] = (runs[-1][0], last)
-            else:
-                runs.append((first, last))
-        return replace(self, waiting=tuple(runs))
+        return replace(self, waiting=joined_runs([*self.waiting, (sequence_nr, sequence_nr)]))
 
     def without_first(self) -> "ParkedEntity | None":
         """Return the entity without its first waiting event; None if that was the only one."""
@@ -91,6 +108,7 @@ class ReleaseRequest:
         by: the requesting user.
         note: the operator's reason; may be empty.
         requested_at_ms: the time of the request, in Unix ms.
+        aggregate_type: as in the entity.
     """
 
     persistence_id: str
@@ -99,6 +117,12 @@ class ReleaseRequest:
     by: str
     note: str
     requested_at_ms: int
+    aggregate_type: str | None = None
+
+    @property
+    def key(self) -> ParkingKey:
+        """The key of its entity."""
+        return parking_key(self.persistence_id, self.aggregate_type)
 
 
 class ParkingChange(NamedTuple):
@@ -109,6 +133,8 @@ class ParkingChange(NamedTuple):
         released: the step is part of a release, so its row was read and counted earlier.
         answered: the request that the step completes.
         discarded: the sequence number that the step discards, and the request to do so.
+        aggregate_type: as in the entity.
+        absorbed: the entities of the same id that the step merges into this one.
     """
 
     persistence_id: str
@@ -116,6 +142,29 @@ class ParkingChange(NamedTuple):
     released: bool = False
     answered: ReleaseRequest | None = None
     discarded: tuple[int, ReleaseRequest] | None = None
+    aggregate_type: str | None = None
+    absorbed: tuple[ParkingKey, ...] = ()
+
+    @property
+    def key(self) -> ParkingKey:
+        """The key of its entity."""
+        return parking_key(self.persistence_id, self.aggregate_type)
+
+
+def parking_key(persistence_id: str, aggregate_type: str | None) -> ParkingKey:
+    """Return the key of a parked entity."""
+    return persistence_id if aggregate_type is None else (persistence_id, aggregate_type)
+
+
+def joined_runs(ranges: Iterable[tuple[int, int]]) -> Runs:
+    """Sort disjoint ranges, and join adjacent ones."""
+    runs: list[tuple[int, int]] = []
+    for first, last in sorted(ranges):
+        if runs and runs[-1][1] + 1 == first:
+            runs[-1] = (runs[-1][0], last)
+        else:
+            runs.append((first, last))
+    return tuple(runs)
 
 
 def in_runs(runs: Runs, sequence_nr: int) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from bridge.core.model.parking import ParkedEntity, ReleaseRequest
+from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import RowKey
 from bridge.core.relay.batching import Batch, Batcher, BatchStep, EncodedRow
@@ -50,7 +50,7 @@ class Accumulator(Generic[R]):
         return self._batcher.full
 
     @property
-    def parked(self) -> Mapping[str, ParkedEntity]:
+    def parked(self) -> Mapping[ParkingKey, ParkedEntity]:
         """The entities that will be parked once the queue is committed."""
         return self._parking.entities
 
@@ -117,7 +117,7 @@ class Accumulator(Generic[R]):
         steps: list[BatchStep[R]] = []
         # Bound once: this runs for every event, and each lookup costs.
         observe, window, expected = self._dedupe.observe, page.window, DedupeResult.NEXT
-        parked, lost, late = self._parking.entities, self._lost, page.late
+        parked, lost, late = self._parking.keys, self._lost, page.late
         for row in page.rows:
             persistence_id, sequence_nr, _, _, _, _, problem, _ = row
             result = observe(persistence_id, sequence_nr)
@@ -170,11 +170,10 @@ class Accumulator(Generic[R]):
     def _handle_irregular(
         self, row: EncodedRow[R], result: DedupeResult, page: PageRead[R]
     ) -> BatchStep[R] | None:
-        entity = self._parking.entities.get(row.persistence_id)
-        waits = entity is not None and entity.holds(row.sequence_nr)
-        if waits or result is DedupeResult.DUPLICATE:
+        if self._parking.holds(row) or result is DedupeResult.DUPLICATE:
             self.duplicates_dropped += 1
             return None
+        entity = self._parking.blocking(row)
         if entity is not None and row.sequence_nr < entity.last and result is DedupeResult.NEXT:
             result = DedupeResult.UNKNOWN  # evicted from the dedupe window, but still parked
         ordered = result is DedupeResult.NEXT
@@ -185,6 +184,8 @@ class Accumulator(Generic[R]):
         if not ordered and order_expected and self._settings.on_inversion != "late":
             self.halt = self._out_of_order(row, result)
             return None
+        if ordered and order_expected and row.problem is None and entity is None:
+            return BatchStep(row, page.window, None)  # only other aggregate types are parked
         if row.problem is None and (entity is None or row.sequence_nr < entity.first):
             # It precedes all waiting events, so it need not wait.
             self.late += 1

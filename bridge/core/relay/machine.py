@@ -297,7 +297,7 @@ class RelayMachine(Generic[R]):
             return None
         reads = not self._is_caught_up() and now_ms >= self._timers.poll_at_ms
         if request := self._releases.next(self.accumulator.parked, page_due=reads):
-            entity = self.accumulator.parked[request.persistence_id]
+            entity = self.accumulator.parked[request.key]
             return ReadParked(self._generation, entity, request)
         if not reads:
             return None

@@ -4,8 +4,16 @@ from collections.abc import Container, Iterable, Sequence
 from typing import Generic, Protocol, TypeVar
 
 from bridge.core.model.cursor import TopicIdentity
-from bridge.core.model.parking import MAX_RUNS, ParkedEntity, ParkingChange, ReleaseRequest
+from bridge.core.model.parking import (
+    MAX_RUNS,
+    ParkedEntity,
+    ParkingChange,
+    ParkingKey,
+    ReleaseRequest,
+    joined_runs,
+)
 from bridge.core.model.positions import Position
+from bridge.core.model.rows import UnreadableRow
 from bridge.core.relay.batching import BatchStep, EncodedRow
 from bridge.core.relay.effects import PageRead, ParkedRead
 from bridge.core.relay.settings import RelaySettings
@@ -13,6 +21,9 @@ from bridge.core.relay.settings import RelaySettings
 __all__ = ["ParkedEntities", "ParkingEncoder", "ReleaseQueue"]
 
 R = TypeVar("R")
+
+_MAX_TYPE_LENGTH = 255
+"""A longer tag parks the whole id, so that the key of the parked state stays small."""
 
 
 class ParkingEncoder(Protocol[R]):
@@ -37,8 +48,11 @@ class ParkingEncoder(Protocol[R]):
 class ParkedEntities(Generic[R]):
     """Tracks parked entities twice: as committed, and as they will be once the queue is committed.
 
+    A persistence id is parked either as a whole or by aggregate type, never both.
+
     Attributes:
-        entities: the future state, by persistence id.
+        entities: the future state.
+        keys: the keys of `entities`, by persistence id.
         parked, released: running totals of committed steps.
     """
 
@@ -46,19 +60,24 @@ class ParkedEntities(Generic[R]):
         self._journal = settings.journal
         self._limit = settings.max_parked
         self._encoder = encoder
-        self._committed: dict[str, ParkedEntity] = {}
+        self._parks_separately = settings.parks_separately
+        self._committed: dict[ParkingKey, ParkedEntity] = {}
         self._changed = False
-        self.entities: dict[str, ParkedEntity] = {}
+        self.entities: dict[ParkingKey, ParkedEntity] = {}
+        self.keys: dict[str, set[ParkingKey]] = {}
         self.parked = self.released = 0
 
     def load(self, parked: Iterable[ParkedEntity]) -> None:
         """Load the committed state."""
-        self._committed = {entity.persistence_id: entity for entity in parked}
+        self._committed = {entity.key: entity for entity in parked}
         self.reset()
 
     def reset(self) -> None:
         """Drop the uncommitted changes."""
         self.entities = dict(self._committed)
+        self.keys = {}
+        for key, entity in self.entities.items():
+            self.keys.setdefault(entity.persistence_id, set()).add(key)
         self._changed = False
 
     def committed(self, steps: Iterable[BatchStep[R]]) -> None:
@@ -70,17 +89,50 @@ class ParkedEntities(Generic[R]):
                     self.parked += not step.parking.released
                     self.released += step.parking.released
 
+    def holds(self, row: EncodedRow[R]) -> bool:
+        """Return whether the row's event is waiting already."""
+        keys = self.keys.get(row.persistence_id, ())
+        return any(self.entities[key].holds(row.sequence_nr) for key in keys)
+
+    def blocking(self, row: EncodedRow[R]) -> ParkedEntity | None:
+        """Return the entity that the row must wait for, if any.
+
+        If a row without a separate aggregate type may share a topic with waiting events, that is
+        the whole id: all its parked types, merged.
+        """
+        pid = row.persistence_id
+        if pid in self.entities or pid not in self.keys:
+            return self.entities.get(pid)
+        if (own := self._type_of(row)) is not None:
+            return self.entities.get((pid, own))
+        parts = sorted((self.entities[key] for key in self.keys[pid]), key=lambda one: one.first)
+        tags = row.source.tags if row.source else ()
+        apart = all(self._is_separate(one.aggregate_type) for one in parts)
+        if row.problem is None and apart and not any(one.aggregate_type in tags for one in parts):
+            return None
+        # After a change of the routing, other types may have overtaken them in their topic.
+        late = [one.order_from for one in parts if one.order_from > one.first]
+        late += [] if apart else [one.last + 1 for one in parts]
+        return ParkedEntity(
+            pid,
+            joined_runs(run for one in parts for run in one.waiting),
+            max(late, default=parts[0].order_from),
+            parts[0].reason,
+            min(one.parked_at_ms for one in parts),
+        )
+
     def park(self, row: EncodedRow[R], order_from: int, page: PageRead[R]) -> BatchStep[R]:
         """Return the step that parks a row. If its row has a `problem`, the relay must stop."""
-        known = self.entities.get(row.persistence_id)
-        number = row.sequence_nr
+        known, pid, number = self.blocking(row), row.persistence_id, row.sequence_nr
+        type_ = known.aggregate_type if known else self._type_of(row)
         entity = known or ParkedEntity(
-            row.persistence_id, ((number, number),), order_from, row.problem or "", page.read_at_ms
+            pid, ((number, number),), order_from, row.problem or "", page.read_at_ms, type_
         )
         entity = entity.with_number(number)
         if number < (known.first if known else number):
             entity = entity.because(row.problem or "")
-        change = ParkingChange(row.persistence_id, entity)
+        absorbed = sorted(self.keys.get(pid, set()) - {pid}) if type_ is None else ()
+        change = ParkingChange(pid, entity, aggregate_type=type_, absorbed=tuple(absorbed))
         problem = self._over_limit(known, entity)
         parked = row._replace(problem=problem) if problem else self._encoder.park(row, change)
         if parked.problem is None:
@@ -91,7 +143,7 @@ class ParkedEntities(Generic[R]):
         self, request: ReleaseRequest, read: ParkedRead[R], position: Position
     ) -> list[BatchStep[R]]:
         """Return the steps that release the rows read, up to the first that cannot be sent."""
-        entity: ParkedEntity | None = self.entities[request.persistence_id]
+        entity: ParkedEntity | None = self.entities[request.key]
         steps: list[BatchStep[R]] = []
         if request.discard is not None and entity is not None:
             if request.discard > entity.first:
@@ -100,7 +152,7 @@ class ParkedEntities(Generic[R]):
                 entity = self._discard(request, entity, position, steps)
         for row in read.rows:
             if entity is None or row.sequence_nr < entity.first:
-                continue  # not waiting: it was discarded, or will come with a later page
+                continue  # not waiting: discarded, of another type, or part of a later page
             if row.sequence_nr > entity.first or row.problem is not None:
                 break
             entity = self._release_first(request, entity, row, position, steps)
@@ -115,9 +167,20 @@ class ParkedEntities(Generic[R]):
         self, request: ReleaseRequest, entity: ParkedEntity | None, position: Position
     ) -> BatchStep[R]:
         """Return the step that completes a request and sets the entity's state to `entity`."""
-        return self._step(
-            None, ParkingChange(request.persistence_id, entity, True, request), position
-        )
+        return self._step(None, _releasing(request, entity)._replace(answered=request), position)
+
+    def _type_of(self, row: EncodedRow[R]) -> str | None:
+        """Return the row's aggregate type, if it has exactly one, which is parked separately."""
+        source = row.source
+        if source is None or (isinstance(source, UnreadableRow) and not source.tags_known):
+            return None
+        tags = source.tags
+        return tags[0] if len(tags) == 1 and self._is_separate(tags[0]) else None
+
+    def _is_separate(self, aggregate_type: str | None) -> bool:
+        if self._parks_separately is None or aggregate_type is None:
+            return False
+        return len(aggregate_type) <= _MAX_TYPE_LENGTH and self._parks_separately(aggregate_type)
 
     def _discard(
         self,
@@ -127,9 +190,7 @@ class ParkedEntities(Generic[R]):
         steps: list[BatchStep[R]],
     ) -> ParkedEntity | None:
         left = entity.without_first()
-        answered = request if left is None else None
-        discarded = (entity.first, request)
-        change = ParkingChange(request.persistence_id, left, True, answered, discarded)
+        change = _releasing(request, left)._replace(discarded=(entity.first, request))
         steps.append(self._step(None, change, position))
         return left
 
@@ -142,11 +203,11 @@ class ParkedEntities(Generic[R]):
         steps: list[BatchStep[R]],
     ) -> ParkedEntity | None:
         left = entity.without_first()
-        answered = request if left is None else None
-        change = ParkingChange(request.persistence_id, left, True, answered)
-        if row.sequence_nr < entity.order_from:
+        # A row whose type or routing has changed goes to a topic that was not held up for it.
+        moved = entity.aggregate_type not in (None, self._type_of(row))
+        if moved or row.sequence_nr < entity.order_from:
             row = self._encoder.mark_late(row)
-        steps.append(self._step(row, change, position))
+        steps.append(self._step(row, _releasing(request, left), position))
         return left
 
     def _step(
@@ -173,13 +234,26 @@ class ParkedEntities(Generic[R]):
     def _apply(self, change: ParkingChange) -> None:
         self._changed = True
         _apply(self.entities, change)
+        keys = {change.key, *self.keys.pop(change.persistence_id, ())}
+        if parked := {key for key in keys if key in self.entities}:
+            self.keys[change.persistence_id] = parked
 
 
-def _apply(entities: dict[str, ParkedEntity], change: ParkingChange) -> None:
+def _releasing(request: ReleaseRequest, left: ParkedEntity | None) -> ParkingChange:
+    """Return the change of a release step, which completes the request if nothing is left."""
+    answered = request if left is None else None
+    return ParkingChange(
+        request.persistence_id, left, True, answered, aggregate_type=request.aggregate_type
+    )
+
+
+def _apply(entities: dict[ParkingKey, ParkedEntity], change: ParkingChange) -> None:
+    for key in change.absorbed:
+        del entities[key]
     if change.after is None:
-        entities.pop(change.persistence_id, None)
+        entities.pop(change.key, None)
     else:
-        entities[change.persistence_id] = change.after
+        entities[change.key] = change.after
 
 
 class ReleaseQueue:
@@ -191,7 +265,7 @@ class ReleaseQueue:
         self._had_turn = False
 
     def listed(
-        self, requests: Sequence[ReleaseRequest], parked: Container[str]
+        self, requests: Sequence[ReleaseRequest], parked: Container[ParkingKey]
     ) -> list[ReleaseRequest]:
         """Store the open requests, and return those for entities that are not parked.
 
@@ -199,7 +273,7 @@ class ReleaseQueue:
         """
         self._listed = tuple(requests)
         self._answered &= {request.request_id for request in requests}
-        return [r for r in self._open() if r.persistence_id not in parked]
+        return [r for r in self._open() if r.key not in parked]
 
     def forget_answers(self) -> None:
         """Forget the queued completions, because the queue was dropped.
@@ -213,7 +287,7 @@ class ReleaseQueue:
         """Record that the request's completion is queued."""
         self._answered.add(request.request_id)
 
-    def next(self, parked: Container[str], *, page_due: bool) -> ReleaseRequest | None:
+    def next(self, parked: Container[ParkingKey], *, page_due: bool) -> ReleaseRequest | None:
         """Return the request to work on now; None if there is none, or a page is to be read first.
 
         Releases alternate with pages, so that a large release does not delay other entities.
@@ -222,9 +296,9 @@ class ReleaseQueue:
         self._had_turn = found is not None and not (page_due and self._had_turn)
         return found if self._had_turn else None
 
-    def first(self, parked: Container[str]) -> ReleaseRequest | None:
+    def first(self, parked: Container[ParkingKey]) -> ReleaseRequest | None:
         """Return the first open request for a parked entity."""
-        return next((r for r in self._open() if r.persistence_id in parked), None)
+        return next((r for r in self._open() if r.key in parked), None)
 
     def _open(self) -> Sequence[ReleaseRequest]:
         return [r for r in self._listed if r.request_id not in self._answered]

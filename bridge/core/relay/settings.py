@@ -1,5 +1,6 @@
 """Settings and counters of the relay's state machine."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -28,6 +29,8 @@ class RelaySettings:
         max_heads: entities in the dedupe window.
         max_parked: the most parked entities; one more stops the relay.
         routing: the configured routing, which is stored in the cursors.
+        parks_separately: for journals whose tags are aggregate types: whether a type's events can
+            wait while other events of the same id are published. That needs a topic of its own.
     """
 
     app: str
@@ -50,6 +53,7 @@ class RelaySettings:
     max_parked: int = 10_000
     retry: Backoff = field(default_factory=lambda: Backoff(100, 5_000))
     routing: Routing | None = None
+    parks_separately: Callable[[str], bool] | None = None
 
 
 @dataclass(slots=True)

@@ -24,7 +24,7 @@ def require_last_events(
         # The copies of parked events survive the purge of later ones.
         owns, ledger = Shard(cursor.shard, cursor.shards).owns, parked()
         own = (key for key in reversed(attached.recent) if owns(key.persistence_id))
-        waiting = ledger.entities
+        waiting = {entity.persistence_id for entity in ledger.entities.values()}
         return next((k for k in own if k[0] not in waiting and k not in ledger.discarded), None)
 
     if sign := sign_of_restore(cursor, last_key, partial(_read, journal)):

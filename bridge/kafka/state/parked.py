@@ -95,7 +95,7 @@ def request_release(
     producer = create_client(Producer, settings.plain_producer(int(_DELIVERY_TIMEOUT_S * 1000)))
     try:
         for request in requests:
-            key, value = request_key(request.persistence_id), encode_request(request)
+            key, value = request_key(request.key), encode_request(request)
             producer.produce(topic, value, key, partition, on_delivery=delivered)
         wait = BrokerWait(_DELIVERY_TIMEOUT_S, settings)
         while producer.flush(POLL_S) > 0:

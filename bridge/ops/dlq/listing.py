@@ -20,6 +20,7 @@ __all__ = [
     "dead_letter_json",
     "dead_letter_text",
     "dead_letters",
+    "entity_name",
     "parked_json",
     "parked_text",
     "summary_of",
@@ -72,19 +73,26 @@ def dead_letters(
             yield number, record
 
 
+def entity_name(entity: ParkedEntity) -> str:
+    """Format an entity's id and aggregate type for the terminal."""
+    name, type_ = repr(printable(entity.persistence_id)), entity.aggregate_type
+    return name if type_ is None else f"{name} ({printable(type_)})"
+
+
 def parked_json(ledger: ParkedLedger) -> dict[str, Any]:
     """Return the ledger as JSON with stable keys."""
     return {
         "parked": [
             {
                 "persistence_id": printable_id(entity.persistence_id),
+                "aggregate_type": entity.aggregate_type and printable_id(entity.aggregate_type),
                 "first": entity.first,
                 "last": entity.last,
                 "events": entity.count,
                 "waiting": [list(run) for run in entity.waiting],
                 "reason": entity.reason,
                 "parked_at_ms": entity.parked_at_ms,
-                "requested": entity.persistence_id in ledger.requests,
+                "requested": entity.key in ledger.requests,
             }
             for entity in _oldest_first(ledger)
         ],
@@ -106,10 +114,10 @@ def parked_text(journal: str, ledger: ParkedLedger, now_ms: int) -> str:
     summary = summary_of(ledger)
     lines = [f"journal {journal}: {summary.entities} entities parked, {summary.events} events wait"]
     for entity in _oldest_first(ledger):
-        requested = ", release requested" if entity.persistence_id in ledger.requests else ""
+        requested = ", release requested" if entity.key in ledger.requests else ""
         since = age((now_ms - entity.parked_at_ms) / 1000)
         lines.append(
-            f"  {printable(entity.persistence_id)!r}: {entity.count} events from sequence number "
+            f"  {entity_name(entity)}: {entity.count} events from sequence number "
             f"{entity.first}, parked {since} ago{requested}"
         )
         lines.append(f"    {printable(entity.reason)}")

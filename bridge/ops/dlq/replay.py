@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterable, Mapping
 
 from bridge.config import Config
-from bridge.core.model.parking import ParkedEntity, ReleaseRequest
+from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.sharding import Shard
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import ConfigError
@@ -21,26 +21,31 @@ __all__ = ["ReleaseResults", "ReleaseTargets", "find_parked", "release"]
 
 _PAUSE_S = 0.25
 
-ReleaseTargets = Mapping[str, int | None]
-"""Persistence id → sequence number of the event to discard first, or None."""
+ReleaseTargets = Mapping[ParkedEntity, int | None]
+"""Entity → sequence number of the event to discard first, or None."""
 
-ReleaseResults = Mapping[str, str | None]
-"""Persistence id → why it is still parked, or None if it was released."""
+ReleaseResults = Mapping[ParkedEntity, str | None]
+"""Entity → why it is still parked, or None if it was released."""
 
 
-def find_parked(config: Config, journal: str, persistence_id: str) -> ParkedEntity:
-    """Return the parked entity with this id.
+def find_parked(
+    config: Config, journal: str, persistence_id: str, aggregate_type: str | None = None
+) -> list[ParkedEntity]:
+    """Return the parked entities with this id, of all aggregate types unless one is given.
 
     Raises:
         ConfigError: the entity is not parked.
     """
     ledger = read_parked(config, journal, kafka_topics(config))
-    entity = ledger.entities.get(persistence_id)
-    if entity is None:
+    found = sorted(ledger.entities_of(persistence_id), key=lambda entity: entity.first)
+    chosen = [entity for entity in found if aggregate_type in (None, entity.aggregate_type)]
+    if not chosen:
+        how = f" by the type {aggregate_type!r}" if found else ""
         raise ConfigError(
-            f"journal {journal}: entity {persistence_id!r} is not parked", "see `bridge dlq list`"
+            f"journal {journal}: entity {persistence_id!r} is not parked{how}",
+            "see `bridge dlq list`",
         )
-    return entity
+    return chosen
 
 
 def release(
@@ -52,11 +57,11 @@ def release(
         BridgeError: the brokers cannot be reached.
     """
     topic = parked_topic_name(config.app, journal)
-    requests = {pid: _request(pid, discard, note) for pid, discard in targets.items()}
+    requests = {entity: _request(entity, discard, note) for entity, discard in targets.items()}
     shards = config.relay.shards
     by_shard: dict[int, list[ReleaseRequest]] = {}
-    for pid, request in requests.items():
-        by_shard.setdefault(Shard.of(pid, shards), []).append(request)
+    for request in requests.values():
+        by_shard.setdefault(Shard.of(request.persistence_id, shards), []).append(request)
     for shard, shard_requests in by_shard.items():
         request_release(kafka_settings(config), topic, shard, shard_requests)
     stores = [parked_store(config, journal, shard) for shard in by_shard]
@@ -68,25 +73,29 @@ def release(
         if not waiting:
             break
     late = "no relay has responded yet; the request stays pending until a relay runs"
-    return {pid: late if pid in waiting else _reason(ledger.entities.get(pid)) for pid in requests}
+    return {one: late if one.key in waiting else _reason(ledger, one) for one in requests}
 
 
-def _pending(requests: Iterable[ReleaseRequest], open_: Mapping[str, ReleaseRequest]) -> set[str]:
+def _pending(
+    requests: Iterable[ReleaseRequest], open_: Mapping[ParkingKey, ReleaseRequest]
+) -> set[ParkingKey]:
     return {
-        request.persistence_id
+        request.key
         for request in requests
-        if (found := open_.get(request.persistence_id)) is not None
-        and found.request_id == request.request_id
+        if (found := open_.get(request.key)) is not None and found.request_id == request.request_id
     }
 
 
-def _reason(entity: ParkedEntity | None) -> str | None:
-    return None if entity is None else entity.reason
+def _reason(ledger: ParkedLedger, entity: ParkedEntity) -> str | None:
+    # Meanwhile the whole id may have been parked.
+    found = ledger.entities.get(entity.key) or ledger.entities.get(entity.persistence_id)
+    return None if found is None else found.reason
 
 
-def _request(persistence_id: str, discard: int | None, note: str) -> ReleaseRequest:
+def _request(entity: ParkedEntity, discard: int | None, note: str) -> ReleaseRequest:
     return ReleaseRequest(
-        persistence_id=persistence_id,
+        persistence_id=entity.persistence_id,
+        aggregate_type=entity.aggregate_type,
         request_id=secrets.token_hex(8),
         discard=discard,
         by=f"{_user()}@{socket.gethostname()}",

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.parking import ParkedEntity
+from bridge.core.model.parking import ParkedEntity, ParkingKey
 from bridge.core.relay.batching import BatchStep
 from bridge.core.relay.effects import Failed
 from bridge.envelope.records import OutboundRecord
@@ -31,7 +31,7 @@ class CommitReport:
     duration_ms: float
     duplicates: int
     dead_letters: int
-    parked: Mapping[str, ParkedEntity]
+    parked: Mapping[ParkingKey, ParkedEntity]
     may_be_late: bool
 
 
