@@ -40,17 +40,19 @@ class Setting:
     url: str
     bootstrap_servers: str
 
-    def write_config(self, journal: Mapping[str, object] | None = None) -> Path:
+    def write_config(self, journal: Mapping[str, object] | None = None, **sections: object) -> Path:
         """A configuration file with an app of its own: nothing published yet.
 
         Args:
             journal: its section, unless it is the usual one.
+            sections: further top-level sections.
         """
         path = self.folder / f"{uuid.uuid4().hex[:8]}.yaml"
         config = {
             "app": f"bench-{path.stem}",
             "kafka": {"bootstrap_servers": self.bootstrap_servers},
             "journals": {JOURNAL: journal or {"url": self.url, "layout": "bridge"}},
+            **sections,
         }
         YAML(typ="safe").dump(config, path)
         return path

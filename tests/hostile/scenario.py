@@ -3,14 +3,15 @@
 import random
 import time
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import count
 from pathlib import Path
 from typing import Any
 
 from tests.hostile.checker import Findings, check
 from tests.hostile.consumer import TopicReader
-from tests.hostile.events import Event
+from tests.hostile.events import Event, Record
 from tests.hostile.plans import ALL_EVENTS
 from tests.hostile.relays import Bridge, Relay, draw_kill_point, write_config
 from tests.hostile.targets import HostileTarget
@@ -60,8 +61,24 @@ class Scenario:
     partitions: int
     seed: int = 1
 
-    def run(self, database_url: str, bootstrap_servers: str, app: str, folder: Path) -> Outcome:
-        """Run it; `folder` keeps the configuration and the relays' log."""
+    def run(
+        self,
+        database_url: str,
+        bootstrap_servers: str,
+        app: str,
+        folder: Path,
+        *,
+        sections: Mapping[str, Mapping[str, Any]] | None = None,
+        as_raw: Callable[[Record], Record] = lambda record: record,
+        on_start: Callable[[int], None] = lambda _: None,
+    ) -> Outcome:
+        """Run it; `folder` keeps the configuration and the relays' log.
+
+        Args:
+            sections: further sections of the configuration.
+            as_raw: decodes a record for the checker.
+            on_start: a further fault; gets the number of the relay that has just started.
+        """
         bridge = Bridge(folder / "bridge.yaml", folder / "relay.log")
         reader = TopicReader(bootstrap_servers, f"{app}.")
         write_config(
@@ -70,18 +87,19 @@ class Scenario:
             bootstrap_servers=bootstrap_servers,
             journal={"url": self.target.address(database_url), **self.target.journal},
             partitions=self.partitions,
+            more=sections,
         )
         with self.target.writer(database_url) as writer_url:
             bridge.call("init")
             self.target.grant(database_url, writer_url)
             writers = HostileWriters(writer_url, self.target, self.rows, seed=self.seed)
-            written, writing_s = _Killer(self, bridge, reader, app).accompany(writers)
+            written, writing_s = _Killer(self, bridge, reader, app, on_start).accompany(writers)
             bridge.run("relay", "--until-caught-up", timeout_s=_CATCHING_UP_LIMIT_S)
             return Outcome(
                 written=len(written),
                 hostilities=writers.done,
                 writing_s=writing_s,
-                findings=check(written, reader.read(), lambda tag: f"{app}.{tag}"),
+                findings=check(written, map(as_raw, reader.read()), lambda tag: f"{app}.{tag}"),
                 verified=bridge.verify(),
             )
 
@@ -89,7 +107,16 @@ class Scenario:
 class _Killer:
     """Starts a relay again and again, and kills each one at a random moment."""
 
-    def __init__(self, scenario: Scenario, bridge: Bridge, reader: TopicReader, app: str) -> None:
+    def __init__(
+        self,
+        scenario: Scenario,
+        bridge: Bridge,
+        reader: TopicReader,
+        app: str,
+        on_start: Callable[[int], None],
+    ) -> None:
+        self._on_start = on_start
+        self._lives = count(1)
         self._scenario = scenario
         self._bridge = bridge
         self._rng = random.Random(scenario.seed)
@@ -112,14 +139,15 @@ class _Killer:
             self._one_life(writers, 0)
         return written, writing_s
 
-    def _thresholds(self, count: int) -> list[int]:
+    def _thresholds(self, number: int) -> list[int]:
         """Return the commit counts at which relays may be killed, spread over the run."""
         last = self._scenario.rows * 3 // 4
-        return sorted(self._rng.randint(0, last) for _ in range(count))
+        return sorted(self._rng.randint(0, last) for _ in range(number))
 
     def _one_life(self, writers: HostileWriters, threshold: int) -> None:
         relay = Relay(self._bridge)
         try:
+            self._on_start(next(self._lives))
             wait_until(
                 lambda: self._worth_killing(relay, writers, threshold),
                 _WRITING_LIMIT_S,

@@ -6,11 +6,17 @@ this, and `bridge verify` must agree.
 """
 
 from collections.abc import Set
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer
+from confluent_kafka.serialization import MessageField, SerializationContext
 
+from tests.hostile.consumer import TopicReader
 from tests.hostile.mysql import MYSQL_ACTOR_TS, MYSQL_BINLOG, MYSQL_BRIDGE
+from tests.hostile.plans import ALL_EVENTS
 from tests.hostile.scenario import Scenario
 from tests.hostile.sqlite import SQLITE_ACTOR_TS, SQLITE_BRIDGE
 from tests.hostile.targets import (
@@ -24,6 +30,7 @@ from tests.hostile.targets import (
 )
 from tests.services import KafkaBroker, MysqlFactory
 from tests.services.mysql import READABLE_LOG
+from tests.waiting import wait_until
 
 _HOSTILITIES = {
     "asynchronous",
@@ -159,6 +166,47 @@ def test_every_event_arrives_once_and_in_order_from_sqlite(
     _run_and_check(scenario, f"sqlite:///{tmp_path / 'journal.db'}", kafka, app, tmp_path, able)
 
 
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        Scenario(BRIDGE, rows=3_000, kills=3, partitions=1),
+        pytest.param(
+            Scenario(BRIDGE, rows=20_000, kills=20, partitions=6, seed=2), marks=pytest.mark.slow
+        ),
+    ],
+    ids=_name,
+)
+def test_every_event_arrives_once_and_in_order_as_avro_while_the_registry_restarts(
+    scenario, database_url, kafka, apicurio, app, tmp_path
+):
+    reader = TopicReader(kafka.bootstrap_servers, f"{app}.")
+    restarts = []
+
+    def restart_registry(life):
+        """Kill the registry under every third relay, and let the next one start without it."""
+        if life % 3 == 1 and life < scenario.kills - scenario.kills // 3:
+            topic = f"{app}.{ALL_EVENTS}"
+            wait_until(lambda: reader.log_length(topic, scenario.partitions), 120, "records")
+            apicurio.kill()
+        elif life % 3 == 2:
+            apicurio.start()
+            restarts.append(life)
+
+    with SchemaRegistryClient({"url": apicurio.url}) as client:
+        read = AvroDeserializer(client)
+
+        def as_raw(record):
+            event = read(record.value, SerializationContext(record.topic, MessageField.VALUE))
+            return replace(record, value=event["payload"])
+
+        registry = {"url": apicurio.url, "timeout_ms": 10_000}
+        sections = {"records": {"format": "avro"}, "schema_registry": registry}
+        more = {"sections": sections, "as_raw": as_raw, "on_start": restart_registry}
+        _run_and_check(scenario, database_url, kafka, app, tmp_path, **more)
+    assert restarts
+
+
 def _run_and_check(
     scenario: Scenario,
     database_url: str,
@@ -166,8 +214,9 @@ def _run_and_check(
     app: str,
     folder: Path,
     hostilities: Set[str] = _HOSTILITIES,
+    **more,
 ) -> None:
-    outcome = scenario.run(database_url, kafka.bootstrap_servers, app, folder)
+    outcome = scenario.run(database_url, kafka.bootstrap_servers, app, folder, **more)
     print(f"{outcome.written} rows in {outcome.writing_s:.1f} s, {dict(outcome.hostilities)}")
     assert outcome.written >= scenario.rows
     assert outcome.hostilities.keys() >= hostilities

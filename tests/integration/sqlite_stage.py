@@ -40,6 +40,10 @@ class SqliteStage:
             rows = [(entity, number, payload, tags) for number in numbers]
             db.executemany("INSERT INTO events VALUES (?, ?, ?, ?, 1700000000000)", rows)
 
+    def execute(self, statement):
+        with closing(sqlite3.connect(self.file)) as db, db:
+            db.execute(statement)
+
     def drain(self):
         return self.bridge.end_of_call("relay", "--journal", "orders", "--until-caught-up")
 

@@ -3,6 +3,7 @@
 import time
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 
 from bridge.config.schema_registry import SubjectStrategy
 from bridge.envelope.formats.avro.schema import AvroSchema
@@ -18,8 +19,8 @@ WAITS_FOR_REGISTRY = "it waits for the schema registry, and is released when tha
 MAX_WAITING_EVENTS = 1_000
 """The most events to park in one outage, well below the number of entities that stops a relay."""
 
-_RETRY_S = 2.0
-_CONFIRM_PAUSE_S = 30.0
+_MIN_PAUSE_S = 1.0
+_SHARE_OF_TIME = 0.2
 
 _Key = tuple[str, AvroSchema]
 
@@ -58,7 +59,7 @@ class SchemaIds:
         self._refused: dict[_Key, str] = {}
         self._awaited: _Key | None = None
         self._parked = 0
-        self._retry_at_s = self._confirm_at_s = 0.0
+        self._retry_at_s = self._refresh_at_s = 0.0
         self.outage: BridgeError | None = None
 
     def id_of(self, topic: str, schema: AvroSchema) -> int:
@@ -71,7 +72,9 @@ class SchemaIds:
         key = (topic, schema)
         if (found := self._ids.get(key)) is not None:
             return found
-        if key not in self._refused and (self.outage is None or self._is_retry_due()):
+        if key not in self._refused and (
+            self.outage is None or self._clock_s() >= self._retry_at_s
+        ):
             self._resolve(key)
         if key in self._ids:
             return self._ids[key]
@@ -89,29 +92,29 @@ class SchemaIds:
             OperatorError: the registry no longer has that id's schema.
         """
         self._refused.clear()
+        began_s = self._clock_s()
+        if began_s < self._refresh_at_s:
+            return
         if self._awaited is not None:
             self._resolve(self._awaited)
-        elif self._to_confirm and self._clock_s() >= self._confirm_at_s:
+        elif self._to_confirm:
             self._to_confirm.rotate()
-            try:
+            with suppress(UnavailableError, SetupError):  # no event waits for the answer
                 self._client.schema(*self._to_confirm[0])
-            except (
-                UnavailableError,
-                SetupError,
-            ):  # no event waits for it, so it must not delay any
-                self._confirm_at_s = self._clock_s() + _CONFIRM_PAUSE_S
+        self._refresh_at_s = self._next_call_s(began_s)
 
     def close(self) -> None:
         """Close the connection to the registry."""
         self._client.close()
 
-    def _is_retry_due(self) -> bool:
-        return self._clock_s() >= self._retry_at_s
+    def _next_call_s(self, began_s: float) -> float:
+        """Calls block the reader, so a registry that hangs gets only a share of its time."""
+        return began_s + max(_MIN_PAUSE_S, (self._clock_s() - began_s) / _SHARE_OF_TIME)
 
     def _resolve(self, key: _Key) -> None:
         """Ask the registry, and store the id, the refusal or the outage."""
         topic, schema = key
-        subject = subject_of(self._strategy, topic, schema)
+        subject, began_s = subject_of(self._strategy, topic, schema), self._clock_s()
         try:
             found = self._client.look_up(subject, schema)
             if found is None and self._auto_register:
@@ -121,7 +124,7 @@ class SchemaIds:
                     self._client.schema(*cached)  # raises: the id has been assigned twice
         except UnavailableError as e:
             self.outage, self._awaited = e.detached(), key
-            self._retry_at_s = self._clock_s() + _RETRY_S
+            self._retry_at_s = self._refresh_at_s = self._next_call_s(began_s)
             return
         except SchemaRefusedError as e:
             self._refused[key] = f"the registry refuses {schema.name} for subject {subject}: {e}"
