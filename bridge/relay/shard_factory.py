@@ -284,6 +284,8 @@ class KafkaShardFactory:
 
     def _settings(self, shard: int) -> RelaySettings:
         relay = self._config.relay
+        by_type = _has_aggregate_types(self._config.journals[self._journal])
+        names = topic_names(self._config, self._journal)
         settings = RelaySettings(
             app=self._config.app,
             journal=self._journal,
@@ -297,6 +299,7 @@ class KafkaShardFactory:
             until_caught_up=self._until_caught_up,
             shard=shard,
             shards=self._shards,
+            parks_separately=names.has_own_topic if by_type else None,
             resharding=None if self._step is None else self._step.change,
             routing=routing_of(self._config, self._journal),
         )
@@ -306,6 +309,12 @@ class KafkaShardFactory:
         if self._config.journals[self._journal].strategy in ("wal", "binlog"):
             return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)
         return settings
+
+
+def _has_aggregate_types(journal: Journal) -> bool:
+    """Return whether rows with the same id and different tags belong to different aggregates."""
+    shape = journal.shape
+    return journal.layout == "debezium-outbox" and shape is not None and shape.sequence_nr is None
 
 
 def _stored_in(journal: Journal) -> str | None:

@@ -72,8 +72,7 @@ class MissingRecordFilter:
 
     def is_parked(self, row: JournalRow) -> bool:
         """Return whether the event is parked; the relay then keeps it parked."""
-        entity = self._ledger.entities.get(row.persistence_id)
-        return entity is not None and entity.holds(row.sequence_nr)
+        return self._ledger.is_parked(row.persistence_id, row.sequence_nr)
 
     def filter_rows(
         self, rows: Sequence[EncodedRow[OutboundRecord]]

@@ -52,14 +52,14 @@ class CapturedOffsets:
             pid = persistence_id.decode("utf-8", "surrogatepass")
         except UnicodeDecodeError:
             return None  # a record key that is not a persistence id
-        entity = self.parked.entities.get(pid)
-        if entity is not None and entity.holds(sequence_nr):
+        if self.parked.is_parked(pid, sequence_nr):
             return FindingKind.PARKED
         return FindingKind.DISCARDED if (pid, sequence_nr) in self.parked.discarded else None
 
     def stand_ins(self) -> Iterator[tuple[FindingKind, str, int]]:
         """Return the parked and discarded events that have a stand-in id."""
-        for pid, entity in self.parked.entities.items():
+        for entity in self.parked.entities.values():
+            pid = entity.persistence_id
             for first, last in entity.waiting if pid.startswith(STAND_IN_PREFIX) else ():
                 yield from ((FindingKind.PARKED, pid, number) for number in range(first, last + 1))
         for pid, number in self.parked.discarded:
