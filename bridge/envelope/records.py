@@ -3,7 +3,6 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import chain
 
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
@@ -18,7 +17,7 @@ from bridge.envelope.headers import (
     HeaderNameError,
     ReservedHeaderError,
 )
-from bridge.envelope.outbound import OutboundRecord
+from bridge.envelope.outbound import OutboundRecord, new_record
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import shortened
 
@@ -84,7 +83,6 @@ class TopicFacts:
 
 
 # This runs for every event, and a named tuple's own constructor is twice as slow.
-_record: Callable[[tuple[object, ...]], OutboundRecord] = partial(tuple.__new__, OutboundRecord)
 _row: Callable[[tuple[object, ...]], EncodedRow[OutboundRecord]] = partial(
     tuple.__new__, EncodedRow
 )
@@ -229,7 +227,7 @@ class RowEncoder:
         total = 0
         for facts, topic, singles, limit, limits_time in targets:
             partition = key_hash % len(singles)
-            record = _record((topic, partition, key, payload, timestamp_ms, headers))
+            record = new_record((topic, partition, key, payload, timestamp_ms, headers))
             if formatter:
                 try:
                     record = formatter.format(row, record, len(singles))
@@ -279,7 +277,7 @@ def _size_bound(record: OutboundRecord) -> int:
     """Return an upper bound of `exact_size`, at a fraction of its cost."""
     _, _, key, value, _, headers = record
     try:
-        text = "".join(chain.from_iterable(headers))  # type: ignore[arg-type]
+        text = "".join(map("".join, headers))  # type: ignore[arg-type]
     except TypeError:  # a value is bytes or null
         return exact_size(record)
     size = len(text.encode()) + (HEADER_FRAME + 2) * len(headers)

@@ -5,8 +5,9 @@ from functools import partial
 
 from bridge.config import Config
 from bridge.envelope.formats.actor_ts import unwrap
-from bridge.envelope.formats.avro.records import AvroEnvelopeFormat, TypedAvroFormat
+from bridge.envelope.formats.avro.envelope import AvroEnvelopeFormat
 from bridge.envelope.formats.avro.schema import AvroSchema, load_schemas
+from bridge.envelope.formats.avro.typed import TypedAvroFormat
 from bridge.envelope.formats.base import RawFormat, RecordFormat, RowTransform
 from bridge.envelope.formats.cloudevents import CloudEventsFormat
 from bridge.envelope.formats.decoder import PayloadDecoder

@@ -12,7 +12,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.envelope.formats.base import Payload
 from bridge.envelope.formats.exact_json import is_json
 from bridge.envelope.headers import DEFAULT_EVENT_TYPE, TIME_INDEX, with_content_type
-from bridge.envelope.outbound import OutboundRecord
+from bridge.envelope.outbound import OutboundRecord, new_record
 
 __all__ = ["CloudEventsFormat", "decode_cloudevent"]
 
@@ -56,7 +56,7 @@ class CloudEventsFormat:
         else:
             value = b'%b,"data_base64":"%b"}' % (text.encode(), base64.b64encode(payload))
         headers = with_content_type(headers, _CONTENT_TYPE)
-        return OutboundRecord(topic, partition, key, value, timestamp_ms, headers)
+        return new_record((topic, partition, key, value, timestamp_ms, headers))
 
 
 def decode_cloudevent(value: bytes) -> Payload:

@@ -3,14 +3,10 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 
-from bridge.envelope.formats.avro.records import (
-    SCHEMA_HEADER,
-    TypedAvroFormat,
-    decode_envelope,
-    decode_typed,
-    schema_id_of,
-)
+from bridge.envelope.formats.avro.envelope import decode_envelope
+from bridge.envelope.formats.avro.framing import SCHEMA_HEADER, schema_id_of
 from bridge.envelope.formats.avro.schema import AvroSchema
+from bridge.envelope.formats.avro.typed import TypedAvroFormat, decode_typed
 from bridge.envelope.formats.base import Payload
 from bridge.envelope.formats.cloudevents import decode_cloudevent
 from bridge.envelope.formats.debezium import decode_debezium

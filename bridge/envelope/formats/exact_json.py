@@ -34,10 +34,19 @@ _EXACT = json.JSONDecoder(
 _SYNTAX = json.JSONDecoder(parse_float=len, parse_int=len, parse_constant=_refuse_constant)
 
 
+def _decode(decoder: json.JSONDecoder, data: bytes) -> Any:
+    """Do what `decoder.decode` does, without its two regular expressions for white space."""
+    text = data.decode().strip(" \t\r\n")
+    value, end = decoder.raw_decode(text)
+    if end < len(text):
+        raise json.JSONDecodeError("Extra data", text, end)
+    return value
+
+
 def is_json(data: bytes) -> bool:
     """Return whether the bytes are one JSON value in UTF-8, as RFC 8259 defines it."""
     try:
-        _SYNTAX.decode(data.decode())
+        _decode(_SYNTAX, data)
     except (ValueError, RecursionError):
         return False
     return True
@@ -50,7 +59,7 @@ def parse_json(data: bytes) -> Any:
         ValueError: it is not JSON, or parsing would drop a member whose name occurs twice.
     """
     try:
-        return _EXACT.decode(data.decode())
+        return _decode(_EXACT, data)
     except ArithmeticError:
         raise ValueError("a number's exponent is out of range") from None
 

@@ -7,7 +7,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.envelope.digest import digest_header
 from bridge.envelope.formats.base import RecordFormat, RowTransform, UnencodableError
 from bridge.envelope.headers import FORMAT_HEADER, HeaderFactory, ReservedHeaderError
-from bridge.envelope.outbound import OutboundRecord
+from bridge.envelope.outbound import OutboundRecord, new_record
 
 __all__ = ["Formatter"]
 
@@ -48,4 +48,4 @@ class Formatter:
         if key != raw.key:
             partition = (murmur2(key) & 0x7FFFFFFF) % partitions
         headers = [*headers, self._format_header, digest_header(raw, value)]
-        return OutboundRecord(topic, partition, key, value, timestamp_ms, headers)
+        return new_record((topic, partition, key, value, timestamp_ms, headers))

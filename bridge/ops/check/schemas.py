@@ -6,7 +6,7 @@ from pathlib import Path
 
 from bridge.config import Config
 from bridge.config.schema_registry import SubjectStrategy
-from bridge.envelope.formats.avro.records import envelope_schema
+from bridge.envelope.formats.avro.envelope import envelope_schema
 from bridge.envelope.formats.avro.schema import AvroSchema, load_schemas
 from bridge.kafka.factory import literal_tags, topic_names
 from bridge.kafka.schema_registry.client import RegistryClient, SchemaRefusedError

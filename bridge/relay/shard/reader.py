@@ -220,4 +220,5 @@ def _own_requests(ledger: ParkedLedger, now_ms: int) -> Iterator[ReleaseRequest]
     """Yield a request for each entity that was parked only because the registry was down."""
     for key, entity in ledger.entities.items():
         if WAITS_FOR_REGISTRY in entity.reason and key not in ledger.requests:
-            yield ReleaseRequest(key, f"{now_ms}/{key}", None, "relay", "", now_ms)
+            pid, kind = entity.persistence_id, entity.aggregate_type
+            yield ReleaseRequest(pid, f"{now_ms}/{key}", None, "relay", "", now_ms, kind)

@@ -12,13 +12,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.envelope.digest import RowDigests, content_digest
-from bridge.envelope.formats.avro.records import AvroEnvelopeFormat
+from bridge.envelope.formats.avro.envelope import AvroEnvelopeFormat
 from bridge.envelope.formats.cloudevents import CloudEventsFormat
 from bridge.envelope.inbound import MalformedRecordError
 from bridge.envelope.records import exact_size
 from tests.envelope.formats.encoding import SOURCE, encoded, event_of, header_bytes, record_of
 from tests.envelope.rows import row
 
+_SCHEMA = json.loads((Path(__file__).parents[3] / "schemas/event.avsc").read_text())
 _JSON = CloudEventsFormat(SOURCE)
 _AVRO = AvroEnvelopeFormat(SOURCE, lambda _topic, _schema: 258)
 _both = pytest.mark.parametrize("envelope", [_JSON, _AVRO], ids=["json", "avro"])
@@ -109,12 +110,24 @@ def test_a_payload_that_only_claims_to_be_json_is_base64(payload):
     assert base64.b64decode(_strict_json(record.value)["data_base64"]) == payload
 
 
+@given(stored=_ROWS)
+def test_the_avro_envelope_has_the_bytes_that_fastavro_writes(stored):
+    datum, again = record_of(stored, _AVRO).value[5:], io.BytesIO()
+    event = fastavro.schemaless_reader(io.BytesIO(datum), _SCHEMA)
+    fastavro.schemaless_writer(again, _SCHEMA, event)
+    assert again.getvalue() == datum
+    assert (event["persistence_id"], event["sequence_nr"]) == stored[:2]
+    assert (event["time"], event["metadata"]) == (
+        event_of(record_of(stored, _AVRO)).time,
+        dict(stored.metadata),
+    )
+
+
 def test_the_avro_envelope_is_read_with_the_published_schema():
     stored = row(payload=b"\xff", tags=("a", "b"), event_type="Paid", metadata=(("k", "v"),))
     value = record_of(stored, _AVRO).value
-    schema = json.loads((Path(__file__).parents[3] / "schemas/event.avsc").read_text())
     assert value[:5] == b"\0\0\0\1\2"
-    assert fastavro.schemaless_reader(io.BytesIO(value[5:]), schema) == {
+    assert fastavro.schemaless_reader(io.BytesIO(value[5:]), _SCHEMA) == {
         "source": SOURCE,
         "persistence_id": "order-1",
         "sequence_nr": 1,

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.envelope.formats.avro.records import TypedAvroFormat
 from bridge.envelope.formats.avro.schema import AvroSchema, load_schemas
+from bridge.envelope.formats.avro.typed import TypedAvroFormat
 from bridge.errors import ConfigError
 from tests.envelope.formats.encoding import encoded, event_of
 from tests.envelope.rows import row
