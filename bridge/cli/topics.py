@@ -2,7 +2,7 @@
 
 import click
 
-from bridge.cli.options import journals_option
+from bridge.cli.options import journal_option, journals_option
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import BridgeError
 
@@ -11,7 +11,7 @@ __all__ = ["topics"]
 
 @click.group()
 def topics() -> None:
-    """Plan the Kafka topics, for clusters where others create them."""
+    """Plan the Kafka topics, and accept added partitions."""
 
 
 @topics.command()
@@ -70,3 +70,32 @@ def plan(
         click.echo(strimzi_topics(planned, cluster, api_version))
     else:
         click.echo(kafka_topics_script(planned, ",".join(kafka_settings(config).addresses)))
+
+
+@topics.command("accept-partitions")
+@journal_option
+@click.option("--dry-run", is_flag=True, help="Print which topics have grown and change nothing.")
+@pass_state
+def accept_partitions(state: CliState, journal: str | None, *, dry_run: bool) -> None:
+    """Accept that topics have been given more partitions.
+
+    Stop the relays first. Records the offsets at which entities move to other partitions, so that
+    projections keep their order. If it is interrupted, run it again.
+    """
+    from bridge.ops.cursors.accept_partitions import PartitionUpdater  # noqa: PLC0415 - slow
+
+    name = state.journal(journal)
+    updater = PartitionUpdater(state.config, name)
+    if not updater.grown:
+        click.echo(f"journal {name}: no topic has more partitions than before; nothing to accept")
+        return
+    click.echo(f"journal {name}:")
+    for topic, before, after in updater.grown:
+        click.echo(f"  topic {topic} has grown from {before} to {after} partitions")
+    if dry_run:
+        click.echo("nothing was changed")
+        return
+    for topic, switch in updater.run():
+        for partition, offset in switch.offsets:
+            click.echo(f"  {topic}[{partition}] switches at offset {offset}")
+    click.echo("accepted: start the relays. Projections need Read on the cursor topic")

@@ -9,6 +9,7 @@ from bridge.core.model.cursor import (
     EventDigest,
     JournalIdentity,
     LastEvents,
+    PartitionSwitch,
     Resharding,
     Routing,
     TopicIdentity,
@@ -68,16 +69,36 @@ def _to_record(cursor: Cursor) -> Record:
         "witness": cursor.identity.witness,
         "origin": _position_record(cursor.origin),
         "position": _position_record(cursor.position),
-        "topics": [
-            {"name": t.name, "topic_id": t.topic_id, "partitions": t.partitions}
-            for t in cursor.topics
-        ],
+        "topics": [_topic_record(topic) for topic in cursor.topics],
         "rows": cursor.rows,
         "committed_at_ms": cursor.committed_at_ms,
         "resharding": None if cursor.resharding is None else asdict(cursor.resharding),
         "routing": cursor.routing and _routing_record(cursor.routing),
         "last_events": cursor.last_events and _last_events_record(cursor.last_events),
     }
+
+
+def _topic_record(topic: TopicIdentity) -> Record:
+    switches = [
+        {"before": before, "after": after, "ends": [{"partition": p, "offset": o} for p, o in ends]}
+        for before, after, ends in topic.switches
+    ]
+    return {
+        "name": topic.name,
+        "topic_id": topic.topic_id,
+        "partitions": topic.partitions,
+        "switches": switches,
+    }
+
+
+def _topic(record: Record) -> TopicIdentity:
+    switches = tuple(
+        PartitionSwitch(
+            one["before"], one["after"], tuple((e["partition"], e["offset"]) for e in one["ends"])
+        )
+        for one in record.get("switches", ())  # earlier schemas lack them
+    )
+    return TopicIdentity(**{**record, "switches": switches})
 
 
 def _routing_record(routing: Routing) -> Record:
@@ -160,7 +181,7 @@ def _from_record(record: Any) -> Cursor:
         identity=JournalIdentity(record["system"], record["timeline"], record["witness"]),
         origin=_position(record["origin"]),
         position=_position(record["position"]),
-        topics=tuple(TopicIdentity(**topic) for topic in record["topics"]),
+        topics=tuple(map(_topic, record["topics"])),
         rows=record["rows"],
         committed_at_ms=record["committed_at_ms"],
         # Earlier schemas lack these.

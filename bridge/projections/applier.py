@@ -85,6 +85,7 @@ class Applier:
 
     Args:
         pause: waits for the given milliseconds, and returns True if partitions are being revoked.
+        before_drop: called with each record that counts as a duplicate; may raise to stop.
     """
 
     def __init__(
@@ -94,7 +95,9 @@ class Applier:
         pause: Callable[[float], Awaitable[bool]],
         observer: WorkerObserver | None = None,
         decoder: PayloadDecoder | None = None,
+        before_drop: Callable[[InboundRecord], None] = lambda _: None,
     ) -> None:
+        self._before_drop = before_drop
         self._decoder = decoder or PayloadDecoder()
         self._observer = observer or WorkerObserver()
         self._projection = projection
@@ -266,6 +269,8 @@ class Applier:
         known = await self._store.known(claim.key, entities)
         wanted = [item for item in items if item.seen is None or known.is_new(item.seen)]
         if len(wanted) < len(items):
+            for index in sorted({item.index for item in items} - {item.index for item in wanted}):
+                self._before_drop(chunk[index])
             self._observer.dropped(len(items) - len(wanted))
             _log.warning(
                 "repetitions_dropped", number=len(items) - len(wanted), **self._where(chunk[0])

@@ -73,8 +73,10 @@ class PartitionClaimer:
         now = await asyncio.to_thread(self._logs.ranges, ends)
         return any(stored[tp].next_offset > log.end for tp, log in now.items())
 
-    async def check(self, claims: Mapping[PartitionId, PartitionOwnership]) -> set[PartitionId]:
-        """Return the partitions whose leader has changed; they must be claimed again.
+    async def check(
+        self, claims: Mapping[PartitionId, PartitionOwnership]
+    ) -> tuple[set[PartitionId], Mapping[str, TopicIdentity]]:
+        """Return the partitions that must be claimed again for a new leader, and all topics.
 
         Kafka clients do not notice that a topic was recreated, and continue at the same offset. So
         call this after each fetch, before its records are applied.
@@ -87,7 +89,7 @@ class PartitionClaimer:
         for (topic, _), claim in claims.items():
             self._require_same(claim, identities.get(topic))
         epochs = await asyncio.to_thread(self._logs.leader_epochs, claims)
-        return {tp for tp, claim in claims.items() if epochs[tp] != claim.leader_epoch}
+        return {tp for tp, claim in claims.items() if epochs[tp] != claim.leader_epoch}, identities
 
     async def _claim(
         self, tp: PartitionId, identity: TopicIdentity, log: LogRange, *, first: bool

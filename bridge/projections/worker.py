@@ -18,6 +18,7 @@ from bridge.projections.claimer import PartitionClaimer
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.ports import Consumer, PartitionId, TopicAdmin
 from bridge.projections.spec import ProjectionSpec
+from bridge.projections.switch_barrier import SwitchBarrier
 
 __all__ = ["Worker"]
 
@@ -51,6 +52,7 @@ class Worker:
         claims: PartitionClaimer,
         observer: WorkerObserver | None = None,
         decoder: PayloadDecoder | None = None,
+        barrier: SwitchBarrier | None = None,
     ) -> None:
         self.error: BridgeError | None = None
         self._projection = projection
@@ -59,7 +61,15 @@ class Worker:
         self._consumer = consumer
         self._topics = topics
         self._claimer = claims
-        self._applier = Applier(projection, subscription, self._pause, observer, decoder)
+        self._barrier = barrier or SwitchBarrier(projection, lambda _: ())
+        self._applier = Applier(
+            projection,
+            subscription,
+            self._pause,
+            observer,
+            decoder,
+            self._barrier.require_duplicate,
+        )
         self._claims: dict[PartitionId, PartitionOwnership] = {}
         self._not_before: dict[PartitionId, float] = {}
         self._batch = asyncio.Lock()
@@ -185,13 +195,15 @@ class Worker:
             await self._pause(_TOPICS_EVERY_S * 1000)
             return
         await self._claim_assigned()
-        fetched = await self._consumer.fetch(list(self._claims), self._projection.batch_max_records)
+        await self._barrier.poll()
+        places = [tp for tp in self._claims if tp not in self._barrier.waiting]
+        fetched = await self._consumer.fetch(places, self._projection.batch_max_records)
         # No other task ran since the fetch, so these claims belong to these records.
         owned = {tp: self._claims[tp] for tp in fetched if tp in self._claims}
         if owned:
             self._has_read = True
             await self._apply(owned, fetched)
-        else:
+        if not owned or self._barrier.waiting:  # a switch offset follows a marker
             await self._skip_markers()
 
     async def _refresh_subscription(self) -> None:
@@ -227,6 +239,7 @@ class Worker:
                     return  # a rebalance has invalidated these claims
                 if not self._releasing.is_set() and self._consumer.seek(tp, claim.next_offset):
                     self._claims[tp] = claim
+                    self._barrier.forget(tp)
                     _log.info("claimed", offset=claim.next_offset, **_where(claim))
 
     async def _apply(
@@ -234,12 +247,18 @@ class Worker:
         owned: Mapping[PartitionId, PartitionOwnership],
         fetched: Mapping[PartitionId, Sequence[InboundRecord]],
     ) -> None:
-        moved = await self._claimer.check(owned)
+        moved, topics = await self._claimer.check(owned)
+        await self._barrier.update(owned, topics)
         for tp, claim in owned.items():
+            records = await self._barrier.admitted(tp, fetched[tp])
             async with self._batch:
                 if self._claims.get(tp) is not claim:
                     continue  # revoked or claimed again since the fetch
-                records = fetched[tp]
+                if len(records) < len(fetched[tp]) and not self._consumer.seek(
+                    tp, fetched[tp][len(records)].offset
+                ):
+                    del self._claims[tp]
+                    continue
                 await self._move(tp, moved, partial(self._applier.apply, claim, records))
 
     async def _move(
@@ -276,7 +295,7 @@ class Worker:
                 ahead[tp] = (claim, position)
         if not ahead:
             return
-        moved = await self._claimer.check({tp: claim for tp, (claim, _) in ahead.items()})
+        moved, _ = await self._claimer.check({tp: claim for tp, (claim, _) in ahead.items()})
         for tp, (claim, position) in ahead.items():
             async with self._batch:
                 if self._claims.get(tp) is claim:

@@ -48,6 +48,10 @@ class Administrator:
         topics = KafkaTopics(KafkaSettings(self._servers, {}), TopicDefaults(partitions, 1))
         topics.create([name], partitions, config)
 
+    def add_partitions(self, name: str, total: int) -> None:
+        """Raise a topic's partition count, and wait for the broker's metadata."""
+        KafkaTopics(KafkaSettings(self._servers, {}), TopicDefaults(total, 1)).grow(name, total)
+
     def delete_topic(self, name: str) -> None:
         """Delete a topic and wait for the broker's metadata, which lags the response."""
         deleted = self._id_of(name)

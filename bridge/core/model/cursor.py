@@ -12,6 +12,7 @@ __all__ = [
     "EventDigest",
     "JournalIdentity",
     "LastEvents",
+    "PartitionSwitch",
     "Resharding",
     "Routing",
     "TopicIdentity",
@@ -35,13 +36,31 @@ class JournalIdentity:
     witness: str | None
 
 
+class PartitionSwitch(NamedTuple):
+    """The point at which one shard began to use a topic's higher partition count.
+
+    Attributes:
+        before, after: the partition counts.
+        offsets: (partition, high watermark) of the shard's partitions that were not empty.
+    """
+
+    before: int
+    after: int
+    offsets: tuple[tuple[int, int], ...]
+
+
 @dataclass(frozen=True, slots=True)
 class TopicIdentity:
-    """A tag topic's id and partition count at first use. Neither may change afterwards."""
+    """A topic's id at first use, and the partition count that the shard writes with.
+
+    Attributes:
+        switches: the accepted changes of that count; see `bridge.core.model.partition_history`.
+    """
 
     name: str
     topic_id: str
     partitions: int
+    switches: tuple[PartitionSwitch, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +160,11 @@ class Cursor:
         """The format of the shard's records; versions that did not store it had only ``raw``."""
         return self.routing.format if self.routing else "raw"
 
+    def identity_of(self, topic: TopicIdentity) -> TopicIdentity | None:
+        """Return the cursor's record of the topic with this name and id, if it has one."""
+        wanted = (topic.name, topic.topic_id)
+        return next((one for one in self.topics if (one.name, one.topic_id) == wanted), None)
+
     def moved(self, position: Position, rows: int, at_ms: int) -> "Cursor":
         """Return the cursor at `position`, with `rows` added to its row count."""
         return replace(self, position=position, rows=self.rows + rows, committed_at_ms=at_ms)
@@ -149,12 +173,20 @@ class Cursor:
 def furthest_behind(cursors: Iterable[Cursor]) -> Cursor | None:
     """Return the cursor of the slowest shard, with the topics of all shards; None without cursors.
 
-    Every shard has published everything before the returned position.
+    Every shard has published everything before the returned position. Each topic has the switches
+    of all shards, and the lowest of their partition counts.
     """
     ordered = sorted(cursors, key=lambda cursor: progress_key(cursor.position))
     if not ordered:
         return None
-    topics = {topic.name: topic for cursor in ordered for topic in cursor.topics}
+    topics: dict[str, TopicIdentity] = {}
+    for topic in (topic for cursor in ordered for topic in cursor.topics):
+        other = topics.get(topic.name, topic)
+        topics[topic.name] = replace(
+            topic,
+            partitions=min(topic.partitions, other.partitions),
+            switches=tuple(sorted({*topic.switches, *other.switches})),
+        )
     position, gaps = ordered[0].position, [cursor.position for cursor in ordered]
     if all_gaps(gaps):
         position = reduce(GapsPosition.shared, gaps)

@@ -8,7 +8,7 @@ Then the flag is removed. An interrupted re-anchoring can simply be run again.
 from collections.abc import Mapping
 from dataclasses import replace
 
-from bridge.core.model.cursor import Cursor, JournalIdentity, Resharding
+from bridge.core.model.cursor import Cursor, JournalIdentity, Resharding, TopicIdentity
 from bridge.core.model.gtids import NO_GTIDS
 from bridge.core.model.pg_snapshot import GENESIS
 from bridge.core.model.positions import (
@@ -108,7 +108,7 @@ def begin_reanchoring(
         topic_ids: the current ids by topic name. Other topics are gone, and are recreated on
             demand.
     """
-    topics = [replace(t, topic_id=topic_ids[t.name]) for t in cursor.topics if t.name in topic_ids]
+    topics = [_with_id(t, topic_ids[t.name]) for t in cursor.topics if t.name in topic_ids]
     return replace(
         cursor,
         owner=owner,
@@ -139,6 +139,11 @@ def require_reanchoring(cursor: Cursor | None, owner: str) -> Cursor:
 def finish_reanchoring(cursor: Cursor | None, owner: str) -> Cursor:
     """Return the cursor without its flag; raise as `require_reanchoring` does."""
     return replace(require_reanchoring(cursor, owner), resharding=None)
+
+
+def _with_id(topic: TopicIdentity, topic_id: str) -> TopicIdentity:
+    """Return the topic under its current id. Switch offsets mean nothing in a recreated topic."""
+    return topic if topic.topic_id == topic_id else replace(topic, topic_id=topic_id, switches=())
 
 
 def _is_beginning(position: Position) -> bool:

@@ -114,5 +114,6 @@ def _commands(config: Config, journal: str) -> Iterator[Acl]:
 
 
 def _projections(config: Config, journal: str) -> Iterator[Acl]:
-    yield from (Acl(topic, "Read") for topic in tag_topics(config, journal))
+    cursors = Resource("topic", cursor_topic_name(config.app, journal))  # for the switch offsets
+    yield from (Acl(topic, "Read") for topic in (*tag_topics(config, journal), cursors))
     yield Acl(Resource("group", projection_group_name(config.app, ""), prefixed=True), "Read")

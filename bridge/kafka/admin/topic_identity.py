@@ -1,5 +1,6 @@
 """Checks that the tag topics are still the ones that the cursor knows."""
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Protocol
 
@@ -9,7 +10,15 @@ from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError
 from bridge.kafka.admin.topics import heads_topic_name
 
-__all__ = ["TopicLister", "possible_tag_topics", "require_empty_topics", "require_same_topic"]
+__all__ = [
+    "TopicLister",
+    "possible_tag_topics",
+    "require_acceptable_topic",
+    "require_empty_topics",
+    "require_same_topic",
+]
+
+_HEADS = re.compile(heads_topic_name(".+", ".+"))
 
 
 class TopicLister(Protocol):
@@ -65,7 +74,7 @@ def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
     """Raise OperatorError if a topic was deleted, recreated or given more partitions.
 
     Args:
-        stored: the topic at first use.
+        stored: the topic as the cursor knows it.
         found: the topic now; None if it does not exist.
     """
     if found is None:
@@ -82,10 +91,34 @@ def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
             code="topic-changed",
         )
     if found.partitions != stored.partitions:
+        require_acceptable_topic(stored, found)
         raise OperatorError(
-            f"topic {stored.name} has {found.partitions} partitions, the cursor knows "
-            f"{stored.partitions}: entities would move to other partitions and lose their order",
-            f"recreate the topic with {stored.partitions} partitions, or republish everything "
-            "into topics under another name",
+            f"{_counts(stored, found)}: entities would move to other partitions",
+            "stop the relays and run `bridge topics accept-partitions`",
             code="topic-changed",
         )
+
+
+def require_acceptable_topic(stored: TopicIdentity, found: TopicFacts) -> None:
+    """Raise OperatorError if a topic's new partition count cannot be accepted."""
+    if found.topic_id != stored.topic_id or found.partitions < stored.partitions:
+        raise OperatorError(
+            f"{_counts(stored, found)}, and it was recreated",
+            f"recreate it with {stored.partitions} partitions, or delete it; then run `bridge "
+            "cursors reanchor`",
+            code="topic-changed",
+        )
+    if _HEADS.fullmatch(stored.name):
+        raise OperatorError(
+            f"{_counts(stored, found)}: the published heads would be looked up in other partitions",
+            f"restore it with {stored.partitions} partitions, or delete the journal's topics and "
+            "publish it again",
+            code="topic-changed",
+        )
+
+
+def _counts(stored: TopicIdentity, found: TopicFacts) -> str:
+    return (
+        f"topic {stored.name} has {found.partitions} partitions, the cursor knows "
+        f"{stored.partitions}"
+    )

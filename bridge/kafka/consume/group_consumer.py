@@ -1,8 +1,8 @@
 """The asyncio consumer of projections, with the same settings as all other clients."""
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, Protocol
 
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
@@ -119,7 +119,7 @@ class GroupConsumer:
                 been skipped.
         """
         wanted = [TopicPartition(*place) for place in places]
-        with translated_errors("fetching"):
+        with translated_errors("fetching"), nullcontext() if wanted else self._paused():
             try:
                 found = await self._consumer.getmany(
                     *wanted, timeout_ms=_FETCH_WAIT_MS, max_records=max_records
@@ -136,6 +136,15 @@ class GroupConsumer:
             ]
             for tp, records in found.items()
         }
+
+    @contextmanager
+    def _paused(self) -> Iterator[None]:
+        """Pause all partitions, which the client would fetch if it is given none."""
+        self._consumer.pause(*self._consumer.assignment())
+        try:
+            yield
+        finally:
+            self._consumer.resume(*self._consumer.assignment())
 
     async def position(self, place: PartitionId) -> int | None:
         """Return the next offset to fetch, counting aborted records and transaction markers.

@@ -8,12 +8,13 @@ from confluent_kafka import KafkaException
 from bridge.core.model.cursor import Cursor
 from bridge.envelope.cursor_codec import decode_cursor
 from bridge.errors import OperatorError
+from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.errors import to_bridge_error
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.state.state_partition import StatePartition
 
-__all__ = ["CommittedCursor", "KafkaCursorStore", "KafkaSiblings"]
+__all__ = ["CommittedCursor", "KafkaCursorStore", "KafkaSiblings", "latest_cursors"]
 
 FIRST_BLOCK = 64
 """Offsets to read first, from the end; each further read goes back eight times as far."""
@@ -26,6 +27,13 @@ class CommittedCursor:
     cursor: Cursor
     offset: int
     timestamp_ms: int
+
+
+def latest_cursors(settings: KafkaSettings, topics: KafkaTopics, topic: str) -> list[Cursor]:
+    """Return the cursors of all shards in use; needs no ACL but Read on the cursor `topic`."""
+    found = topics.identities([topic]).get(topic)
+    stores = (KafkaCursorStore(settings, topic, n) for n in range(found.partitions if found else 0))
+    return [cursor for store in stores if (cursor := store.latest()) and cursor.in_use]
 
 
 class KafkaSiblings:

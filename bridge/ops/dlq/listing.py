@@ -8,11 +8,13 @@ from typing import Any
 from bridge.config import Config
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.parking import ParkedEntity
+from bridge.core.model.partition_history import PartitionHistory
 from bridge.envelope.dead_letters import PAYLOAD_HEADER, REASON_HEADER, SIZE_HEADER
 from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.consume.tail import TailedRecord, read_partition
 from bridge.kafka.factory import kafka_settings, kafka_topics
+from bridge.ops.cursors.show import read_cursors
 from bridge.ops.text import age, printable
 
 __all__ = [
@@ -62,15 +64,18 @@ def dead_letters(
     topic, which may take a while.
     """
     name = dead_letter_topic_name(config.app, journal)
-    facts = kafka_topics(config).facts([name]).get(name)
-    if facts is None:
+    topics = kafka_topics(config)
+    topic = topics.identities([name]).get(name)
+    if topic is None:
         return
     key = persistence_id_bytes(entity.persistence_id)
-    partition = partition_of(key, facts.partitions)
-    for record in read_partition(kafka_settings(config), name, partition):
-        number = _number(record) if record.key == key else None
-        if number is not None and entity.holds(number):
-            yield number, record
+    cursors = [one.cursor for one in read_cursors(config, journal, topics)]
+    counts = sorted(PartitionHistory(topic, cursors).counts)
+    for partition in dict.fromkeys(partition_of(key, count) for count in counts):
+        for record in read_partition(kafka_settings(config), name, partition):
+            number = _number(record) if record.key == key else None
+            if number is not None and entity.holds(number):
+                yield number, record
 
 
 def entity_name(entity: ParkedEntity) -> str:

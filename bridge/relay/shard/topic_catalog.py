@@ -1,6 +1,7 @@
 """The relay's cache of tag topics: creates them on first use, and detects later changes."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Protocol
 
 from bridge.core.model.cursor import TopicIdentity
@@ -56,6 +57,7 @@ class TopicCatalog:
         self._max_topics = max_topics
         self._shards = shards
         self._facts: dict[str, TopicFacts] = {}
+        self._partitions: dict[str, int] = {}
 
     def usable_together(self, lists: Iterable[Sequence[str]]) -> Mapping[str, TopicFacts | str]:
         """Like `usable`, but create no topic of a list unless `max_topics` leaves room for all.
@@ -94,6 +96,8 @@ class TopicCatalog:
                 refused[name] = f"topic {name} cannot be created: {e.what}"
             else:
                 require_not_compacted(facts)
+                known = self._partitions.get(facts.topic_id, facts.partitions)
+                facts = replace(facts, partitions=known)
                 if problem := uneven_partitions(facts, self._shards):
                     refused[name] = problem
                 else:
@@ -101,7 +105,11 @@ class TopicCatalog:
         return {**self._facts, **refused} if refused else self._facts
 
     def forget(self) -> None:
-        """Clear the cache: a topic may have been deleted before any cursor named it."""
+        """Clear the cache: a topic may have been deleted before any cursor named it.
+
+        Partition counts stay, so that no record is written with a new one before `check` sees it.
+        """
+        self._partitions |= {facts.topic_id: facts.partitions for facts in self._facts.values()}
         self._facts.clear()
 
     def identities(self, names: Iterable[str]) -> list[TopicIdentity]:

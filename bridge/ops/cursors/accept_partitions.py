@@ -1,0 +1,155 @@
+"""`bridge topics accept-partitions`: write higher partition counts into a journal's cursors."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+from dataclasses import replace
+from typing import NamedTuple
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor, PartitionSwitch, TopicIdentity
+from bridge.core.model.partition_history import switched
+from bridge.core.model.sharding import Shard
+from bridge.core.relay.effects import Failed, Verdict
+from bridge.core.relay.resharding import unfinished
+from bridge.envelope.cursor_codec import encode_cursor
+from bridge.envelope.records import TopicFacts
+from bridge.envelope.transactions import transaction_header
+from bridge.errors import SetupError, UnavailableError
+from bridge.kafka.admin.topic_identity import require_acceptable_topic
+from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
+from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.factory import cursor_store
+from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.ops.cursors.show import read_cursors
+from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.shard.ports import Publisher
+from bridge.relay.shard.runtime import ThreadRuntime
+from bridge.relay.shard.transaction_recovery import TransactionRecovery
+from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
+
+__all__ = ["Growth", "PartitionUpdater"]
+
+_PRODUCERS = 4
+"""Recovery needs a new producer after each group of hanging transactions that it aborts."""
+
+
+class Growth(NamedTuple):
+    """A topic that has more partitions than some cursor knows."""
+
+    topic: str
+    before: int
+    after: int
+
+
+class PartitionUpdater:
+    """Compares the topics of a journal with its cursors.
+
+    Each shard switches in one transaction, independently of the others: no entity changes its
+    shard. So an interrupted run leaves a valid state, and the next run does the rest.
+
+    Attributes:
+        grown: the changes to accept.
+
+    Raises:
+        SetupError: the number of shards does not divide a new partition count.
+        OperatorError: a topic has changed in a way that cannot be accepted.
+        BridgeError: the brokers cannot be read.
+    """
+
+    def __init__(self, config: Config, journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._brokers = brokers_of(config)
+        self._parked_topic = parked_topic_name(config.app, journal)
+        self._cursors = [one.cursor for one in read_cursors(config, journal, self._brokers.topics)]
+        self.grown = sorted({one for cursor in self._cursors for one in self._growth(cursor)})
+        changes = {cursor.resharding for cursor in self._cursors}
+        for change in changes:
+            # Old and new shards may not cover all partitions.
+            if self.grown and change and not change.reanchors and len(changes) > 1:
+                raise unfinished(journal, change)
+
+    def run(self) -> Iterator[tuple[str, PartitionSwitch]]:
+        """Commit the cursors that need it; yield each topic and switch once it is committed.
+
+        Raises:
+            FencedError: relays are running.
+        """
+        require_no_running_relays(self._config, self._journal, self._brokers)
+        for cursor in self._cursors:
+            yield from self._switch(Shard(cursor.shard, cursor.shards)).items()
+
+    def _growth(self, cursor: Cursor) -> list[Growth]:
+        found = self._brokers.topics.facts(topic.name for topic in cursor.topics)
+        grown = []
+        for stored in cursor.topics:
+            facts = found.get(stored.name)
+            # Re-anchoring repairs a deleted or restored topic, but only with the known count.
+            if facts is not None and facts.partitions != stored.partitions:
+                require_acceptable_topic(stored, facts)
+                self._require_even(facts, cursor.shards)
+                grown.append(Growth(stored.name, stored.partitions, facts.partitions))
+        return grown
+
+    def _require_even(self, topic: TopicFacts, shards: int) -> None:
+        if topic.partitions % shards and topic.name != self._parked_topic:
+            raise SetupError(
+                f"topic {topic.name} has {topic.partitions} partitions, which {shards} shards do "
+                "not divide: two of them would write to one partition",
+                f"raise its partition count to {topic.partitions + -topic.partitions % shards}, "
+                "then run this again",
+                code="topic-settings",
+            )
+
+    def _switch(self, shard: Shard) -> Mapping[str, PartitionSwitch]:
+        config, journal, left = self._config, self._journal, _PRODUCERS
+        while True:
+            with closing(publisher_of(config, journal, shard.number, self._brokers)) as publisher:
+                result = publisher.open(BATCH_BYTES) or self._commit(publisher, shard)
+            if not isinstance(result, Failed):
+                return result
+            left -= 1
+            if result.verdict is not Verdict.NEW_PRODUCER or left == 0:
+                raise result.error
+
+    def _commit(self, publisher: Publisher, shard: Shard) -> dict[str, PartitionSwitch] | Failed:
+        """Recover as a relay does, so that no record with the old count follows the switch."""
+        config, journal, settings = self._config, self._journal, self._brokers.settings
+        tails, store = KafkaTails(settings), cursor_store(config, journal, shard.number, settings)
+        internal = (
+            (cursor_topic_name(config.app, journal), shard.number),
+            (self._parked_topic, shard.number),
+        )
+        recovery = TransactionRecovery(publisher, store, tails, internal, shard, ThreadRuntime())
+        recovered = recovery.recover()
+        if isinstance(recovered, Failed):
+            return recovered
+        cursor = recovered.cursor
+        if cursor is None or not (grown := self._growth(cursor)):
+            return {}
+        topics = {topic.name: topic for topic in cursor.topics}
+        now = [replace(topics[one.topic], partitions=one.after) for one in grown]
+        if failure := recovery.ensure_no_open_transaction(now):
+            return failure
+        for topic in now:
+            ends = _ends(tails, shard, topic)
+            topics[topic.name] = switched(topics[topic.name], topic.partitions, ends)
+        accepted = replace(cursor, owner=process_name(), topics=tuple(topics.values()))
+        headers = [transaction_header(recovered.transaction)]
+        failure = publisher.begin() or publisher.commit(
+            encode_cursor(accepted), headers, recovery.guard.check
+        )
+        return failure or {topic.name: topics[topic.name].switches[-1] for topic in now}
+
+
+def _ends(tails: KafkaTails, shard: Shard, topic: TopicIdentity) -> dict[int, int]:
+    """Return the high watermarks of all of the shard's partitions."""
+    places = shard.places([topic])
+    ends = tails.ends(places)
+    if len(ends) < len(places):
+        raise UnavailableError(
+            f"Kafka: not all partitions of topic {topic.name} are available yet",
+            "run this again",
+            code="kafka-unavailable",
+        )
+    return {partition: end.end for (_, partition), end in ends.items()}
