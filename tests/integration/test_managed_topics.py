@@ -90,21 +90,6 @@ def test_old_events_enter_a_topic_with_retention_only_with_the_publish_time(sqli
     assert stage.bridge.verify()["rows"] == 2
 
 
-def test_records_that_retention_deleted_are_reported_and_make_a_reanchor_refuse(sqlite_stage):
-    stage = sqlite_stage
-    stage.configure(records={"timestamp": "publish"})
-    stage.add("e", 1)
-    assert stage.drain().code == 0
-    Administrator(stage.servers).empty_topic(f"{stage.app}.red")
-    stage.add("e", 2)
-    assert stage.drain().code == 0
-
-    verified = stage.bridge.end_of_call("verify")
-    assert (verified.code != 0, "missing" in verified.out) == (True, True), verified.out
-    refused = stage.bridge.end_of_call("cursors", "reanchor", "--yes")
-    assert (refused.code, "first records were deleted" in refused.err) == (6, True), refused.err
-
-
 def _run_script(script, folder):
     tool = folder / "kafka-topics.sh"
     java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{kafka_jars()}/*"]

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.topic_names import TopicNames
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
@@ -33,6 +34,7 @@ class CapturedOffsets:
         parked: the parked, discarded and lost events.
         partitions: the partition count of every topic that may hold the journal's events.
         spans: the offset range of each partition, including open transactions.
+        cut_over: the cut-over from Debezium, if there was one.
     """
 
     cursor: Cursor | None
@@ -40,6 +42,7 @@ class CapturedOffsets:
     parked: ParkedLedger
     partitions: Mapping[str, int]
     spans: OffsetRanges
+    cut_over: CutOver | None
 
     def is_lost(self, persistence_id: bytes, sequence_nr: int) -> bool:
         """Return whether re-anchoring recorded this event as lost from the journal."""
@@ -75,7 +78,8 @@ def capture_offsets(config: Config, journal: str, brokers: Brokers) -> CapturedO
     names = topic_names(config, journal)
     partitions = _tag_topics(brokers.topics, names, f"{config.app}--", cursor)
     spans = read_offset_ranges(brokers.settings, partitions)
-    return CapturedOffsets(cursor, sum(one.rows for one in cursors), parked, partitions, spans)
+    taken, cut_over = sum(one.rows for one in cursors), CutOver.from_notes(parked.notes)
+    return CapturedOffsets(cursor, taken, parked, partitions, spans, cut_over)
 
 
 def _cursors(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:

@@ -8,6 +8,7 @@ from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.murmur2 import partition_of
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
+from bridge.ops.verify.absences import Absences
 from bridge.ops.verify.captured_offsets import CapturedOffsets
 from bridge.ops.verify.merge import (
     ANY_TOPIC,
@@ -32,6 +33,7 @@ __all__ = ["Comparison", "TopicInterner", "VerifyFinding"]
 _KEYS_CACHED = 50_000
 _STAND_IN = STAND_IN_PREFIX.encode()
 _NO_CONTENT = (None, None, None, None)
+_NO_PARTS = (None, None, None)
 _NOT_COPIED = "the trigger has not copied this row, or its id or payload was changed since"
 
 _KINDS = {
@@ -77,6 +79,7 @@ class Comparison:
         captured: Kafka's state before reading, including the parked events.
         numbers: the interner of an earlier comparison, if its records are reused.
         only_new: only new rows of the entities are given, so purged rows are absent.
+        absences: explains rows without a record; None counts them all as missing.
         on_ahead: called with each record that was published after the captured cursor.
     """
 
@@ -90,7 +93,9 @@ class Comparison:
         on_ahead: Callable[[FoundRecord], None] = lambda _: None,
         *,
         only_new: bool = False,
+        absences: Absences | None = None,
     ) -> None:
+        self._absences = absences
         self._only_new = only_new
         self.numbers = numbers or TopicInterner()
         self._report = report
@@ -102,26 +107,42 @@ class Comparison:
         self._everything = selection.everything
 
     def wants(self, topic: str, partition: int, key: bytes | None) -> bool:
-        """Return whether a record is selected. A record in the wrong partition always is."""
+        """Return whether a record is selected. A record in the wrong partition always is.
+
+        It requires that keys are persistence ids.
+        """
         if key is None or self._holds(key):
             return True
         return self._partition_of(key, self._captured.partitions[topic]) != partition
 
     def found(self, records: Iterable[TopicRecord]) -> Iterator[FoundRecord]:
         """Convert records for comparison, and report those that are malformed or misplaced."""
-        report, number_of = self._report, self.numbers.of
+        report, number_of, counts = self._report, self.numbers.of, self._captured.partitions
         for record in records:
-            report.records += 1
-            topic, partition, offset, key, number, late, problem, _, parts = record
+            topic, partition, offset, key, number, late, _, _, parts, other_key, _ = record
             if key is None or number is None:
-                report.add(FindingKind.UNEXPECTED, _malformed(record, problem))
+                self._add_foreign(record)
                 continue
-            found = FoundRecord(
-                number_of(topic), key, number, partition, offset, late, *parts or ()
+            selected = self._everything or self._holds(key)
+            if not selected and self._partition_of(other_key or key, counts[topic]) == partition:
+                continue
+            report.records += 1
+            home = None if other_key is None else self._partition_of(other_key, counts[topic])
+            found = FoundRecord._make(
+                (
+                    number_of(topic),
+                    key,
+                    number,
+                    partition,
+                    offset,
+                    late,
+                    *(parts or _NO_PARTS),
+                    home,
+                )
             )
             if late:
                 report.add(FindingKind.LATE, self.example(VerifyFinding(FindingKind.LATE, found)))
-            if self._everything or self._holds(key):
+            if selected:
                 yield found
             else:
                 report.add(
@@ -173,6 +194,8 @@ class Comparison:
         spill, report = self._spill, self._report
         found = with_progress(spill.found(), progress, "comparing", report.records)
         records = flag_out_of_order(found, self._partition_for, spill.add_disordered)
+        if self._absences is not None:
+            records = iter(self._absences.observe(records))
         for outcome, entry, row in match(spill.expected(), records, contents=not report.keys_only):
             if outcome is MatchOutcome.SAME:
                 report.compared += 1
@@ -205,7 +228,7 @@ class Comparison:
             )
             spill.add_found(
                 FoundRecord(number_of(topic), key, number, partition, offset, late, *parts or ())
-                for topic, partition, offset, key, number, late, _, _, parts in later()
+                for topic, partition, offset, key, number, late, _, _, parts, *_ in later()
                 if key is not None and number is not None
             )
             for outcome, entry, row in match(spill.expected(), spill.found(), contents=contents):
@@ -233,6 +256,18 @@ class Comparison:
     def _partition_for(self, topic: int, persistence_id: bytes) -> int:
         return partition_of(persistence_id, self._captured.partitions[self.numbers.names[topic]])
 
+    def _add_foreign(self, record: TopicRecord) -> None:
+        """Report a record that no relay wrote."""
+        topic, partition, offset, key, *_ = record
+        name = None if key is None else key.decode("utf-8", "backslashreplace")
+        cut_over = self._captured.cut_over
+        known = cut_over is not None and offset < cut_over.end(topic, partition)
+        self._report.records += 1
+        self._report.add(
+            FindingKind.FOREIGN if known else FindingKind.UNEXPECTED,
+            Example(topic, partition, offset, name, None, None if known else record.problem),
+        )
+
     def _add_unnumbered(self, row: SourceEvent, topics: Iterable[str | None]) -> None:
         """Report a row that has no sequence number to find its records by."""
         # Its identity includes the payload: by keys alone, a rewritten row looks like a missed one.
@@ -251,14 +286,22 @@ class Comparison:
         if entry.topic == ANY_TOPIC:
             self._spill.add_unrouted(entry)
         withheld_as = self._captured.withheld_as(entry.persistence_id, entry.sequence_nr)
+        is_due = outcome in (MatchOutcome.MISSING, MatchOutcome.PURGED)
         if withheld_as is not None and outcome is not MatchOutcome.BEFORE_START:
             yield VerifyFinding(withheld_as, entry)
-        elif entry.topic == ANY_TOPIC and outcome in (MatchOutcome.MISSING, MatchOutcome.PURGED):
+        elif is_due and entry.topic == ANY_TOPIC:
             yield VerifyFinding(FindingKind.UNREADABLE, entry, "its key or its tags cannot be read")
+        elif is_due and (explained := self._explain(entry)):
+            yield VerifyFinding(explained[0], entry, explained[1])
         elif outcome is MatchOutcome.PURGED:
             self._spill.add_unconfirmed(entry)
         else:
             yield VerifyFinding(_KINDS[outcome], entry)
+
+    def _explain(self, entry: ExpectedRecord) -> tuple[FindingKind, str | None] | None:
+        if self._absences is None:
+            return None
+        return self._absences.explain(self.numbers.names[entry.topic], entry)
 
     def _of_record(
         self, outcome: MatchOutcome, record: FoundRecord, row: ExpectedRecord
@@ -297,8 +340,3 @@ class Comparison:
                 before = record[:3]
                 continue
             self._spill.set_aside(record)
-
-
-def _malformed(record: TopicRecord, problem: str | None) -> Example:
-    key = None if record.key is None else record.key.decode("utf-8", "backslashreplace")
-    return Example(record.topic, record.partition, record.offset, key, None, problem)

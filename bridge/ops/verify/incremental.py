@@ -10,6 +10,8 @@ decides. A false positive costs a read of the entity's partitions, so these rule
 - An event that was parked in the previous round may have been released since: its record is new,
   but its row is not.
 - Order is checked against the highest sequence number remembered for each entity.
+- If retention has not reached the new records, a new event without one is missing. The comparison
+  of the whole history is told so, because it may be unable to rule retention out.
 """
 
 from collections.abc import Iterable, Iterator
@@ -20,6 +22,7 @@ from cachetools import LRUCache
 from bridge.config import Config
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import topic_names
+from bridge.ops.verify.absences import EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
 from bridge.ops.verify.merge import FoundRecord
@@ -51,16 +54,25 @@ class Candidates:
 
     Args:
         at_most: with more candidates, all entities are compared.
+
+    Attributes:
+        never_expired: new events whose lack of a record retention does not explain.
     """
 
     def __init__(self, at_most: int = 10_000) -> None:
         self._at_most = at_most
         self._keys: set[bytes] = set()
+        self.never_expired: set[EventInTopic] = set()
 
     def add(self, key: bytes) -> None:
         """Add an entity."""
         if len(self._keys) <= self._at_most:
             self._keys.add(key)
+
+    def add_missing(self, event: EventInTopic) -> None:
+        """Add a new event that has no record, although none that is new was deleted."""
+        if len(self.never_expired) < self._at_most:
+            self.never_expired.add(event)
 
     def with_bucket(self, bucket: int, buckets: int) -> Selection:
         """Select the candidates and one sample bucket, or everything if they are too many."""
@@ -153,11 +165,23 @@ class IncrementalCheck:
                 names = topic_names(config, self._journal)
                 rows = source.rows_since(last.cursor)
                 spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
+                outrun = self._outrun_topics(captured)
                 for finding in comparison.findings(source, progress):
+                    if finding.kind is FindingKind.MISSING:
+                        topic = self._numbers.names[finding.entry.topic]
+                        if topic not in outrun:
+                            candidates.add_missing((topic, *finding.entry[1:3]))
                     if self._is_suspicious(finding):
                         candidates.add(finding.entry.persistence_id)
                     elif finding.kind in _COUNTED and self._last is not None:
                         report.add(finding.kind, comparison.example(finding))
+
+    def _outrun_topics(self, captured: CapturedOffsets) -> set[str]:
+        """Return the topics in which retention has deleted records that no round has read."""
+        before = (self._last or captured).spans
+        return {
+            at[0] for at, (first, _) in captured.spans.items() if first > before.get(at, (0, 0))[1]
+        }
 
     def _carried_over(self, captured: CapturedOffsets) -> Iterator[FoundRecord]:
         """Return the carried-over records, except those of topics that were deleted since."""

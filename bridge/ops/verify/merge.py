@@ -60,6 +60,7 @@ class FoundRecord(NamedTuple):
     Attributes:
         late: 1 when the record is marked as breaking its entity's order.
         payload, event_type, time_ms: see `RecordContent`.
+        home: the partition that it belongs in; None for the one that its entity hashes to.
     """
 
     topic: int
@@ -71,6 +72,7 @@ class FoundRecord(NamedTuple):
     payload: int | None = None
     event_type: int | None = None
     time_ms: int | None = None
+    home: int | None = None
 
 
 class MatchOutcome(Enum):
@@ -177,10 +179,11 @@ def flag_out_of_order(
         if record[1] != entity or record[0] != topic:
             topic, entity, last, noted = record[0], record[1], -1, False
             partition = partition_for(topic, entity)
-        if (record[4] < last or record[3] != partition) and not noted:
+        is_misplaced = record[3] != (partition if record[9] is None else record[9])
+        if (record[4] < last or is_misplaced) and not noted:
             noted = True
             note(topic, entity)
-        if record[3] != partition:
+        if is_misplaced:
             misplaced.append(record)
             continue
         last = record[4]
@@ -196,12 +199,12 @@ def out_of_order_records(
     Args:
         found: sorted by (topic, persistence id, partition, offset).
     """
-    entity: tuple[int, bytes] | None = None
+    entity: tuple[int, bytes, int] | None = None
     partition = head = 0
     for record in found:
-        if record[:2] != entity:
-            entity, partition, head = record[:2], partition_for(*record[:2]), -(2**63)
-        if record[3] != partition:
+        if (here := (record[0], record[1], record[3])) != entity:
+            entity, partition, head = here, partition_for(*record[:2]), -(2**63)
+        if record[3] != (partition if record[9] is None else record[9]):
             yield record, WRONG_PARTITION
         elif record[2] < head and not record[5]:
             yield record, f"after sequence number {head}"

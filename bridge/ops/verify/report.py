@@ -30,6 +30,9 @@ class FindingKind(Enum):
     UNREADABLE = ("unreadable", False, "rows with a value that is invalid or too large to compare")
     CORRECTED = ("corrected", False, "once parked, and released from a copy unlike the row")
     UNIDENTIFIED = ("unidentified", False, "rows without a sequence number or a known identity")
+    EXPIRED = ("expired", False, "no record, but retention may have deleted it")
+    BEFORE_CUT_OVER = ("before_cut_over", False, "left to Debezium by `bridge cut-over`")
+    FOREIGN = ("foreign", False, "records from before `bridge cut-over`")
 
     def __init__(self, key: str, is_difference: bool, meaning: str) -> None:
         self.key = key

@@ -15,10 +15,13 @@ row has no record, the offsets above step 2's are searched.
 
 This holds for each entity separately. So it also holds for a selection of entities, provided that
 all their rows are compared and their partitions are read from the start.
+
+A row without a record is not a difference if a cut-over or retention explains it
+(:mod:`bridge.ops.verify.absences`).
 """
 
 import random
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from contextlib import closing
 from functools import partial
 from itertools import chain
@@ -27,11 +30,14 @@ from bridge.config import Config
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import topic_names
+from bridge.ops.verify.absences import Absences, EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets, capture_offsets
 from bridge.ops.verify.comparison import Comparison, VerifyFinding
 from bridge.ops.verify.dead_letters import DeadLetters
+from bridge.ops.verify.placement import Placement
 from bridge.ops.verify.progress import ProgressCallback, no_progress, with_progress
 from bridge.ops.verify.report import FindingKind, Report
+from bridge.ops.verify.retention import Retention
 from bridge.ops.verify.selected_rows import selected_rows
 from bridge.ops.verify.selection import Selection, bucket_count
 from bridge.ops.verify.sources import open_source
@@ -76,25 +82,36 @@ def compare(
     selection: Selection,
     report: Report,
     progress: ProgressCallback = no_progress,
+    never_expired: Container[EventInTopic] = (),
 ) -> None:
     """Compare the whole history of the selected entities, and add the findings to `report`.
 
     Args:
         captured: Kafka's state, captured just now.
+        never_expired: events that are missing if they have no record, whatever retention deleted.
 
     Raises:
         BridgeError: the database or the brokers cannot be read.
     """
+    placement = Placement(config, report.journal, captured.partitions)
+    shape = config.journals[report.journal].shape
     spans = {
         (topic, partition): captured.spans[topic, partition]
         for topic, count in captured.partitions.items()
-        for partition in selection.partitions(count)
+        for partition in (selection.partitions(count) if placement.keys_are_ids else range(count))
     }
     names = topic_names(config, report.journal)
     contents, letters = not report.keys_only, dead_letter_topic_name(config.app, report.journal)
     with Spill() as spill, DeadLetters(brokers, letters) as dead_letters:
-        comparison = Comparison(report, spill, captured, selection)
-        wants = None if selection.everything else comparison.wants
+        absences = Absences(
+            spill,
+            Retention(brokers.settings, spans, placement, captured.cut_over),
+            captured.cut_over,
+            unnumbered=shape is not None and shape.sequence_nr is None,
+            never_expired=never_expired,
+        )
+        comparison = Comparison(report, spill, captured, selection, absences=absences)
+        wants = comparison.wants if placement.keys_are_ids and not selection.everything else None
         records = read_records(brokers.settings, spans, wants, progress, parts=contents)
         spill.add_found(comparison.found(records))
         source = open_source(config, report.journal, captured.cursor, contents=contents)

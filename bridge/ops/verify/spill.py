@@ -25,7 +25,7 @@ CREATE TABLE expected (
   payload INTEGER, type INTEGER, time INTEGER, rounded INTEGER, rows INTEGER);
 CREATE TABLE found (
   topic INTEGER, pid BLOB, seq INTEGER, part INTEGER, off INTEGER, late INTEGER,
-  payload INTEGER, type INTEGER, time INTEGER);
+  payload INTEGER, type INTEGER, time INTEGER, home INTEGER);
 CREATE TABLE unrouted (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
 CREATE TABLE unexplained AS SELECT * FROM found;
 CREATE TABLE set_aside (
@@ -35,6 +35,8 @@ CREATE TABLE doubtful AS SELECT * FROM expected;
 CREATE TABLE purged (
   pid BLOB, first INTEGER, last INTEGER, PRIMARY KEY (pid, first, last)) WITHOUT ROWID;
 CREATE TABLE kept (pid BLOB PRIMARY KEY, kept_from INTEGER) WITHOUT ROWID;
+CREATE TABLE connector (
+  topic TEXT, pid BLOB, seq INTEGER, PRIMARY KEY (topic, pid, seq)) WITHOUT ROWID;
 """
 
 _EXPECTED = """
@@ -147,6 +149,21 @@ class Spill(TempDatabase):
         self._rows("CREATE INDEX IF NOT EXISTS found_by_event ON found (pid, seq)")
         key = (persistence_id, sequence_nr)
         return bool(self._rows("SELECT 1 FROM found WHERE pid = ? AND seq = ? LIMIT 1", key))
+
+    def first_number_after(self, time_ms: int) -> int | None:
+        """Return the lowest sequence number among the records of events after a time."""
+        [(number,)] = self._rows("SELECT min(seq) FROM found WHERE time > ?", (time_ms,))
+        return None if number is None else int(number)
+
+    def add_connector_events(self, events: Iterable[tuple[str, bytes, int]]) -> None:
+        """Store the topic, id and sequence number of events that a connector has published."""
+        self._insert("INSERT OR IGNORE INTO connector VALUES (?, ?, ?)", events)
+
+    def is_connector_event(self, event: tuple[str, bytes, int]) -> bool:
+        """Return whether an event was passed to `add_connector_events`."""
+        return bool(
+            self._rows("SELECT 1 FROM connector WHERE (topic, pid, seq) = (?, ?, ?)", event)
+        )
 
     def add_kept(self, kept: Iterable[tuple[bytes, int]]) -> None:
         """Store each entity's lowest retained sequence number."""

@@ -6,7 +6,9 @@ from typing import NamedTuple, cast
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
 from bridge.envelope.digest import content_digest
+from bridge.envelope.headers import FORMAT_HEADER
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify_digests import RecordContent, record_content
 from bridge.kafka.admin.log_ranges import LogRangeReader
@@ -21,6 +23,7 @@ __all__ = ["OffsetRanges", "TopicRecord", "read_offset_ranges", "read_records"]
 STALLED_S = 60.0
 """Time-out without any record. The broker aborts an open transaction after 15 to 25 s."""
 
+_FROM_CONNECTOR = "it has the header id and no ce_id, like a record of Debezium"
 _BLOCK = 256
 _MEMORY = {"queued.max.messages.kbytes": 8_192, "fetch.max.bytes": 8_388_608}
 
@@ -40,11 +43,13 @@ class TopicRecord(NamedTuple):
     """A committed record without its value.
 
     Attributes:
-        key: the persistence id in UTF-8.
+        key: the persistence id in UTF-8; the record's key if a relay did not write it.
         sequence_nr: None if a relay did not write the record; `problem` then says why.
         late: 1 if the record is marked as breaking its entity's order.
         content: see :func:`bridge.envelope.digest.content_digest`; 0 unless requested.
         parts: the content as `verify` compares it; None unless requested.
+        other_key: the record's key, if its format does not use the persistence id.
+        event_id: the digest of the header ``id``, if a Debezium connector wrote the record.
     """
 
     topic: str
@@ -56,6 +61,8 @@ class TopicRecord(NamedTuple):
     problem: str | None
     content: int = 0
     parts: RecordContent | None = None
+    other_key: bytes | None = None
+    event_id: int | None = None
 
 
 def read_offset_ranges(settings: KafkaSettings, partitions: Mapping[str, int]) -> OffsetRanges:
@@ -144,6 +151,12 @@ def _is_record_or_eof(error: KafkaError | None) -> bool:
         return True
     if error.code() in _TRANSIENT:
         return False
+    if error.code() == KafkaError._AUTO_OFFSET_RESET:
+        raise UnavailableError(
+            f"Kafka: records were deleted while they were being read ({error.str()})",
+            "retention has overtaken the command; run it again",
+            code="kafka-unavailable",
+        )
     raise KafkaException(error)
 
 
@@ -156,10 +169,14 @@ def _record(
     message: Message, at: tuple[str, int, int], key: bytes | None, parts: bool
 ) -> TopicRecord:
     headers = dict(cast("list[tuple[str, bytes | None]]", message.headers() or ()))
-    number, problem = _number(key, headers)
+    if is_connector_record(headers):
+        event_id = event_id_digest(headers[ID_HEADER] or b"")
+        return TopicRecord(*at, key, None, 0, _FROM_CONNECTOR, event_id=event_id)
+    pid = headers.get("ce_subject") if key is not None and FORMAT_HEADER in headers else key
+    number, problem = _number(pid, headers)
     late = int("bridge_late" in headers)
     content = record_content(message.value(), headers) if parts else None
-    return TopicRecord(*at, key, number, late, problem, 0, content)
+    return TopicRecord(*at, pid, number, late, problem, 0, content, None if key == pid else key)
 
 
 def _with_content(record: TopicRecord, message: Message) -> TopicRecord:

@@ -14,7 +14,7 @@ __all__ = ["json_lines", "report_text", "text_lines"]
 _DIFFERENCES: Final = tuple(kind for kind in FindingKind if kind.is_difference)
 
 _ADVICE: Final = {
-    "missing": "a topic or its records were deleted, the journal was restored, or rows bypassed "
+    "missing": "a topic was deleted or lost records, the journal was restored, or rows bypassed "
     "the relay: run `bridge check --connect`; `bridge cursors reanchor` publishes missing events",
     "duplicated": "another producer writes to the topic, or the cursor topic was lost: check the "
     "records' headers before a projection counts them twice",
@@ -22,7 +22,7 @@ _ADVICE: Final = {
     "records' headers to identify their producer",
     "unexpected": "another producer writes to the topic, or the journal was restored to a time "
     "before these records (then run `bridge cursors reanchor`): grant the Write ACL only to the "
-    "relay",
+    "relay. For Debezium's records, stop the connector and run `bridge cut-over`",
     "changed": "the row was rewritten after it was published, or copied wrongly, or the journal "
     "was restored; consumers have the record's version. If the application rewrites rows on "
     "purpose, use --keys-only",

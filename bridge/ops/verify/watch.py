@@ -93,7 +93,15 @@ class VerifyWatcher:
             self._incremental.run(captured, report, self._candidates, self._progress)
         selection = self._candidates.with_bucket(bucket, buckets)
         if not selection.nothing:
-            compare(self._config, self._brokers, captured, selection, report, self._progress)
+            compare(
+                self._config,
+                self._brokers,
+                captured,
+                selection,
+                report,
+                self._progress,
+                self._candidates.never_expired,
+            )
         self._candidates = Candidates()
         self._rounds += 1
         return Round(self._rounds, bucket, buckets, report)
