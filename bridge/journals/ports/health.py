@@ -112,6 +112,13 @@ class JournalHealth(Protocol):
         """Measure the outbox, counting at most `limit` rows; None if there is no outbox."""
         return None
 
+    def copied_by_init(self) -> int | None:
+        """Return the last number that `bridge init` gave a row without a sequence number.
+
+        It is 0 if there were no rows, and None if the installation has not recorded it.
+        """
+        return None
+
     def kept_log(self) -> RetainedLog | None:
         """Measure the retained WAL; None if the journal is not read from it."""
         return None

@@ -1,7 +1,6 @@
 """Compare a restored journal with its topics."""
 
-import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from typing import TextIO
 
@@ -9,49 +8,41 @@ import structlog
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
-from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow
+from bridge.envelope.cut_over import CutOver
+from bridge.envelope.parked_codec import persistence_id_bytes
+from bridge.envelope.records import TopicFacts
 from bridge.errors import OperatorError
-from bridge.journals.ports.journal import JournalReader
-from bridge.journals.registry import open_journal
+from bridge.journals.shared.verify_digests import payload_digest
 from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import read_parked, topic_names
-from bridge.ops.reanchor.filter import MissingRecordFilter
-from bridge.ops.reanchor.report import DiffReport
+from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
+from bridge.ops.reanchor.journal_rows import id_column, rows_from
+from bridge.ops.reanchor.report import DiffReport, IfUnknown
 from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_index import TopicIndex
+from bridge.ops.verify.placement import Placement
+from bridge.ops.verify.retention import Retention
 from bridge.ops.verify.sources import open_source
 from bridge.ops.verify.topics import OffsetRanges, read_offset_ranges, read_records
 
-__all__ = ["TopicDiff", "all_rows"]
+__all__ = ["TopicDiff", "tag_topics"]
 
 _log = structlog.get_logger("bridge.relay")
 
-STALL_PAUSE_S = 0.1
-"""Poll interval while the journal is stalled."""
+_PUBLISHED_UNTIL = "published-until"
+"""The note with the time of the relays' last commit, which re-anchoring removes from cursors."""
 
 
-def all_rows(
-    journal: JournalReader, position: Position, pause: Callable[[], None]
-) -> Iterator[JournalRow]:
-    """Yield all rows after `position`, until the journal is drained.
-
-    Args:
-        pause: called whenever rows wait for another session's transaction.
-    """
-    stalled: str | None = None
-    while True:
-        page = journal.read(position, settle=False)
-        yield from page.rows
-        if page.drained:
-            return
-        position = page.end
-        if page.stalled is not None:
-            if stalled is None:
-                _log.error("journal_stalled", why=page.stalled)
-            pause()
-        stalled = page.stalled
+def tag_topics(
+    config: Config, journal: str, brokers: Brokers
+) -> tuple[Mapping[str, TopicFacts], OffsetRanges]:
+    """Return the topics that may hold a journal's events, and their partitions' offset ranges."""
+    names = topic_names(config, journal)
+    found = brokers.topics.facts(possible_tag_topics(brokers.topics, names, f"{config.app}--"))
+    partitions = {name: facts.partitions for name, facts in found.items()}
+    return found, read_offset_ranges(brokers.settings, partitions)
 
 
 class TopicDiff:
@@ -61,14 +52,17 @@ class TopicDiff:
         start: the position from which events belong in the topics.
         by_number: match events by sequence number alone, ignoring their content.
         report: receives each difference as a line of JSON.
+        cursors: the current cursors; none if they are lost.
+        if_unknown: the decision for events whose records retention may have deleted.
 
     Attributes:
         findings: the differences.
         row_filter: passes the records that the topics lack.
+        notes: to be committed when the cursors are reset.
 
     Raises:
         BridgeError: the database or the brokers cannot be read.
-        OperatorError: a topic has lost its first records, or the database may predate `start`.
+        OperatorError: the topics need a cut-over, or the database may predate `start`.
     """
 
     def __init__(
@@ -80,19 +74,40 @@ class TopicDiff:
         *,
         by_number: bool,
         report: TextIO | None,
+        cursors: Sequence[Cursor] = (),
+        if_unknown: IfUnknown | None = None,
     ) -> None:
         self._config = config
         self._journal = journal
         self._brokers = brokers
-        self._spans = self._complete_ranges()
-        _log.info("reading_topics", records=sum(end for _, end in self._spans.values()))
-        records = read_records(brokers.settings, self._spans, contents=not by_number)
-        self._index = TopicIndex(records)
+        self._skips_unknown = if_unknown != "publish"
+        topics, self._spans = tag_topics(config, journal, brokers)
         ledger = read_parked(config, journal, brokers.topics, brokers.settings)
-        names = topic_names(config, journal)
-        self.row_filter = MissingRecordFilter(self._index, names, ledger, by_number=by_number)
+        cut_over = CutOver.from_notes(ledger.notes)
+        if cut_over is not None and not cut_over.finished:
+            raise self._needs_cut_over("its cut-over from Debezium is not finished")
+        until_ms = _published_until(cursors, ledger.notes)
+        self.notes = {_PUBLISHED_UNTIL: b"%d" % until_ms} if until_ms else {}
+        counts = {name: facts.partitions for name, facts in topics.items()}
+        placement = Placement(config, journal, counts)
+        self._retention = Retention(brokers.settings, self._spans, placement, cut_over, until_ms)
+        _log.info("reading_topics", records=sum(end - at for at, end in self._spans.values()))
+        shape = config.journals[journal].shape
+        self._has_time_column = shape is None or shape.timestamp is not None
+        records = read_records(
+            brokers.settings, self._spans, contents=not by_number, parts=not self._has_time_column
+        )
+        self._index = TopicIndex(records)
         self.findings = DiffReport(report)
         try:
+            if cut_over is not None:
+                self._add_connector_events(cut_over, topics)
+            elif not cursors and (topic := self._index.connector_topic()):
+                raise self._needs_cut_over(f"topic {topic} holds records of Debezium")
+            names, column = topic_names(config, journal), id_column(config, journal)
+            self.row_filter = MissingRecordFilter(
+                self._index, names, ledger, by_number=by_number, id_column=column
+            )
             self._read_from(start)
             self._find_lost()
         except BaseException:
@@ -101,28 +116,32 @@ class TopicDiff:
 
     def is_current(self) -> bool:
         """Return whether nothing was written to the topics since the comparison."""
-        return self._complete_ranges() == self._spans
+        _, spans = tag_topics(self._config, self._journal, self._brokers)
+        return _ends(spans) == _ends(self._spans)
 
     def close(self) -> None:
         """Delete the temporary index."""
         self._index.close()
 
-    def _complete_ranges(self) -> OffsetRanges:
-        """Return the offset range of each partition, and require that it starts at offset 0."""
-        names, topics = topic_names(self._config, self._journal), self._brokers.topics
-        found = topics.facts(possible_tag_topics(topics, names, f"{self._config.app}--"))
-        partitions: Mapping[str, int] = {name: facts.partitions for name, facts in found.items()}
-        spans = read_offset_ranges(self._brokers.settings, partitions)
-        for (topic, partition), (begin, _) in spans.items():
-            if begin > 0:
-                raise OperatorError(
-                    f"{topic}[{partition}] begins at offset {begin}: its first records were "
-                    "deleted, so it is unknown which events were published",
-                    "after `pg_upgrade` or a planned failover add --same-history; else delete the "
-                    "journal's topics and publish it again",
-                    code="reanchor-refused",
-                )
-        return spans
+    def _needs_cut_over(self, why: str) -> OperatorError:
+        return OperatorError(
+            f"journal {self._journal}: {why}, and re-anchoring could publish events twice",
+            "stop the connector and run `bridge cut-over`",
+            code="reanchor-refused",
+        )
+
+    def _add_connector_events(self, cut_over: CutOver, topics: Mapping[str, TopicFacts]) -> None:
+        """Match them by id, as a restore may reuse their numbers. A recreated topic lacks them."""
+        same = {
+            name
+            for name, (topic_id, _) in cut_over.topics.items()
+            if name in topics and topics[name].topic_id == topic_id
+        }
+        self._index.add_event_ids(
+            (event.topic, event.event_id)
+            for event in cut_over.events()
+            if event.topic in same and event.event_id is not None
+        )
 
     def _read_from(self, start: StartPoint) -> None:
         try:
@@ -135,16 +154,36 @@ class TopicDiff:
             raise start.refusal("none of its events after that position is in the topics")
 
     def _read_journal(self, start: Cursor) -> None:
-        _log.info("reading_journal")
-        relay = self._config.relay
-        limits = relay.page_limits
-        journal = open_journal(self._config, self._journal, limits, writes_checkpoint=False)
-        with closing(journal):
-            position = journal.attach(start).position
-            for row in all_rows(journal, position, lambda: time.sleep(STALL_PAUSE_S)):
-                missing = self.row_filter.missing(row)
-                if missing.topics and not self.row_filter.is_parked(row):
-                    self.findings.add_missing(row, missing)
+        names = topic_names(self._config, self._journal)
+        copied = self._config.journals[self._journal].install == "outbox"
+        for row, is_backfill in rows_from(self._config, self._journal, start):
+            # Without a time column, a copy has the time of its insert, other rows that of the read.
+            is_timed = self._has_time_column or (copied and not is_backfill)
+            if not is_timed:
+                pid = persistence_id_bytes(row.persistence_id)
+                payload = int.from_bytes(payload_digest(row.payload)[:8], signed=True)
+                for topic in names.of_tags(row.tags):
+                    self._index.match_by_payload(pid, topic, row.sequence_nr, payload)
+            missing = self.row_filter.missing(row)
+            if missing.topics and not self.row_filter.is_parked(row):
+                self._add_missing(row, missing, row.timestamp_ms if is_timed else None)
+
+    def _add_missing(self, row: JournalRow, missing: MissingRecords, time_ms: int | None) -> None:
+        pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
+        absent = (topic for topic in missing.topics if topic not in missing.others)
+        unknown = [topic for topic in absent if self._may_have_expired(topic, pid, number, time_ms)]
+        if unknown:
+            self.findings.add_unknown(row, unknown)
+            if self._skips_unknown:
+                self._index.skip((topic, pid, number) for topic in unknown)
+        if certain := tuple(topic for topic in missing.topics if topic not in unknown):
+            self.findings.add_missing(row, missing._replace(topics=certain))
+
+    def _may_have_expired(self, topic: str, pid: bytes, number: int, time_ms: int | None) -> bool:
+        if not self._retention.deleted:
+            return False
+        earlier_in = self._index.partition_of_earlier(pid, topic, number)
+        return bool(self._retention.suspects(topic, pid, earlier_in, time_ms))
 
     def _find_lost(self) -> None:
         names, after = topic_names(self._config, self._journal), None
@@ -160,3 +199,15 @@ class TopicDiff:
                 after = entities[-1]
         for record in self._index.lost():
             self.findings.add_lost(record)
+
+
+def _published_until(cursors: Sequence[Cursor], notes: Mapping[str, bytes]) -> int | None:
+    """Return the time of the relays' last commit, also after an interrupted re-anchoring."""
+    if any(cursor.resharding for cursor in cursors):
+        noted = notes.get(_PUBLISHED_UNTIL, b"")
+        return int(noted) if noted.isdigit() else None
+    return max((cursor.committed_at_ms for cursor in cursors), default=None)
+
+
+def _ends(spans: OffsetRanges) -> dict[tuple[str, int], int]:
+    return {at: end for at, (_, end) in spans.items()}

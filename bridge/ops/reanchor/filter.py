@@ -9,6 +9,7 @@ from bridge.envelope.digest import RowDigests
 from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
 from bridge.envelope.records import OutboundRecord, mark_late
 from bridge.envelope.topic_names import TopicNames
+from bridge.ops.reanchor.journal_rows import event_id_of
 from bridge.ops.reanchor.topic_index import Presence, TopicIndex
 
 __all__ = ["MissingRecordFilter", "MissingRecords"]
@@ -37,11 +38,19 @@ class MissingRecordFilter:
     Args:
         ledger: the parked and discarded events.
         by_number: match events by sequence number alone, ignoring their content.
+        id_column: also match events with a connector's by this column.
     """
 
     def __init__(
-        self, index: TopicIndex, names: TopicNames, ledger: ParkedLedger, *, by_number: bool
+        self,
+        index: TopicIndex,
+        names: TopicNames,
+        ledger: ParkedLedger,
+        *,
+        by_number: bool,
+        id_column: str | None = None,
     ) -> None:
+        self._id_column = id_column if index.connector_topic() else None
         self._index = index
         self._names = names
         self._ledger = ledger
@@ -57,6 +66,8 @@ class MissingRecordFilter:
         content = self._contents.of(row) if self._contents else 0
         held = [(name, self._index.look_up(key, name, number, content)) for name in topics]
         lacking = [(name, how) for name, how in held if how is not Presence.YES]
+        if lacking and self._id_column and (event_id := event_id_of(row, self._id_column)):
+            lacking = [one for one in lacking if not self._index.has_event_id(one[0], event_id)]
         if not lacking:
             return _NOTHING
         others = tuple(name for name, how in lacking if how is Presence.OTHER)

@@ -2,9 +2,9 @@
 
 import json
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import Enum
-from typing import TextIO
+from typing import Literal, TextIO
 
 from bridge.core.model.parking import MAX_RUNS, Runs
 from bridge.core.model.rows import JournalRow
@@ -12,7 +12,10 @@ from bridge.errors import OperatorError
 from bridge.ops.reanchor.filter import MissingRecords
 from bridge.ops.reanchor.topic_index import LostRecord
 
-__all__ = ["MAX_LOST_ENTITIES", "DiffReport", "Difference"]
+__all__ = ["MAX_LOST_ENTITIES", "DiffReport", "Difference", "IfUnknown"]
+
+IfUnknown = Literal["skip", "publish"]
+"""The operator's decision for events whose records retention may have deleted."""
 
 EXAMPLES = 10
 """Events of each kind that are printed."""
@@ -31,6 +34,10 @@ class Difference(Enum):
         "published, marked bridge_late",
     )
     LOST = ("lost", "only in the topics: the journal has lost them, they stay there")
+    UNKNOWN = (
+        "unknown",
+        "only in the journal, but retention may have deleted their records: see --if-unknown",
+    )
 
     def __init__(self, key: str, meaning: str) -> None:
         self.key = key
@@ -63,6 +70,13 @@ class DiffReport:
         topics = list(missing.others or missing.topics)
         where = ", ".join(topics)
         self._add(kind, row.persistence_id, row.sequence_nr, where, {"topics": topics})
+
+    def add_unknown(self, row: JournalRow, topics: Sequence[str]) -> None:
+        """Add an event whose records retention may have deleted."""
+        where = ", ".join(topics)
+        self._add(
+            Difference.UNKNOWN, row.persistence_id, row.sequence_nr, where, {"topics": topics}
+        )
 
     def add_lost(self, record: LostRecord) -> None:
         """Add a record whose event is not in the journal. Call it in (entity, number) order.

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
+from itertools import groupby
 from typing import NamedTuple
 
 from bridge.ops.verify.spill import TempDatabase
@@ -14,7 +15,11 @@ _UNKNOWN, _MATCHED, _REPLACED = range(3)
 
 _TABLES = """
 CREATE TABLE found (
-  pid BLOB, topic TEXT, seq INTEGER, content INTEGER, part INTEGER, off INTEGER, state INTEGER);
+  pid BLOB, topic TEXT, seq INTEGER, content INTEGER, part INTEGER, off INTEGER, state INTEGER,
+  late INTEGER, payload INTEGER);
+CREATE TABLE event_ids (topic TEXT, id INTEGER, PRIMARY KEY (topic, id)) WITHOUT ROWID;
+CREATE TABLE skipped (
+  topic TEXT, pid BLOB, seq INTEGER, PRIMARY KEY (pid, topic, seq)) WITHOUT ROWID;
 CREATE TABLE kept (pid BLOB PRIMARY KEY, kept_from INTEGER) WITHOUT ROWID;
 """
 _UPDATE_BATCH = 10_000
@@ -22,7 +27,15 @@ _UPDATE_BATCH = 10_000
 _INDEX = "CREATE INDEX found_event ON found (pid, topic, seq)"
 _LOOKUP = "SELECT rowid, content, state FROM found WHERE pid = ? AND topic = ? AND seq = ?"
 _SET_STATE = "UPDATE found SET state = ? WHERE rowid = ?"
-_IS_OVERTAKEN = "SELECT 1 FROM found WHERE pid = ? AND topic = ? AND seq > ? LIMIT 1"
+_IS_OVERTAKEN = """
+SELECT 1 FROM found WHERE pid = ?1 AND topic = ?2 AND seq > ?3
+UNION ALL SELECT 1 FROM skipped WHERE pid = ?1 AND topic = ?2 AND seq > ?3 LIMIT 1
+"""
+_MATCH_ANY = (
+    "UPDATE found SET content = NULL WHERE pid = ? AND topic = ? AND seq = ? AND payload = ?"
+)
+_IS_SKIPPED = "SELECT 1 FROM skipped WHERE pid = ? AND topic = ? AND seq = ?"
+_EARLIER = "SELECT part FROM found WHERE pid = ? AND topic = ? AND seq < ? AND NOT late LIMIT 1"
 _EXPLAIN = f"""
 UPDATE found SET state = {_MATCHED} WHERE pid = ? AND topic = ? AND seq = ? AND state = {_UNKNOWN}
 """
@@ -65,20 +78,50 @@ class TopicIndex(TempDatabase):
     """Indexes records by event, and tracks which of them the journal still has.
 
     Args:
-        records: all committed records of the journal's topics. Records without a sequence number
-            are ignored.
+        records: all committed records of the journal's topics. Of those without a sequence
+            number, only the event ids are kept.
     """
 
     def __init__(self, records: Iterable[TopicRecord]) -> None:
         super().__init__(_TABLES)
-        rows = (
-            (r.key, r.topic, r.sequence_nr, r.content, r.partition, r.offset, _UNKNOWN)
-            for r in records
-            if r.sequence_nr is not None
-        )
-        self._insert("INSERT INTO found VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
-        self._rows(_INDEX)
         self._updates: list[tuple[int, int]] = []
+        for is_foreign, group in groupby(records, key=lambda r: r.sequence_nr is None):
+            if is_foreign:
+                self.add_event_ids((r.topic, r.event_id) for r in group if r.event_id is not None)
+            else:
+                self._insert(
+                    "INSERT INTO found VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", map(_row, group)
+                )
+        self._rows(_INDEX)
+
+    def add_event_ids(self, ids: Iterable[tuple[str, int]]) -> None:
+        """Store the topic and id digest of events that a Debezium connector has published."""
+        self._insert("INSERT OR IGNORE INTO event_ids VALUES (?, ?)", ids)
+
+    def has_event_id(self, topic: str, event_id: int) -> bool:
+        """Return whether a connector has published an event to a topic."""
+        query = "SELECT 1 FROM event_ids WHERE topic = ? AND id = ?"
+        return bool(self._rows(query, (topic, event_id)))
+
+    def connector_topic(self) -> str | None:
+        """Return a topic that a connector has published to, if any."""
+        return next((name for (name,) in self._rows("SELECT topic FROM event_ids LIMIT 1")), None)
+
+    def skip(self, events: Iterable[tuple[str, bytes, int]]) -> None:
+        """Count events as present without a record; each is topic, id and sequence number."""
+        self._insert("INSERT OR IGNORE INTO skipped VALUES (?, ?, ?)", events)
+
+    def match_by_payload(self, pid: bytes, topic: str, sequence_nr: int, payload: int) -> None:
+        """Let an event's records with this payload digest match any content from now on."""
+        self._rows(_MATCH_ANY, (pid, topic, sequence_nr, payload))
+
+    def has_record(self, pid: bytes, topic: str, sequence_nr: int) -> bool:
+        """Return whether a relay's record has this sequence number."""
+        return bool(self._rows(_LOOKUP, (pid, topic, sequence_nr)))
+
+    def partition_of_earlier(self, pid: bytes, topic: str, sequence_nr: int) -> int | None:
+        """Return the partition of an earlier event of the entity that is not marked late."""
+        return next((part for (part,) in self._rows(_EARLIER, (pid, topic, sequence_nr))), None)
 
     def look_up(self, pid: bytes, topic: str, sequence_nr: int, content: int | None) -> Presence:
         """Look up an event of the journal in a topic, and mark its records as matched.
@@ -90,7 +133,7 @@ class TopicIndex(TempDatabase):
         held = False
         records = self._rows(_LOOKUP, event)
         for number, found, state in records:
-            new_state = _MATCHED if found == content else _REPLACED
+            new_state = _MATCHED if found is None or found == content else _REPLACED
             held = held or new_state is _MATCHED
             if new_state != state:
                 self._updates.append((new_state, number))
@@ -100,6 +143,8 @@ class TopicIndex(TempDatabase):
             return Presence.YES
         if records:
             return Presence.OTHER
+        if self._rows(_IS_SKIPPED, event):
+            return Presence.YES
         return Presence.OVERTAKEN if self._rows(_IS_OVERTAKEN, event) else Presence.NO
 
     def agrees(self) -> bool:
@@ -139,3 +184,8 @@ class TopicIndex(TempDatabase):
     def _flush_updates(self) -> None:
         self._insert(_SET_STATE, self._updates)
         self._updates.clear()
+
+
+def _row(record: TopicRecord) -> tuple[object, ...]:
+    topic, partition, offset, key, number, late, _, content, parts, *_ = record
+    return key, topic, number, content, partition, offset, _UNKNOWN, late, parts and parts[0]

@@ -10,7 +10,8 @@ from bridge.config import Config, load_config
 from bridge.core.model.cursor import Cursor
 from bridge.errors import OperatorError
 from bridge.ops.cursors.fenced_commit import CursorUpdate
-from bridge.ops.reanchor import reanchorer, same_history
+from bridge.ops.reanchor import reanchorer, reset, same_history
+from bridge.ops.reanchor.report import DiffReport
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
 from tests.journals.sqlite.subject import ACTOR_TS
@@ -52,17 +53,21 @@ def _without_brokers(monkeypatch: pytest.MonkeyPatch, cursor: Cursor) -> list[Cu
         committed.append(change(committed[-1] if committed else cursor))
 
     comparison = SimpleNamespace(
-        close=lambda: None, is_current=lambda: True, findings=SimpleNamespace(lost={})
+        close=lambda: None,
+        is_current=lambda: True,
+        findings=DiffReport(),
+        notes={},
+        row_filter=None,
     )
     topics = SimpleNamespace(facts=lambda _: {})
-    for module in (reanchorer, same_history):
+    for module in (reset, same_history):
         monkeypatch.setattr(module, "brokers_of", lambda _: SimpleNamespace(topics=topics))
         monkeypatch.setattr(module, "require_no_running_relays", lambda *_: None)
         monkeypatch.setattr(module, "commit_fenced", commit)
         found = [SimpleNamespace(cursor=cursor)]
         monkeypatch.setattr(module, "read_cursors", lambda *_, found=found: found)
     monkeypatch.setattr(same_history, "require_last_records", lambda *_: None)
-    monkeypatch.setattr(reanchorer, "ensure_internal_topics", lambda *_: None)
+    monkeypatch.setattr(reset, "ensure_internal_topics", lambda *_: None)
     monkeypatch.setattr(reanchorer, "TopicDiff", lambda *_, **__: comparison)
     monkeypatch.setattr(reanchorer.Reanchorer, "_publish", lambda *_: None)
     return committed

@@ -7,7 +7,7 @@ from structlog.testing import capture_logs
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.model.rows import Page
 from bridge.journals.ports.journal import JournalReader
-from bridge.ops.reanchor.diff import all_rows
+from bridge.ops.reanchor.journal_rows import all_pages
 from tests.envelope.rows import row
 
 
@@ -34,6 +34,7 @@ class _Stalling:
 def test_a_stalled_journal_is_polled_with_pauses_and_logged_once() -> None:
     journal = _Stalling()
     with capture_logs() as logs:
-        found = list(all_rows(cast("JournalReader", journal), GapsPosition(0), journal.pause))
+        pages = list(all_pages(cast("JournalReader", journal), GapsPosition(0), journal.pause))
+    found = [one for page in pages for one in page.rows]
     assert (found, journal.pauses) == ([row()], 3)
     assert [entry["why"] for entry in logs] == ["ids are missing"]

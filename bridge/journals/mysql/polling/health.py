@@ -10,7 +10,7 @@ from bridge.journals.mysql.db.blockers import blockers
 from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import MysqlState
+from bridge.journals.mysql.db.state import MysqlState, read_state
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize
@@ -69,6 +69,10 @@ class MysqlHealth(JournalHealth):
         rows = int(session.value(sql.get("health", "outbox_rows"), {"limit": limit}))
         readers = session.rows(sql.get("health", "outbox_readers"), {"key": CHECKPOINT_KEY})
         return OutboxSize(rows, rows >= limit, None, tuple(name for (name,) in readers))
+
+    def copied_by_init(self) -> int | None:
+        found = read_state(self._connected(), "", self._table.table).get("copied_by_init")
+        return None if found is None else int(found)
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         session = self._connected()

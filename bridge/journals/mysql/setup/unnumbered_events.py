@@ -102,6 +102,8 @@ def copying(
         names = ["copy_waiting", *(["add_keys_of_waiting"] if table.has_keys else [])]
         copies = [sql.get("install", name, wanted=wanted) for name in names]
         found += ["SET autocommit = 0", *copies, "SET autocommit = 1"]  # BEGIN would unlock
+    if is_new:
+        found.append(load("install", "record_copied").format(table=literal(table.table)))
     return found
 
 

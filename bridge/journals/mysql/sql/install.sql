@@ -48,6 +48,11 @@ SELECT @bridge_last + ROW_NUMBER() OVER in_order, @bridge_last + ROW_NUMBER() OV
        persistence_id, payload, tags, `timestamp`, event_type, metadata
 FROM {waiting} AS waiting WHERE {wanted} WINDOW in_order AS (ORDER BY moment, event_key)
 
+-- name: record_copied
+-- Runs under the journal's lock, so every event with a higher number is committed later.
+REPLACE INTO bridge_state (app, journal, `key`, value)
+SELECT '', {table}, 'copied_by_init', COALESCE(MAX(sequence_nr), 0) FROM bridge_outbox
+
 -- name: add_keys_of_waiting
 -- Of two rows with the same key, the second is stored without a key, so its number stays reserved.
 INSERT INTO bridge_keys (number, event_key)

@@ -100,6 +100,11 @@ class PostgresHealth(JournalHealth):
         rows, size, readers = found or (0, 0, [])
         return OutboxSize(rows, rows >= limit, size, tuple(readers))
 
+    def copied_by_init(self) -> int | None:
+        with self._session() as conn:
+            found = PostgresState(("", self._table.table), self._table).get(conn, "copied_by_init")
+        return None if found is None else int(found)
+
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         own = self._table.shape is None
         tag_list = sql.SQL("array_to_json(tags)::text" if own else "tags")

@@ -172,7 +172,7 @@ def _outbox(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
         outbox_function(names, function, shape, traits),
         # Rows of a tag table are written after the event, and exist only at commit time.
         *_trigger(names, trigger, "AFTER INSERT", deferred=isinstance(shape.tags, TagTable)),
-        *([] if shape.sequence_nr else [copy_waiting(names)]),
+        *([] if shape.sequence_nr else [copy_waiting(names), names.install("record_copied")]),
         names.install("record"),
         names.install("record_snapshot"),
     ]

@@ -190,6 +190,13 @@ INSERT INTO {state} (app, journal, key, value)
 VALUES ('', {table_text}, 'installed_snapshot', pg_current_snapshot()::text)
 ON CONFLICT DO NOTHING
 
+-- name: record_copied
+-- Runs under the journal's lock, so every event with a higher number is committed later.
+INSERT INTO {state} (app, journal, key, value)
+SELECT '', {table_text}, 'copied_by_init',
+       (SELECT coalesce(max(sequence_nr), 0)::text FROM {read_table})
+WHERE NOT EXISTS (SELECT FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'install')
+
 -- name: columns_parent_index
 CREATE INDEX IF NOT EXISTS {index_name} ON ONLY {relation} (bridge_txid, bridge_ordering)
 

@@ -1,0 +1,108 @@
+"""``bridge cut-over``."""
+
+import json
+import sys
+from contextlib import closing
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from bridge.cli.options import journal_option, json_option
+from bridge.cli.state import CliState, pass_state
+
+if TYPE_CHECKING:
+    from bridge.ops.cut_over.report import CutOverReport
+    from bridge.ops.reanchor.report import IfUnknown
+
+__all__ = ["cut_over"]
+
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
+
+_RESULTS: Final = {
+    "dry_run": "nothing was changed",
+    "done": "done: start the relays",
+    "already_done": "the cut-over has finished already; nothing was changed",
+}
+
+
+@click.command("cut-over")
+@journal_option
+@click.option("--dry-run", is_flag=True, help="Print the plan and change nothing.")
+@click.option("--yes", is_flag=True, help="Skip the confirmation prompt.")
+@click.option(
+    "--past-init",
+    is_flag=True,
+    help="Confirm that the connector's committed offset is after `bridge init`, where idle "
+    "partitions cannot show it.",
+)
+@click.option(
+    "--if-unknown",
+    type=click.Choice(["skip", "publish"]),
+    help="Decide about events from after `bridge init` whose records retention may have deleted.",
+)
+@click.option(
+    "--quiet-period",
+    "quiet_period_s",
+    type=click.FloatRange(0, 3_600),
+    default=5.0,
+    metavar="S",
+    help="Seconds for which the connector must have written nothing. Default: 5.",
+)
+@json_option
+@pass_state
+def cut_over(
+    state: CliState,
+    journal: str | None,
+    quiet_period_s: float,
+    if_unknown: "IfUnknown | None",
+    *,
+    dry_run: bool,
+    yes: bool,
+    past_init: bool,
+    as_json: bool,
+) -> None:
+    """Take the topics over from a Debezium outbox connector.
+
+    Run `bridge init` while the connector runs, stop the connector, run this command, and start the
+    relays. It matches records and events by the header id, and publishes the events that the
+    connector has not. Writers can keep running. If it is interrupted, run it again.
+    """
+    from bridge.ops.cut_over.command import CutOverCommand, is_cut_over
+    from bridge.ops.text import printable
+
+    if not (dry_run or yes or (sys.stdin.isatty() and not as_json)):
+        why = "--json does not prompt" if as_json else "stdin is not a terminal"
+        raise click.UsageError(f"{why}: add --yes or --dry-run")
+    name = state.journal(journal)
+    if is_cut_over(state.config, name):
+        _print_result(name, "already_done", None, as_json=as_json)
+        return
+    command = CutOverCommand(
+        state.config,
+        name,
+        past_init=past_init,
+        if_unknown=if_unknown,
+        quiet_period_s=quiet_period_s,
+    )
+    with closing(command):
+        if not as_json:
+            click.echo(f"journal {name}")
+            for line in command.report.lines():
+                click.echo(f"  {printable(line)}")
+        if dry_run or not yes:
+            command.check()
+        if not dry_run:
+            if not yes:
+                click.confirm("Is the connector stopped for good? Continue?", abort=True)
+            command.run()
+    _print_result(name, "dry_run" if dry_run else "done", command.report, as_json=as_json)
+
+
+def _print_result(
+    journal: str, result: str, report: "CutOverReport | None", *, as_json: bool
+) -> None:
+    if as_json:
+        shown = {"journal": journal, "result": result, **(report.as_dict() if report else {})}
+        click.echo(json.dumps(shown, ensure_ascii=False, indent=2))
+    else:
+        click.echo(_RESULTS[result])

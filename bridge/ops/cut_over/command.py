@@ -1,0 +1,140 @@
+"""Execute a cut-over, once the connector has stopped."""
+
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+
+from bridge.config import Config
+from bridge.envelope.cut_over import CutOver
+from bridge.errors import SetupError
+from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.factory import read_parked, topic_names
+from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
+from bridge.ops.reanchor.diff import tag_topics
+from bridge.ops.reanchor.report import IfUnknown
+from bridge.ops.reanchor.reset import CursorReset
+from bridge.ops.verify.topics import TopicRecord, read_records
+
+__all__ = ["CutOverCommand", "is_cut_over"]
+
+_POLLING = ("snapshot", "gaps")
+_STOP_IT = "stop the connector, so that it does not restart, and run `bridge cut-over` again"
+
+
+def is_cut_over(config: Config, journal: str) -> bool:
+    """Return whether a cut-over has finished, and the connector has written nothing since.
+
+    Raises:
+        BridgeError: the brokers cannot be read.
+    """
+    brokers = brokers_of(config)
+    found = CutOver.from_notes(read_parked(config, journal, brokers.topics, brokers.settings).notes)
+    if found is None or not found.finished:
+        return False
+    return all(one.event_id is None for one in _records_after(config, journal, brokers, found))
+
+
+class CutOverCommand(CursorReset):
+    """Publishes the events that the connector has not, and creates the cursors.
+
+    Args:
+        past_init, if_unknown: see `Choices`.
+        quiet_period_s: how long the connector must have written nothing.
+
+    Attributes:
+        report: the counts of events.
+
+    Raises:
+        SetupError: the journal is not read in a way that allows a cut-over.
+        FencedError: relays are running.
+        OperatorError: records and events cannot be matched, or a relay has run already.
+        BridgeError: the database or the brokers cannot be read.
+    """
+
+    def __init__(
+        self,
+        config: Config,
+        journal: str,
+        *,
+        past_init: bool,
+        if_unknown: IfUnknown | None,
+        quiet_period_s: float,
+    ) -> None:
+        super().__init__(_reading_everything(config, journal), journal)
+        brokers = self._brokers
+        ledger = read_parked(config, journal, brokers.topics, brokers.settings)
+        if self._cursors and CutOver.from_notes(ledger.notes) is None:
+            raise refusal(
+                journal,
+                "it has cursors already, so a relay or `bridge cursors reanchor` has run",
+                "a cut-over comes before the relay's first start. If the relay has published "
+                f"nothing that you need, delete the topics {config.app}--{journal}--*",
+            )
+        choices = Choices(past_init, if_unknown, config.journals[journal].start == "beginning")
+        start = self._start.cursor
+        self._plan = CutOverPlan(self._config, journal, brokers, start, ledger, choices)
+        self._quiet_until = time.monotonic() + quiet_period_s
+        self.report = self._plan.report
+
+    def check(self) -> None:
+        """Raise `OperatorError` if the connector still writes, or if events could be lost."""
+        time.sleep(max(0.0, self._quiet_until - time.monotonic()))
+        self._require_stopped("the connector is still running")
+        self._plan.require_safe()
+
+    def run(self) -> None:
+        """Publish the pending events. Afterwards relays can start.
+
+        Raises:
+            OperatorError: see `check`.
+            BridgeError: a step failed; running the command again resumes there.
+        """
+        self.check()
+        self._begin(self._plan.cut_over.notes())
+        # That has fenced any other copy of this command, whose records the plan would lack.
+        if next(self._later_records(), None):
+            raise refusal(self._journal, "its topics were written to meanwhile", _STOP_IT)
+        self._publish(self._plan.row_filter)
+        self._require_stopped("the connector ran during the cut-over, so events may be duplicated")
+        self._finish(replace(self._plan.cut_over, finished=True).notes())
+
+    def close(self) -> None:
+        """Delete the temporary index."""
+        self._plan.close()
+
+    def _later_records(self) -> Iterator[TopicRecord]:
+        return _records_after(self._config, self._journal, self._brokers, self._plan.cut_over)
+
+    def _require_stopped(self, why: str) -> None:
+        for record in self._later_records():
+            if record.event_id is not None:
+                where = f"{record.topic}[{record.partition}]@{record.offset}"
+                raise refusal(self._journal, f"{why}: it has just written {where}", _STOP_IT)
+
+
+def _records_after(
+    config: Config, journal: str, brokers: Brokers, cut_over: CutOver
+) -> Iterator[TopicRecord]:
+    """Read the committed records above the offsets of a cut-over."""
+    names = topic_names(config, journal)
+    spans = {
+        at: (max(begin, cut_over.end(*at)), end)
+        for at, (begin, end) in tag_topics(config, journal, brokers)[1].items()
+        if names.routes_to(at[0])
+    }
+    return read_records(brokers.settings, spans)
+
+
+def _reading_everything(config: Config, name: str) -> Config:
+    """Return the configuration with `start: beginning`: `now` would skip the pending events."""
+    journal = config.journals[name]
+    reads_wal = journal.strategy == "wal" and journal.start == "beginning"
+    if not (reads_wal or (journal.install == "outbox" and journal.strategy in _POLLING)):
+        raise SetupError(
+            f"journal {name}: a cut-over needs every event that was written since `bridge init`",
+            "use `install: outbox` on PostgreSQL, MariaDB or MySQL; or `ordering: wal` with "
+            "`start: beginning`",
+            code="unsupported",
+        )
+    journals = {**config.journals, name: journal.model_copy(update={"start": "beginning"})}
+    return config.model_copy(update={"journals": journals})

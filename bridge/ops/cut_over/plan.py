@@ -1,0 +1,273 @@
+"""Compare the journal with the connector's records, and refuse if events could be lost."""
+
+import time
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from zlib import crc32
+
+import structlog
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.rows import UnreadableRow
+from bridge.envelope.cut_over import ConnectorEvent, CutOver, TopicEnd, encode_events
+from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
+from bridge.errors import OperatorError
+from bridge.journals.registry import open_health
+from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.client.offsets import PartitionId
+from bridge.kafka.factory import topic_names
+from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
+from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, PartitionEvidence
+from bridge.ops.cut_over.report import CutOverReport, EventKind
+from bridge.ops.reanchor.diff import tag_topics
+from bridge.ops.reanchor.filter import MissingRecordFilter
+from bridge.ops.reanchor.journal_rows import event_id_of, id_column, rows_from
+from bridge.ops.reanchor.report import IfUnknown
+from bridge.ops.reanchor.topic_index import TopicIndex
+from bridge.ops.verify.placement import Placement
+from bridge.ops.verify.retention import CLOCK_SKEW_MS
+from bridge.ops.verify.topics import read_records
+
+__all__ = ["Choices", "CutOverPlan", "refusal"]
+
+_log = structlog.get_logger("bridge.relay")
+
+_SHOWN = 3
+_NO_TOPIC = PartitionState(PartitionEvidence(), False, False, True, None)
+
+
+def refusal(journal: str, why: str, hint: str) -> OperatorError:
+    """Return the error for a cut-over that could lose, duplicate or reorder events."""
+    return OperatorError(f"journal {journal}: {why}", hint, code="cut-over-refused")
+
+
+@dataclass(frozen=True, slots=True)
+class Choices:
+    """The operator's statements and decisions.
+
+    Attributes:
+        past_init: the connector's committed offset is after `bridge init`.
+        if_unknown: the decision for events of kind `EventKind.UNKNOWN`.
+        backfill: events from before `bridge init` belong in the topics.
+    """
+
+    past_init: bool
+    if_unknown: IfUnknown | None
+    backfill: bool
+
+
+class CutOverPlan:
+    """The events that are left to the connector, and those that the relay publishes.
+
+    The topics are read before the journal, so a record has a row unless that was deleted before
+    `bridge init`.
+
+    Args:
+        start: a cursor at the journal's beginning.
+
+    Attributes:
+        report: the counts of events.
+        cut_over: the result, to be stored.
+        row_filter: passes the events to publish.
+
+    Raises:
+        OperatorError: records and events cannot be matched.
+        BridgeError: the database or the brokers cannot be read.
+    """
+
+    def __init__(
+        self,
+        config: Config,
+        journal: str,
+        brokers: Brokers,
+        start: Cursor,
+        ledger: ParkedLedger,
+        choices: Choices,
+    ) -> None:
+        self._config = config
+        self._journal = journal
+        self._choices = choices
+        self._names = names = topic_names(config, journal)
+        self._topics, self._spans = tag_topics(config, journal, brokers)
+        self._behind: set[PartitionId] = set()
+        self.report = CutOverReport()
+        routed = {at: span for at, span in self._spans.items() if names.routes_to(at[0])}
+        _log.info("reading_topics", records=sum(end - at for at, end in routed.values()))
+        with ConnectorIndex() as index, ExitStack() as on_failure:
+            self._own = TopicIndex(index.add_records(read_records(brokers.settings, routed)))
+            on_failure.callback(self.close)
+            index.add_events(self._events(start))
+            index.match()
+            self._require_matchable(index, has_records=any(end for _, end in routed.values()))
+            if earlier := CutOver.from_notes(ledger.notes):  # their records may be gone by now
+                index.leave(earlier.events())
+            self._count_published(index)
+            index.leave(list(self._decide(index, routed.keys())))
+            self._own.skip(event[:3] for event in index.left_to_connector())
+            self.cut_over = CutOver(self._ends(), tuple(encode_events(index.left_to_connector())))
+            on_failure.pop_all()
+        self.row_filter = MissingRecordFilter(self._own, names, ledger, by_number=True)
+
+    def require_safe(self) -> None:
+        """Raise `OperatorError` unless the topics or the operator have ruled out a loss."""
+        if behind := sorted(self._behind):
+            shown = ", ".join(f"{topic}[{partition}]" for topic, partition in behind[:_SHOWN])
+            more = f" and {len(behind) - _SHOWN} more" if len(behind) > _SHOWN else ""
+            raise refusal(
+                self._journal,
+                f"the connector has published no event from after `bridge init` to {shown}{more}, "
+                "so it may have stopped before events that only it can publish",
+                "start the connector again until it has caught up. If those partitions are idle, "
+                "check that its committed offset is after `bridge init`, and add --past-init",
+            )
+        if (count := self.report.counts[EventKind.UNKNOWN]) and not self._choices.if_unknown:
+            raise refusal(
+                self._journal,
+                f"{count} events from after `bridge init` have no record, but retention may have "
+                "deleted it",
+                "add `--if-unknown skip` if the connector has published them, or `--if-unknown "
+                "publish`, which may duplicate them",
+            )
+
+    def close(self) -> None:
+        """Delete the temporary index."""
+        self._own.close()
+
+    def _ends(self) -> Mapping[str, TopicEnd]:
+        return {
+            name: TopicEnd(f.topic_id, tuple(self._spans[name, p][1] for p in range(f.partitions)))
+            for name, f in self._topics.items()
+        }
+
+    def _events(self, start: Cursor) -> Iterator[JournalEvent]:
+        config, journal = self._config, self._journal
+        counts = {name: facts.partitions for name, facts in self._topics.items()}
+        placement, column = Placement(config, journal, counts), id_column(config, journal)
+        copied = self._copied_by_init(start)
+        for place, (row, is_backfill) in enumerate(rows_from(config, journal, start)):
+            topics = self._names.of_tags(row.tags)
+            pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
+            event_id = event_id_of(row, column)
+            if topics and event_id is None and not isinstance(row, UnreadableRow):
+                raise refusal(
+                    journal,
+                    f"event {row.persistence_id!r}/{number} has no value for the header id",
+                    "list the column of the connector's table.field.event.id in `columns.headers` "
+                    "and `columns.event_id`, then run `bridge uninstall` and `bridge init`",
+                )
+            before_init = is_backfill if copied is None else number <= copied
+            rest = (crc32(placement.key(pid)), before_init, row.timestamp_ms)
+            for topic in topics:
+                partition = placement.partition(topic, pid)
+                yield JournalEvent(place, topic, pid, number, event_id, partition, *rest)
+
+    def _copied_by_init(self, start: Cursor) -> int | None:
+        """Return the last number of an event from before `bridge init`, if bridge numbers them."""
+        shape = self._config.journals[self._journal].shape
+        with closing(open_health(self._config, self._journal)) as health:
+            if why := health.purge_problem(start.position):
+                raise refusal(
+                    self._journal,
+                    f"a relay has purged the outbox, so not every event can be matched: {why}",
+                    "if it is this app's, keep the connector stopped and start the relay; else "
+                    "stop it, and run `bridge uninstall` and `bridge init` while the connector "
+                    "runs",
+                )
+            if shape is None or shape.sequence_nr:
+                return None
+            if (copied := health.copied_by_init()) is None:
+                raise refusal(
+                    self._journal,
+                    "an older version of bridge has installed it, and did not record the last "
+                    "event from before `bridge init`",
+                    "run `bridge uninstall` and `bridge init` while the connector runs",
+                )
+            return copied
+
+    def _require_matchable(self, index: ConnectorIndex, *, has_records: bool) -> None:
+        if not has_records:
+            template = self._config.topics_of(self._journal).name
+            raise refusal(
+                self._journal,
+                f"no topic of topics.name={template} has ever held a record",
+                "make topics.name match the connector's route.topic.replacement. If the "
+                "connector has published nothing, just start the relay",
+            )
+        for (topic, partition), offset in index.last_without_id.items():
+            raise refusal(
+                self._journal,
+                f"the last record of {topic}[{partition}], at offset {offset}, has no header id",
+                "only records of the outbox event router can be matched; if the topic is another "
+                "program's, change topics.name or topics.exclude",
+            )
+        if found := index.other_placement():
+            event, partition, offset = found
+            differs = "key" if event.partition == partition else "key or partition"
+            raise refusal(
+                self._journal,
+                f"the relay would give {event} another {differs} than the connector did, at "
+                f"offset {offset} of partition {partition}: aggregates would lose their order",
+                "set `records.format: debezium` with the connector's key converter; `bridge "
+                "import debezium` prints the settings. A custom partitioner is not supported",
+            )
+        if repeated := index.repeated_id():
+            raise refusal(
+                self._journal,
+                f"{repeated} has the id of an earlier event, so its record cannot be identified",
+                "make the application use unique ids, then run `bridge uninstall` and `bridge "
+                "init` while the connector runs",
+            )
+
+    def _count_published(self, index: ConnectorIndex) -> None:
+        self.report.repetitions = index.repetitions()
+        for topic, pid, number, _ in index.left_to_connector():
+            twice = self._own.has_record(pid, topic, number)
+            self.report.counts[EventKind.DUPLICATED if twice else EventKind.PUBLISHED] += 1
+
+    def _decide(
+        self, index: ConnectorIndex, partitions: Collection[PartitionId]
+    ) -> Iterator[ConnectorEvent]:
+        """Count the events without a record, and yield those that are not to be published."""
+        states = self._states(index.evidence(), partitions)
+        for event in index.unmatched():
+            _, topic, pid, number, event_id, partition, *_ = event
+            at = (topic, partition or 0)
+            if self._own.has_record(pid, topic, number):
+                self.report.counts[EventKind.RESUMED] += 1
+                continue
+            match delivery_of(event, states.get(at, _NO_TOPIC), backfill=self._choices.backfill):
+                case Delivery.PENDING:
+                    self.report.add(EventKind.PENDING, event)
+                case Delivery.PASSED:
+                    self.report.add(EventKind.SKIPPED, event)
+                    yield ConnectorEvent(topic, pid, number, event_id)
+                case Delivery.BEHIND_INIT:
+                    self.report.add(EventKind.SKIPPED, event)
+                    self._behind.add(at)
+                case Delivery.UNKNOWN:
+                    self.report.add(EventKind.UNKNOWN, event)
+                    if self._choices.if_unknown == "skip":
+                        yield ConnectorEvent(topic, pid, number, event_id)
+
+    def _states(
+        self, found: Mapping[PartitionId, PartitionEvidence], partitions: Collection[PartitionId]
+    ) -> dict[PartitionId, PartitionState]:
+        self.report.records = sum(evidence.records for evidence in found.values())
+        # If the application keeps its rows, the relay can publish whatever the connector has not.
+        keeps_rows = bool(found) and not any(evidence.without_row for evidence in found.values())
+        states, now_ms = {}, time.time_ns() // 1_000_000
+        truncated = {at for at in partitions if self._spans[at][0] > 0}
+        truncated_topics = {topic for topic, _ in truncated}
+        for at in partitions:
+            evidence = found.get(at, PartitionEvidence())
+            past_init = self._choices.past_init or evidence.last_new is not None
+            if not (past_init or keeps_rows):
+                self._behind.add(at)
+            retention_ms = self._topics[at[0]].retention_ms
+            retained_from_ms = now_ms - retention_ms + CLOCK_SKEW_MS if retention_ms >= 0 else None
+            states[at] = PartitionState(
+                evidence, at in truncated, at[0] in truncated_topics, past_init, retained_from_ms
+            )
+        return states

@@ -1,0 +1,67 @@
+"""Read a whole journal with the relay's own reader."""
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing
+
+import structlog
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.positions import BackfillPosition, Position
+from bridge.core.model.rows import JournalRow, Page
+from bridge.envelope.cut_over import ID_HEADER, event_id_digest
+from bridge.journals.ports.journal import JournalReader
+from bridge.journals.registry import open_journal
+
+__all__ = ["all_pages", "event_id_of", "id_column", "rows_from"]
+
+_log = structlog.get_logger("bridge.relay")
+
+STALL_PAUSE_S = 0.1
+"""Poll interval while the journal is stalled."""
+
+
+def rows_from(config: Config, name: str, start: Cursor) -> Iterator[tuple[JournalRow, bool]]:
+    """Yield each row after the cursor, and whether it belongs to the backfill."""
+    _log.info("reading_journal")
+    journal = open_journal(config, name, config.relay.page_limits, writes_checkpoint=False)
+    with closing(journal):
+        position = journal.attach(start).position
+        for page in all_pages(journal, position, lambda: time.sleep(STALL_PAUSE_S)):
+            is_backfill = isinstance(page.window, BackfillPosition)
+            yield from ((row, is_backfill) for row in page.rows)
+
+
+def all_pages(
+    journal: JournalReader, position: Position, pause: Callable[[], None]
+) -> Iterator[Page]:
+    """Yield all pages after `position`, until the journal is drained.
+
+    Args:
+        pause: called whenever rows wait for another session's transaction.
+    """
+    stalled: str | None = None
+    while True:
+        page = journal.read(position, settle=False)
+        yield page
+        if page.drained:
+            return
+        position = page.end
+        if page.stalled is not None:
+            if stalled is None:
+                _log.error("journal_stalled", why=page.stalled)
+            pause()
+        stalled = page.stalled
+
+
+def id_column(config: Config, name: str) -> str:
+    """Return the name under which a row's metadata has the value of Debezium's header ``id``."""
+    shape = config.journals[name].shape
+    return (shape and shape.event_id) or ID_HEADER
+
+
+def event_id_of(row: JournalRow, column: str) -> int | None:
+    """Return the digest of a row's event id; None if it has none."""
+    found = (value for name, value in row.metadata if name == column)
+    return next((event_id_digest(value.encode(errors="replace")) for value in found), None)

@@ -1,0 +1,127 @@
+"""The steps that `bridge.core.relay.reanchoring` defines, shared by re-anchoring and cut-over."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+
+import structlog
+
+from bridge.config import Config
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.relay.reanchoring import begin_reanchoring, finish_reanchoring
+from bridge.envelope.parked_codec import note_key
+from bridge.envelope.records import SEND_TIME, OutboundRecord
+from bridge.envelope.routing import require_same_routing
+from bridge.journals.ports.journal import JournalReader, PageLimits
+from bridge.journals.registry import open_journal
+from bridge.kafka.admin.topics import parked_topic_name
+from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.factory import routing_of
+from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
+from bridge.ops.cursors.show import read_cursors
+from bridge.ops.reanchor.start_point import find_start_point
+from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.shard.internal_topics import ensure_internal_topics
+from bridge.relay.shard.ports import RowFilter
+from bridge.relay.shard.runtime import ThreadRuntime
+from bridge.relay.shard_factory import KafkaShardFactory, ReshardingStep
+
+__all__ = ["CursorReset"]
+
+_log = structlog.get_logger("bridge.relay")
+
+
+class CursorReset:
+    """The base of commands that reset all cursors, and publish the journal through a filter.
+
+    Relays refuse to run from `_begin` until `_finish`.
+
+    Raises:
+        FencedError: relays are running.
+        OperatorError: it cannot be determined which events belong in the topics.
+        BridgeError: the database or the brokers cannot be read.
+    """
+
+    def __init__(self, config: Config, journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._brokers = brokers = brokers_of(config)
+        self._owner = process_name()
+        require_no_running_relays(config, journal, brokers)
+        self._cursors = [one.cursor for one in read_cursors(config, journal, brokers.topics)]
+        for cursor in self._cursors:
+            require_same_routing(cursor, routing_of(config, journal))
+        self._start = find_start_point(config, journal, self._cursors, brokers.topics, self._owner)
+        self._shards = self._start.cursor.shards
+
+    def _begin(self, notes: Mapping[str, bytes]) -> None:
+        """Reset and flag every cursor. The notes are committed with the first."""
+        config, journal = self._config, self._journal
+        require_no_running_relays(config, journal, self._brokers)
+        ensure_internal_topics(self._brokers.topics, config.app, journal, self._shards)
+        for shard in range(self._shards):
+            self._commit(shard, self._mark(shard), self._note_records(shard, notes))
+        # Reset the outbox's purge checkpoint, now that no cursor needs purged rows.
+        with closing(self._open(writes_checkpoint=True)) as reader:
+            reader.attach(None)
+
+    def _publish(self, row_filter: RowFilter) -> None:
+        change = self._start.cursor.resharding
+        if change is None:
+            raise ValueError("the start cursor must be marked as re-anchoring")
+        factory = KafkaShardFactory(
+            self._config,
+            self._journal,
+            self._owner,
+            self._brokers,
+            self._shards,
+            ThreadRuntime(),
+            until_caught_up=True,
+            step=ReshardingStep(change, row_filter=row_filter),
+        )
+        factory.prepare()
+        for shard in range(self._shards):
+            driver = factory.driver(shard)
+            driver.run()
+            _log.info("reanchored", shard=shard, published=driver.rows)
+
+    def _finish(self, notes: Mapping[str, bytes]) -> None:
+        """Remove every cursor's flag. The notes are committed with the last."""
+        finish = partial(finish_reanchoring, owner=self._owner)
+        for shard in reversed(range(self._shards)):
+            self._commit(shard, finish, self._note_records(shard, notes))
+
+    def _commit(
+        self, shard: int, change: CursorUpdate, records: Sequence[OutboundRecord] = ()
+    ) -> None:
+        commit_fenced(self._config, self._journal, shard, self._brokers, change, records)
+
+    def _parked_record(self, shard: int, key: bytes, value: bytes) -> OutboundRecord:
+        topic = parked_topic_name(self._config.app, self._journal)
+        return OutboundRecord(topic, shard, key, value, SEND_TIME, [])
+
+    def _note_records(self, shard: int, notes: Mapping[str, bytes]) -> Sequence[OutboundRecord]:
+        own = notes.items() if shard == 0 else ()
+        return [self._parked_record(shard, note_key(name), value) for name, value in own]
+
+    def _mark(self, shard: int) -> CursorUpdate:
+        start, identity = self._start.cursor, self._fresh_identity(shard)
+        initial = replace(start, shard=shard, rows=0)
+        return lambda found: begin_reanchoring(
+            found or initial, start.position, identity, self._owner, self._start.topic_ids
+        )
+
+    def _fresh_identity(self, shard: int) -> JournalIdentity:
+        """Return the identity with a new witness, which older copies of the database lack."""
+        with closing(self._open(shard, writes_checkpoint=False)) as journal:
+            return journal.renew_witness(journal.attach(self._start.cursor).identity)
+
+    def _open(self, shard: int = 0, *, writes_checkpoint: bool) -> JournalReader:
+        return open_journal(
+            self._config,
+            self._journal,
+            PageLimits(1, 1),
+            shard,
+            writes_checkpoint=writes_checkpoint,
+        )

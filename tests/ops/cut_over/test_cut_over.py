@@ -1,0 +1,245 @@
+"""`bridge cut-over` on real servers, with a plain producer in Debezium's place."""
+
+import pytest
+
+from bridge.ops.cut_over.command import CutOverCommand
+from tests.ops.cut_over.outbox import Event, Outbox
+
+_A, _B = "a", "d"
+"""Aggregates in partitions 0 and 1."""
+_BOTH = _A + _B
+
+
+class _KilledError(BaseException):
+    pass
+
+
+def test_the_two_aggregates_are_in_different_partitions():
+    assert [Event("", name, None, 0).partition for name in _BOTH] == [0, 1]
+
+
+def _killed_with_one_partition_behind(outbox):
+    """The connector has repeated two records, aborted two, and left four events unpublished."""
+    old = outbox.write(_BOTH * 2)
+    outbox.bridge.call("init")
+    new = outbox.write(_BOTH * 4)
+    outbox.connector_publishes([*old, *new[:2], *new[:2], new[2], new[4]])
+    outbox.connector_publishes([new[3], new[6]], abort=True)
+    return [*old, *new[:2], *new]
+
+
+@pytest.mark.parametrize("keeps_rows", [False, True])
+def test_on_postgresql(tmp_path, database_url, kafka, app, keeps_rows):
+    outbox = Outbox(tmp_path, database_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
+    _assert_only_pending_events_are_published(outbox)
+
+
+@pytest.mark.parametrize("keeps_rows", [False, True])
+def test_on_mariadb_and_mysql(tmp_path, mysql_url, kafka, app, keeps_rows):
+    outbox = Outbox(tmp_path, mysql_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
+    _assert_only_pending_events_are_published(outbox)
+
+
+def _assert_only_pending_events_are_published(outbox):
+    keeps_rows = outbox.keeps_rows
+    expected = _killed_with_one_partition_behind(outbox)
+    outbox.expire(0, 1)
+
+    published = 4 + 3 * keeps_rows
+    plan = {"records": 9, "repetitions": 2, "published": published, "pending": 4}
+    assert outbox.counts() == plan | ({"skipped": 1} if keeps_rows else {})
+    expected += outbox.write(_BOTH)
+    assert outbox.drain().code == 0
+
+    outbox.assert_delivered(expected)
+    report = outbox.bridge.verify()
+    assert (report["foreign"], report["before_cut_over"]) == (9, published + keeps_rows)
+    assert (report["expired"], report["coverage"]["complete"]) == (0, False)
+
+
+def test_other_commands_name_it_and_a_dry_run_changes_nothing(deleting):
+    expected = _killed_with_one_partition_behind(deleting)
+    for command in (["relay", "--until-caught-up"], ["cursors", "reanchor", "--yes"], ["verify"]):
+        ended = deleting.bridge.end_of_call(*command)
+        assert (ended.code != 0, "`bridge cut-over`" in ended.out + ended.err) == (True, True), (
+            ended
+        )
+
+    dry = deleting.cut_over("--dry-run")
+    assert "4  events not published by the connector" in dry.out
+    assert dry.out.endswith("nothing was changed\n")
+    assert "no cursor" in deleting.bridge.call("cursors", "show")
+
+    assert deleting.cut_over().out.endswith("done: start the relays\n")
+    assert deleting.cut_over("--json").json == {"journal": "orders", "result": "already_done"}
+    deleting.bridge.call("cursors", "reanchor", "--yes")
+    deleting.assert_delivered(expected)
+
+
+def test_a_connector_that_stopped_before_init_is_refused_until_it_has_caught_up(deleting):
+    old = deleting.write(_BOTH * 2)
+    deleting.bridge.call("init")
+    new = deleting.write(_BOTH * 2)
+    deleting.connector_publishes([old[0], old[1], old[2], new[0]])  # old[3] has no row
+    assert f"after `bridge init` to {deleting.topic}[1], so" in deleting.refusal()
+
+    deleting.connector_publishes([old[3], new[1]])
+    assert deleting.counts()["pending"] == 2
+    deleting.assert_delivered()
+
+
+def test_an_idle_partition_needs_the_operators_word(deleting):
+    deleting.connector_publishes(deleting.write(_BOTH))
+    deleting.bridge.call("init")
+    deleting.connector_publishes(deleting.write(_A))
+    deleting.write(_BOTH)
+    assert "--past-init" in deleting.refusal("--dry-run")
+    assert deleting.counts("--past-init")["pending"] == 2
+    deleting.assert_delivered()
+
+
+def test_kept_rows_make_up_for_a_connector_that_stopped_before_init(keeping):
+    keeping.configure(relay={"shards": 2})
+    keeping.connector_publishes(keeping.write(_BOTH * 3)[:3])
+    keeping.bridge.call("init")
+    keeping.write(_BOTH)
+    assert keeping.counts() == {"records": 3, "published": 3, "pending": 5}
+    keeping.assert_delivered()
+
+
+def test_start_now_leaves_out_old_rows_but_no_pending_event(keeping):
+    keeping.configure({"start": "now"})
+    keeping.write(_BOTH)  # the connector took no snapshot
+    keeping.bridge.call("init")
+    new = keeping.write(_BOTH * 2)
+    keeping.connector_publishes(new[:2])
+    assert keeping.counts() == {"records": 2, "published": 2, "pending": 2, "skipped": 2}
+    new += keeping.write(_A)
+    assert keeping.drain().code == 0
+    keeping.assert_delivered(new)
+    assert keeping.bridge.verify()["before_cut_over"] == 4
+
+
+def test_retention_that_has_passed_init_needs_a_decision(deleting):
+    deleting.bridge.call("init")
+    deleting.connector_publishes(deleting.write(_BOTH * 3)[:4])
+    deleting.expire(0, 1)
+    assert "1 events from after `bridge init` have no record" in deleting.refusal()
+    counts = deleting.counts("--if-unknown", "skip")
+    assert counts == {"records": 3, "published": 3, "pending": 2, "unknown": 1}
+    deleting.assert_delivered()
+
+    deleting.expire(0, 3)  # also the relay's first record
+    report = deleting.bridge.verify()
+    assert (report["before_cut_over"], report["expired"], report["foreign"]) == (4, 1, 2)
+
+
+def test_a_transaction_that_commits_after_later_ones_is_not_lost(deleting):
+    deleting.connector_publishes(deleting.write(_BOTH * 2))
+    deleting.expire(0, 1)
+    deleting.bridge.call("init")
+    with deleting.engine.connect() as first, deleting.engine.connect() as second:
+        slow = [deleting.insert(first, _A), deleting.insert(second, _B)]
+        deleting.connector_publishes(deleting.write(_BOTH))
+        first.commit()
+        assert deleting.counts()["pending"] == 1
+        second.commit()
+    deleting.written += slow
+    assert deleting.drain().code == 0
+    deleting.assert_delivered()
+    deleting.bridge.verify()
+
+
+def test_a_running_connector_is_detected_before_during_and_after(deleting, monkeypatch):
+    deleting.bridge.call("init")
+    events = deleting.write(_BOTH * 3)
+    deleting.connector_publishes(events[:2])
+
+    def refusal_if_it_writes_before(step, event):
+        original = getattr(CutOverCommand, step)
+
+        def write_first(*arguments):
+            deleting.connector_publishes([event])
+            return original(*arguments)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(CutOverCommand, step, write_first)
+            return deleting.refusal()
+
+    assert "the connector is still running" in refusal_if_it_writes_before("check", events[2])
+    assert "no cursor" in deleting.bridge.call("cursors", "show")
+    assert "events may be duplicated" in refusal_if_it_writes_before("_publish", events[3])
+    assert deleting.counts() == {"records": 4, "published": 3, "resumed": 2, "duplicated": 1}
+
+    deleting.connector_publishes(deleting.write(_A))
+    ended = deleting.bridge.end_of_call("verify", "--json")
+    assert (ended.code, ended.json["unexpected"]) == (1, 1)
+    assert deleting.counts()["published"] == 4
+    assert len(deleting.consumed()) == len(deleting.written) + 1
+
+
+def test_an_interrupted_command_keeps_relays_out_and_resumes(deleting, monkeypatch):
+    deleting.configure(relay={"shards": 2})
+    expected = _killed_with_one_partition_behind(deleting)
+    commit = CutOverCommand._commit
+    for allowed in (1, 2, 3):  # after the first cursor; after publishing; before the last cursor
+        calls = iter(range(allowed))
+
+        def commit_or_die(*arguments, calls=calls):
+            if next(calls, None) is None:
+                raise _KilledError
+            commit(*arguments)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(CutOverCommand, "_commit", commit_or_die)
+            with pytest.raises(_KilledError):
+                deleting.cut_over()
+        expected += deleting.write(_BOTH)
+        if allowed == 2:
+            for ended in (
+                deleting.drain(),
+                deleting.bridge.end_of_call("cursors", "reanchor", "--yes"),
+            ):
+                assert (ended.code, "`bridge cut-over`" in ended.err) == (6, True), ended
+
+    assert deleting.counts()["pending"] == 2
+    deleting.assert_delivered(expected)
+    deleting.bridge.verify()
+
+
+def test_records_that_cannot_be_matched_are_refused(deleting):
+    deleting.bridge.call("init")
+    assert "has ever held a record" in deleting.refusal()
+
+    events = deleting.write(_BOTH)
+    deleting.connector_publishes(events, key='"{}"')
+    assert "the connector's key converter" in deleting.refusal()
+
+    deleting.configure(
+        {"ordering": "gaps", "install": "none", "columns": {"id": "n", "sequence_nr": "n"}}
+    )
+    ended = deleting.cut_over()
+    assert (ended.code, "use `install: outbox`" in ended.err) == (3, True), ended
+
+
+def test_a_journal_that_a_relay_has_published_is_refused(deleting):
+    deleting.bridge.call("init")
+    events = deleting.write(_BOTH)
+    assert deleting.drain().code == 0
+    deleting.connector_publishes(events)
+    assert "it has cursors already" in deleting.refusal()
+
+
+def test_a_table_with_sequence_numbers_is_cut_over_from_the_wal(keeping):
+    keeping.configure({"ordering": "wal", "columns": {"sequence_nr": "n"}})
+    try:
+        expected = _killed_with_one_partition_behind(keeping)
+        keeping.expire(0, 1)
+        counts = keeping.counts()
+        assert (counts["published"], counts["skipped"], counts["pending"]) == (7, 1, 4)
+        expected += keeping.write(_BOTH)
+        assert keeping.drain().code == 0
+        keeping.assert_delivered(expected)
+        assert keeping.bridge.verify()["coverage"]["compared"] == 6
+    finally:
+        keeping.bridge.call("uninstall")
