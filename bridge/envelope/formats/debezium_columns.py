@@ -1,0 +1,69 @@
+"""The schema and value that Debezium gives a column. Journals deliver all columns as strings."""
+
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from bridge.envelope.formats.debezium_converters import ConnectSchema, ConnectValue
+
+__all__ = ["COLUMN_TYPES", "KEY_TYPES", "NOT_NULL", "PAYLOAD_TYPES", "ColumnType"]
+
+NOT_NULL: Final = " not null"
+KEY_TYPES: Final = ("text", "uuid", "smallint", "integer", "bigint")
+PAYLOAD_TYPES: Final = ("json", "text", "bytea")
+COLUMN_TYPES: Final = (*KEY_TYPES, "json", "boolean", "timestamp", "timestamp(3)", "timestamptz")
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+def _boolean(text: str) -> bool:
+    return ("false", "true", "0", "1").index(text) % 2 == 1
+
+
+def _instant(text: str) -> datetime:
+    time = datetime.fromisoformat(text)
+    return time.astimezone(UTC) if time.tzinfo else time.replace(tzinfo=UTC)
+
+
+def _microseconds(text: str) -> int:
+    return (_instant(text) - _EPOCH) // timedelta(microseconds=1)
+
+
+def _zoned(text: str) -> str:
+    return _instant(text).isoformat(timespec="microseconds").replace("+00:00", "Z")
+
+
+_TYPES: Final[Mapping[str, tuple[str, str | None, Callable[[str], ConnectValue]]]] = {
+    "text": ("string", None, str),
+    "uuid": ("string", "io.debezium.data.Uuid", str),
+    "json": ("string", "io.debezium.data.Json", str),
+    "bytea": ("bytes", None, str.encode),
+    "smallint": ("int16", None, int),
+    "integer": ("int32", None, int),
+    "bigint": ("int64", None, int),
+    "boolean": ("boolean", None, _boolean),
+    "timestamp": ("int64", "io.debezium.time.MicroTimestamp", _microseconds),
+    "timestamp(3)": ("int64", "io.debezium.time.Timestamp", lambda t: _microseconds(t) // 1000),
+    "timestamptz": ("string", "io.debezium.time.ZonedTimestamp", _zoned),
+}
+"""SQL type → Connect type, logical name, and parser."""
+
+
+class ColumnType:
+    """A column's SQL type, such as ``bigint not null``.
+
+    Attributes:
+        name: the type without ``not null``.
+    """
+
+    def __init__(self, declared: str) -> None:
+        self.name = declared.removesuffix(NOT_NULL)
+        kind, logical, self._parse = _TYPES[self.name]
+        self.schema = ConnectSchema(kind, self.name == declared, logical, 1 if logical else None)
+
+    def value(self, text: str | None) -> ConnectValue:
+        """Convert a column's string. Raises ValueError or OverflowError if it has another type.
+
+        Journals omit both NULL and empty columns, so None is empty if the column cannot be NULL.
+        """
+        return None if text is None and self.schema.optional else self._parse(text or "")

@@ -1,0 +1,1 @@
+"""``bridge import debezium``: translate the configuration of a connector with an outbox router."""

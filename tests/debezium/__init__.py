@@ -1,0 +1,1 @@
+"""bridge in the place of a Debezium outbox connector."""

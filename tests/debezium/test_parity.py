@@ -1,0 +1,283 @@
+"""Real Debezium and bridge, configured by importing its connector, publish the same rows alike."""
+
+import json
+import uuid
+from dataclasses import dataclass
+from itertools import cycle
+
+import psycopg
+import pytest
+
+from tests.hostile.consumer import TopicReader
+from tests.hostile.relays import Bridge
+from tests.integration.administration import Administrator
+from tests.services.debezium import connect_worker, outbox_connector
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.stores
+
+_STRING = "org.apache.kafka.connect.storage.StringConverter"
+_JSON = "org.apache.kafka.connect.json.JsonConverter"
+_ROUTER = "transforms.outbox."
+
+_KEYS = ["1", "", " a b ", 'q"b\\s/', "tab\tline\n\x01\x1f\x7f", "Größe", "日本", "😀", "\u2028"]
+_DOCUMENTS = [
+    "{}",
+    '{ "b": 1,\n "a": {"z": true, "y": {"x": "deep"}}, "empty": {} }',
+    r'{"text": "é 日本 😀 \ud83d\ude00 \"q\" \\ \/ \b\f\n\r\t \u001f \u007f \u2028", "ключ😀": ""}',
+    '{"n": [0, -1, 2147483647], "long": 2147483648, "min": -9223372036854775808, "zero": -0}',
+    '{"a": 1.0, "b": 19.990, "c": 0.001, "d": 0.0009, "e": 9999999.5, "f": 10000000.5, "g": -0.0}',
+    '{"pi": 3.14159265358979323846264, "small": 1.5e-10, "exponent": 1e2, "large": 1.25e300}',
+    '{"null": null, "nested": {"null": null}, "none": [], "holes": [1, null, 2]}',
+    '{"items": [{"sku": "a", "n": 1, "tags": ["x"]}, null, {"sku": "b", "n": 2, "tags": ["y"]}]}',
+    '{"grid": [[1, 2], [], [3]], "rows": [[{"a": {"b": 1}}], [{"a": {"b": 2}, "c": 3}]]}',
+    '{"twice": 1, "other": 2, "twice": "last"}',
+    '{"mixed": [1, "two"]}',
+    '{"widths": [1, 2.5]}',
+    '{"only": [null]}',
+    '{"first": [[], [1]]}',
+    '{"big": 123456789012345678901234567890}',
+    '{"items": [{"price": 1}, {"price": 1.5}]}',
+    '{"items": [{"a": 1}, {"a": null}, {"a": 2}]}',
+    '{"items": [{"a": 1}, null, {"a": 2, "b": 3}]}',
+    '{"": 1}',
+    '{"": null, " ": {"a": {}}}',
+    "[1, 2]",
+    '[{"a": 1}]',
+    "[]",
+    '"a string"',
+    "12.50",
+    "null",
+    None,
+]
+_TEXTS = [
+    "",
+    " \t\n",
+    "\u00a0",
+    "not JSON",
+    ' {"indented": 1}',
+    '{"cut": ',
+    '{"a": 1} and more',
+    '{"nan": NaN}',
+    '{"huge": 1e999}',
+    r'{"lone": "\ud800"}',
+]
+_EXTRA_COLUMNS = {
+    "note": ("text", 'é"😀'),
+    "small": ("smallint", -7),
+    "amount": ("integer", 42),
+    "version": ("bigint", 2**63 - 1),
+    "urgent": ("boolean", True),
+    "tenant": ("uuid", uuid.UUID(int=7)),
+    "context": ("json", '{"a": [1]}'),
+    "seen": ("timestamp", "1969-12-31 23:59:58.5"),
+    "coarse": ("timestamp(3)", "2024-02-29 01:02:03.456"),
+    "zoned": ("timestamptz", "2024-02-29 01:02:03.12+02"),
+    "whole": ("timestamptz", "2024-02-29 01:02:03+00"),
+}
+
+
+def _converters(key, value):
+    options = {}
+    for side, kind in (("key", key), ("value", value)):
+        options[f"{side}.converter"] = _STRING if kind == "string" else _JSON
+        if kind == "json":
+            options[f"{side}.converter.schemas.enable"] = "false"
+    return options
+
+
+def _placed(placement):
+    items = [f"type:{placement}:eventType", f"id:{placement}:eventId"]
+    items += [f"{column}:{placement}" for column in _EXTRA_COLUMNS]
+    return {f"{_ROUTER}table.fields.additional.placement": ",".join(items)}
+
+
+_EXPAND = {f"{_ROUTER}table.expand.json.payload": "true"}
+_TOMBSTONES = {f"{_ROUTER}route.tombstone.on.empty.payload": "true"}
+_KEEP = {
+    f"{_ROUTER}table.json.payload.null.behavior": "optional_bytes",
+    f"{_ROUTER}table.json.payload.empty.array.behavior": "optional_string",
+}
+_ROLES = {
+    "id": "table.field.event.id",
+    "aggregatetype": "route.by.field",
+    "aggregateid": "table.field.event.key",
+    "type": "table.field.event.type",
+    "payload": "table.field.event.payload",
+}
+
+
+@dataclass
+class Case:
+    """A connector and its table.
+
+    Attributes:
+        renamed: the columns have other names than the router's defaults.
+    """
+
+    options: dict[str, str]
+    key_type: str = "text not null"
+    payload_type: str = "text"
+    aggregate_types: tuple[str, ...] = ("Order", "line-item")
+    renamed: bool = False
+    topic: str = "${routedByValue}"
+
+    @property
+    def names(self):
+        return {column: f"my_{column}" if self.renamed else column for column in _ROLES}
+
+    @property
+    def keys(self):
+        if self.key_type.startswith("text"):
+            return _KEYS
+        return [uuid.UUID(int=n) for n in range(5)] if "uuid" in self.key_type else [0, -5, 32767]
+
+    @property
+    def payloads(self):
+        if self.payload_type == "bytea":
+            return [b"\x00\xff\xfe", b"", b" ", b'{"a": 1}', None]
+        return _DOCUMENTS + (_TEXTS if self.payload_type == "text" else [])
+
+
+def _slow(*arguments, **options):
+    return pytest.param(Case(*arguments, **options), marks=pytest.mark.slow)
+
+
+_CASES = {
+    "worker defaults": Case({}, payload_type="jsonb"),
+    "strings, header aliases": Case(_converters("string", "string") | _placed("header")),
+    "expanded, tombstones": Case(_converters("json", "json") | _EXPAND | _TOMBSTONES),
+    "expanded in an envelope with schemas": Case(
+        _converters("schemas", "schemas") | _EXPAND | _KEEP | _placed("envelope"),
+        key_type="bigint not null",
+        # Debezium names a schema after the first aggregate type that it saw with it.
+        aggregate_types=("Order",),
+    ),
+    "renamed columns, one topic": Case(
+        _converters("schemas", "schemas")
+        | _EXPAND
+        | {f"{_ROUTER}table.field.event.timestamp": "stamp"},
+        key_type="uuid",
+        payload_type="json",
+        renamed=True,
+        topic="all",
+    ),
+    "bytes": Case(
+        _converters("json", "json")
+        | {"value.converter": "io.debezium.converters.BinaryDataConverter"}
+        | _TOMBSTONES,
+        key_type="integer not null",
+        payload_type="bytea",
+    ),
+    "strings, tombstones": _slow(_converters("string", "string") | _TOMBSTONES, "uuid not null"),
+    "JSON strings": _slow(_converters("json", "json"), topic="$1.events"),
+    "envelope, tombstones": _slow(_converters("json", "json") | _placed("envelope") | _TOMBSTONES),
+    "expanded jsonb": _slow(
+        _converters("string", "json") | _EXPAND | _KEEP,
+        payload_type="jsonb",
+    ),
+    "expanded structs as strings": _slow(_converters("string", "string") | _EXPAND),
+    "envelope as a string": _slow(_converters("string", "string") | _placed("envelope")),
+    "bytes in base64": _slow({}, key_type="smallint", payload_type="bytea"),
+}
+
+
+@pytest.fixture(scope="module")
+def worker(kafka):
+    with connect_worker(kafka.bootstrap_servers) as running:
+        yield running
+
+
+def _create_table(url, case):
+    types = ("uuid primary key", "varchar(255) not null", case.key_type, "text not null")
+    columns = dict(zip(case.names.values(), (*types, case.payload_type), strict=True))
+    columns |= {name: declared for name, (declared, _) in _EXTRA_COLUMNS.items()}
+    listed = ", ".join(f"{name} {declared}" for name, declared in columns.items())
+    with psycopg.connect(url) as connection:
+        connection.execute(f"CREATE TABLE outbox ({listed}, stamp timestamp)")
+
+
+def _insert_rows(url, case):
+    """Insert a row for each payload, and return their ids."""
+    ids = []
+    with psycopg.connect(url) as connection:
+        for n, (key, payload) in enumerate(zip(cycle(case.keys), case.payloads)):
+            ids.append(str(uuid.uuid4()))
+            extra = [value if n % 3 else None for _, value in _EXTRA_COLUMNS.values()]
+            kind = case.aggregate_types[n % len(case.aggregate_types)]
+            values = [ids[-1], kind, key, "Créé" if n % 5 else "", payload, *extra]
+            marks = ", ".join(["%s"] * len(values))
+            stamp = "date_trunc('milliseconds', now() AT TIME ZONE 'UTC') - interval '1 hour'"
+            connection.execute(f"INSERT INTO outbox VALUES ({marks}, {stamp})", values)
+    return ids
+
+
+def _import(folder, connector, case, servers, app):
+    (folder / "connector.json").write_text(json.dumps({"name": app, "config": connector}))
+    types = {
+        case.names["aggregateid"]: case.key_type,
+        case.names["payload"]: case.payload_type.replace("jsonb", "json"),
+    }
+    if f"{_ROUTER}table.fields.additional.placement" in connector:
+        types |= {name: declared for name, (declared, _) in _EXTRA_COLUMNS.items()}
+    bridge = Bridge(folder / "bridge.yaml", folder / "relay.log")
+    arguments = [f"--column={name}={declared}" for name, declared in types.items()]
+    arguments += ["--bootstrap-servers", servers, str(folder / "connector.json")]
+    bridge.config.write_text(bridge.call("import", "debezium", *arguments))
+    return bridge
+
+
+def _seen(reader, *, timestamps):
+    """Return what a consumer sees: the records of each partition, without either tool's headers."""
+    own = ("__debezium.", "ce_", "bridge_", "content-type")
+    partitions = {}
+    for record in reader.read():
+        headers = [header for header in record.headers if not header[0].startswith(own)]
+        time = record.timestamp_ms if timestamps else None
+        records = partitions.setdefault((record.topic, record.partition), [])
+        records.append((record.key, record.value, headers, time))
+    return partitions
+
+
+def _ids(partitions):
+    return [dict(r[2])["id"].decode() for records in partitions.values() for r in records]
+
+
+@pytest.mark.parametrize("case", _CASES.values(), ids=_CASES)
+def test_records_are_equal(case, worker, kafka, database_url, app, tmp_path, monkeypatch):
+    options = {
+        f"{_ROUTER}route.topic.replacement": f"{app}.{case.topic}",
+        "topic.creation.default.partitions": "7",
+        "topic.creation.default.replication.factor": "1",
+        **{_ROUTER + _ROLES[role]: name for role, name in case.names.items() if case.renamed},
+    }
+    connector = outbox_connector(database_url, options | case.options)
+    monkeypatch.setenv("DB_PASSWORD", connector["database.password"])
+    timestamps = f"{_ROUTER}table.field.event.timestamp" in connector
+    _create_table(database_url, case)
+    bridge = _import(tmp_path, connector, case, kafka.bootstrap_servers, app)
+    bridge.call("init")
+
+    reader = TopicReader(kafka.bootstrap_servers, f"{app}.")
+    worker.start_connector(app, connector)
+    try:
+        worker.wait_until_streaming(app, database_url)
+        ids = _insert_rows(database_url, case)
+
+        def has_last_row():
+            worker.require_healthy(app)
+            return ids[-1] in _ids(_seen(reader, timestamps=False))
+
+        wait_until(has_last_row, 120, "Debezium publishes the last row")
+    finally:
+        worker.stop_connector(app)
+    expected = _seen(reader, timestamps=timestamps)
+    for topic in {topic for topic, _ in expected}:
+        Administrator(kafka.bootstrap_servers).delete_topic(topic)
+
+    bridge.call("relay", "--until-caught-up")
+    actual = _seen(TopicReader(kafka.bootstrap_servers, f"{app}."), timestamps=timestamps)
+
+    assert actual == expected
+    assert sorted(_ids(actual)) == sorted(ids)
+    assert bridge.verify()["rows"] == len(ids)
