@@ -14,7 +14,7 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
   else echo "missing, please install: $$*" >&2; fi
 
 .PHONY: setup python packages upgrade demo quickstart lint compiled prepared \
-  test-fast test test-stores test-full test-versions test-mysqlclient simulate chaos benchmark
+  test-fast test test-stores test-full test-versions test-consumers test-mysqlclient simulate chaos benchmark
 
 # In parallel: each keeps one core busy.
 setup: python
@@ -78,7 +78,8 @@ lint: $(VENV)/.ready
 WORKERS ?= 4
 PYTEST = $(BIN)/pytest -raR -n $(WORKERS) --dist loadgroup --no-loadscope-reorder \
   --reruns 1 --only-rerun ServerStartError \
-  --ignore tests/chart --ignore tests/monitoring --ignore tests/cluster --ignore tests/versions
+  --ignore tests/chart --ignore tests/monitoring --ignore tests/cluster --ignore tests/versions \
+  --ignore tests/consumers
 
 # Tests start the command hundreds of times; under PYTHONDONTWRITEBYTECODE each would recompile it.
 compiled: $(VENV)/.ready
@@ -110,6 +111,11 @@ test-full: prepared
 # The oldest and the newest declared servers, Python and libraries; needs micromamba, mamba or conda.
 test-versions: setup
 	$(BIN)/python -m tests.versions
+
+# examples/consumers on real topics: Flink, Kafka Streams, Quix Streams and FastStream. Needs a JDK.
+test-consumers: setup
+	@command -v javac >/dev/null || { set -- default-jdk-headless; $(INSTALL); }
+	$(BIN)/pytest -ra tests/consumers
 
 # The tests of MariaDB with the other driver, which needs a compiler and is used if it is installed.
 test-mysqlclient: setup

@@ -1,0 +1,1 @@
+"""The examples in examples/consumers, run on real topics; `make test-consumers`."""
