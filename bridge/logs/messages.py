@@ -70,6 +70,8 @@ MESSAGES: Final[Mapping[str, str]] = {
     "claim_lost": "Another worker has taken over the partition.",
     "revoked_during_batch": "Partitions were revoked while a batch was being applied.",
     "topics_missing": "These topics do not exist yet.",
+    "waiting_at_switch": "The partition waits for the records from before its topic grew.",
+    "cursors_unreadable": "The cursors cannot be read; grant that before the topic grows.",
     "event_failed": "An event could not be applied.",
     "repetitions_dropped": "Records that had been applied before were dropped.",
     # Commands

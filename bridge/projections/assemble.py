@@ -1,17 +1,21 @@
 """Build a projection's worker from the configuration."""
 
 from bridge.config import Config
+from bridge.core.model.cursor import Cursor
 from bridge.envelope.subscription import Subscription
 from bridge.errors import ConfigError
 from bridge.kafka.acl.required import projection_group_name
 from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.group_consumer import GroupConsumer
 from bridge.kafka.factory import topic_names
 from bridge.kafka.record_formats import payload_decoder
+from bridge.kafka.state.cursors import latest_cursors
 from bridge.projections.claimer import PartitionClaimer
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.spec import ProjectionSpec
+from bridge.projections.switch_barrier import SwitchBarrier
 from bridge.projections.worker import Worker
 
 __all__ = ["assemble_worker", "subscription_of"]
@@ -31,14 +35,21 @@ def assemble_worker(
     brokers = brokers or brokers_of(config)
     topics, logs = brokers.topics, LogRangeReader(brokers.settings)
     group = projection_group_name(config.app, projection.name)
+    settings, subscription = brokers.settings, subscription_of(projection, config)
+
+    def cursors_of(topic: str) -> list[Cursor]:
+        name = cursor_topic_name(config.app, subscription.journal_of(topic))
+        return latest_cursors(settings, topics, name)
+
     return Worker(
         projection,
-        subscription_of(projection, config),
+        subscription,
         GroupConsumer(brokers.settings, group, check_crcs=brokers.check_crcs),
         topics,
         PartitionClaimer(projection, topics, logs),
         observer,
         payload_decoder(config),
+        SwitchBarrier(projection, cursors_of),
     )
 
 

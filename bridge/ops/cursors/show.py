@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from bridge.config import Config
-from bridge.core.model.cursor import Cursor, Routing, furthest_behind
+from bridge.core.model.cursor import Cursor, Routing, TopicIdentity, furthest_behind
 from bridge.errors import OperatorError
 from bridge.journals.ports.health import JournalHealth
 from bridge.kafka.admin.topic_identity import require_empty_topics
@@ -94,12 +94,18 @@ def cursor_json(found: CommittedCursor) -> dict[str, Any]:
             "timeline": identity.timeline,
             "witness": identity.witness,
         },
-        "topics": [
-            {"name": t.name, "topic_id": t.topic_id, "partitions": t.partitions}
-            for t in cursor.topics
-        ],
+        "topics": [_topic_json(topic) for topic in cursor.topics],
         "routing": cursor.routing and _routing_json(cursor.routing),
     }
+
+
+def _topic_json(topic: TopicIdentity) -> dict[str, Any]:
+    known = {"name": topic.name, "topic_id": topic.topic_id, "partitions": topic.partitions}
+    switches = [
+        {"before": before, "after": after, "offsets": dict(offsets)}
+        for before, after, offsets in topic.switches
+    ]
+    return known | ({"switches": switches} if switches else {})
 
 
 def _routing_json(routing: Routing) -> dict[str, Any]:
@@ -123,6 +129,9 @@ def cursor_lines(found: CommittedCursor) -> Iterator[tuple[str, str]]:
     yield "database", f"system {identity.system}, timeline {identity.timeline}"
     for topic in cursor.topics:
         yield "topic", f"{topic.name} (id {topic.topic_id}, {topic.partitions} partitions)"
+        for before, after, offsets in topic.switches:
+            at = ", ".join(f"[{partition}] {offset}" for partition, offset in offsets) or "0"
+            yield "switch", f"from {before} to {after} partitions at offsets {at}"
 
 
 def _iso_time(at_ms: int) -> str:
