@@ -88,6 +88,7 @@ ErrorCode = Literal[
     "shards-mismatch",
     "change-unfinished",
     "reanchor-refused",
+    "cut-over-refused",
     "command-refused",
     "projection-handler",
     "projection-offsets",

@@ -3,13 +3,16 @@
 import json
 import sys
 from contextlib import closing
-from typing import TextIO
+from typing import TYPE_CHECKING, TextIO
 
 import click
 
 from bridge.cli.options import journal_option, journals_option, json_option
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import SetupError
+
+if TYPE_CHECKING:
+    from bridge.ops.reanchor.report import IfUnknown
 
 __all__ = ["cursors"]
 
@@ -171,6 +174,11 @@ def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
     help="Match events by sequence number alone, for journals whose rows were rewritten.",
 )
 @click.option(
+    "--if-unknown",
+    type=click.Choice(["skip", "publish"]),
+    help="Decide about events whose records retention may have deleted.",
+)
+@click.option(
     "--report",
     type=click.File("w", encoding="utf-8"),
     help="Write every difference to this file, one JSON object per line.",
@@ -184,6 +192,7 @@ def reanchor(
     yes: bool,
     same_history: bool,
     by_number: bool,
+    if_unknown: "IfUnknown | None",
     report: TextIO | None,
 ) -> None:
     """Resume after a database restore, failover or upgrade.
@@ -211,10 +220,15 @@ def reanchor(
             kept.run()
             click.echo(_DONE)
         return
-    with closing(Reanchorer(state.config, name, by_number=by_number, report=report)) as reanchorer:
+    reanchorer = Reanchorer(
+        state.config, name, by_number=by_number, report=report, if_unknown=if_unknown
+    )
+    with closing(reanchorer):
         click.echo(f"journal {name}")
         for line in reanchorer.findings.lines():
             click.echo(f"  {line}")
+        if not dry_run:
+            reanchorer.require_decided()
         if _confirm(dry_run=dry_run, yes=yes):
             reanchorer.run()
             click.echo(_DONE)

@@ -10,6 +10,7 @@ from bridge.cli.acls import acls
 from bridge.cli.check import check
 from bridge.cli.config import config
 from bridge.cli.cursors import cursors
+from bridge.cli.cut_over import cut_over
 from bridge.cli.demo import demo
 from bridge.cli.dlq import dlq
 from bridge.cli.install import init, uninstall
@@ -46,6 +47,7 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     verify,
     tail,
     cursors,
+    cut_over,
     dlq,
     version,
 )

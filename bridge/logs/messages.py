@@ -73,6 +73,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "waiting_at_switch": "The partition waits for the records from before its topic grew.",
     "cursors_unreadable": "The cursors cannot be read; grant that before the topic grows.",
     "event_failed": "An event could not be applied.",
+    "connector_records_skipped": "The partition holds records of Debezium, which are skipped.",
     "repetitions_dropped": "Records that had been applied before were dropped.",
     # Commands
     "reading_topics": "Reading the topics.",

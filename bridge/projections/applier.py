@@ -17,6 +17,7 @@ from bridge.core.projection.offsets import (
     PartitionOwnership,
 )
 from bridge.core.projection.retry_policy import RetryPolicy
+from bridge.envelope.cut_over import is_connector_record
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
 from bridge.envelope.subscription import Subscription
@@ -111,6 +112,7 @@ class Applier:
             lambda: RetryPolicy(projection.attempts, RETRY_PAUSE)
         )
         self._refused_up_to: dict[PartitionKey, int] = {}
+        self._with_connector_records: set[tuple[str, int]] = set()
         self._sizer = BatchSizer(projection.batch_max_records)
 
     async def apply(
@@ -281,7 +283,13 @@ class Applier:
         try:
             event = decode(record, self._subscription.journal_of(record.topic), self._decoder)
         except MalformedRecordError as e:
-            return _Item(index, None, None, e)
+            if not is_connector_record(dict(record.headers)):
+                return _Item(index, None, None, e)
+            # It lacks the type and sequence number of an event.
+            if (record.topic, record.partition) not in self._with_connector_records:
+                self._with_connector_records.add((record.topic, record.partition))
+                _log.warning("connector_records_skipped", **self._where(record))
+            return None
         if not self._subscription.takes(event):
             return None
         key = EntityKey(event.source, event.persistence_id.encode())

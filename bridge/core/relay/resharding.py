@@ -105,13 +105,14 @@ def plan_reshard(journal: str, cursors: Iterable[Cursor], shards: int) -> Reshar
 def unfinished(journal: str, change: Resharding) -> OperatorError:
     """Return the error for a journal whose cursors are in the middle of a change."""
     if change.reanchors:
-        what, command = "the re-anchoring of its cursors", "reanchor"
+        what = "the re-anchoring of its cursors, or its cut-over,"
+        commands = "`bridge cursors reanchor` or `bridge cut-over`"
     else:
         what = f"the change from {change.before} to {change.after} shards"
-        command = f"reshard --shards {change.after}"
+        commands = f"`bridge cursors reshard --shards {change.after}`"
     return OperatorError(
         f"journal {journal}: {what} is not finished",
-        f"run `bridge cursors {command}` again",
+        f"run {commands} again",
         code="change-unfinished",
     )
 

@@ -55,7 +55,8 @@ def require_empty_topics(admin: TopicLister, names: TopicNames, internal_prefix:
         raise OperatorError(
             f"topic {used} holds records, but there is no cursor: "
             "the cursor is lost, or another producer writes to the topic",
-            "starting over would publish events twice; restore the cursor topic, or run `bridge "
+            "starting over would publish events twice. If the records are Debezium's, stop the "
+            "connector and run `bridge cut-over`. Else restore the cursor topic, or run `bridge "
             "cursors reanchor`, which publishes what the tag topics lack; if they belong to "
             "another application, choose another app or topics.name",
             code="cursor-lost",
