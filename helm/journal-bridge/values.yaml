@@ -11,6 +11,14 @@ config: {}
 #    orders:
 #      url_file: /etc/bridge/secrets/orders-db/url
 #      layout: bridge
+#  records:
+#    format: avro
+#    schemas: /etc/bridge/schemas
+#  schema_registry:
+#    url: http://registry:8081
+
+# Avro schemas by event type, as strings or mappings. Each becomes /etc/bridge/schemas/TYPE.avsc.
+schemas: {}
 
 nameOverride: ""
 fullnameOverride: ""

@@ -1,7 +1,10 @@
 """The workloads that the chart renders from its values."""
 
+import json
+
 import pytest
 
+from bridge.envelope.formats.avro.schema import load_schemas
 from tests.chart.rendering import HelmError, Release, template
 from tests.chart.tools import HELM
 
@@ -30,6 +33,28 @@ def test_config_alone_gives_a_leader_and_a_standby_with_the_port_and_hold(tmp_pa
     assert container(pod)["livenessProbe"]["httpGet"] == {"path": "/livez", "port": "http"}
     assert container(pod)["readinessProbe"]["httpGet"] == {"path": "/readyz", "port": "http"}
     assert pod["spec"]["terminationGracePeriodSeconds"] > 60
+
+
+@pytest.mark.parametrize("helm", HELM)
+def test_schemas_reach_the_relay_and_roll_it(tmp_path, helm):
+    paid = {"type": "record", "name": "Paid", "fields": [{"name": "n", "type": "long"}]}
+    config = {
+        "records": {"format": "avro", "schemas": "/etc/bridge/schemas"},
+        "schema_registry": {"url": "http://registry:8081", "auto_register": False},
+    }
+
+    def release(**more):
+        schemas = {"Paid": paid, "shop.Sent": json.dumps(paid | {"name": "Sent"}), **more}
+        return Release(values={"config": config, "schemas": schemas}, helm=helm)
+
+    before = release()
+    pod = before.pod("Deployment", "relay-orders")
+    schemas = load_schemas(before.config_in(pod, tmp_path).records.schemas)
+    assert {key: one.name for key, one in schemas.items()} == {"Paid": "Paid", "shop.Sent": "Sent"}
+    after = release(New=paid).pod("Deployment", "relay-orders")
+    assert after["metadata"]["annotations"] != pod["metadata"]["annotations"]
+    with pytest.raises(HelmError, match="format"):
+        template(values={"config": {"records": {"format": "xml"}}}, helm=helm)
 
 
 def test_config_wins_over_the_defaults_of_the_chart(tmp_path, full):

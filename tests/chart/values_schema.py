@@ -106,6 +106,11 @@ def values_schema():
     values = section(
         # The default, an empty mapping, has to pass `helm lint`; a template refuses to render it.
         config={"type": "object", "if": {"minProperties": 1}, "then": config},
+        schemas={
+            "type": "object",
+            "propertyNames": {"pattern": "^[-._a-zA-Z0-9]+$"},
+            "additionalProperties": {"type": ["string", "object"]},
+        },
         nameOverride=STRING,
         fullnameOverride=STRING,
         commonLabels=STRING_MAP,

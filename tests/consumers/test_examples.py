@@ -65,10 +65,13 @@ def _publish(stage):
         assert stage.drain().code == 0
         if number < len(_ORDERS):
             copy = stage.records()[-1]
+            # With the id of a committed transaction, the relay would take the copy for lost.
+            headers = [header for header in copy.headers if header[0] != "bridge_transaction"]
             producer.begin_transaction()
-            producer.produce(copy.topic, copy.value, copy.key, headers=list(copy.headers))
+            producer.produce(copy.topic, copy.value, copy.key, headers=headers)
             producer.flush()
             producer.abort_transaction()
+    assert len(stage.records()) == len(_ORDERS) + 1
 
 
 def _run(stage, registry, name, *changes):

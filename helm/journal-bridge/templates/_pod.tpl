@@ -15,7 +15,7 @@ The templates here take a workload, a dict of:
 
 {{/* The shared pod settings with the workload's overrides, as JSON. */}}
 {{- define "journal-bridge.podSettings" -}}
-{{- $settings := omit .root.Values "config" "extraObjects" | deepCopy }}
+{{- $settings := omit .root.Values "config" "schemas" "extraObjects" | deepCopy }}
 {{- $own := .values | default dict | deepCopy }}
 {{- if .env }}
 {{- $_ := set $own "env" (concat .env ($own.env | default list)) }}
@@ -76,7 +76,11 @@ The templates here take a workload, a dict of:
 {{- $initName := include "journal-bridge.objectName" (list $root "init") }}
 {{- $secrets := $settings.secretMounts | default list | uniq }}
 {{- $mountsKafkaUser := and $root.Values.kafkaUser.enabled (not $isInit) }}
-{{- $checksum := dict "checksum/config" (toYaml $root.Values.config | sha256sum) -}}
+{{- $mountsSchemas := and $root.Values.schemas (has .component (list "relay" "test")) }}
+{{- $checksum := dict "checksum/config" (toYaml $root.Values.config | sha256sum) }}
+{{- if $mountsSchemas }}
+{{- $_ := set $checksum "checksum/schemas" (toYaml $root.Values.schemas | sha256sum) }}
+{{- end -}}
 metadata:
   labels:
     {{- include "journal-bridge.labels" (list $root $selector $settings.podLabels) | nindent 4 }}
@@ -149,6 +153,9 @@ spec:
       volumeMounts:
         - {name: config, mountPath: /etc/bridge/config, readOnly: true}
         - {name: tmp, mountPath: /tmp}
+        {{- if $mountsSchemas }}
+        - {name: schemas, mountPath: /etc/bridge/schemas, readOnly: true}
+        {{- end }}
         {{- range $index, $name := $secrets }}
         - {name: secret-{{ $index }}, mountPath: "/etc/bridge/secrets/{{ $name }}", readOnly: true}
         {{- end }}
@@ -164,6 +171,11 @@ spec:
         name: {{ ternary $initName (include "journal-bridge.fullname" $root) $isInit | quote }}
     - name: tmp
       emptyDir: {}
+    {{- if $mountsSchemas }}
+    - name: schemas
+      configMap:
+        name: {{ include "journal-bridge.objectName" (list $root "schemas") | quote }}
+    {{- end }}
     {{- /* 288 is 0440: libpq refuses a client key that everybody can read. */}}
     {{- range $index, $name := $secrets }}
     - name: secret-{{ $index }}
