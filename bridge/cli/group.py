@@ -13,6 +13,7 @@ from bridge.cli.cursors import cursors
 from bridge.cli.cut_over import cut_over
 from bridge.cli.demo import demo
 from bridge.cli.dlq import dlq
+from bridge.cli.importing import import_
 from bridge.cli.install import init, uninstall
 from bridge.cli.project import project
 from bridge.cli.relay import relay
@@ -41,6 +42,7 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     topics,
     schema,
     config,
+    import_,
     relay,
     project,
     status,

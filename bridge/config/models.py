@@ -216,6 +216,17 @@ class Config(Section):
         refuse(record_violations(self.records, self.journals, self.schema_registry))
         return self
 
+    @model_validator(mode="after")
+    def _debezium_fits_journals(self) -> "Config":
+        for name, journal in self.journals.items():
+            records = self.records_of(name)
+            if records.format == "debezium":
+                own = journal.records and "debezium" in journal.records.model_fields_set
+                section = (*(("journals", name) if own else ()), "records", "debezium")
+                found = records.debezium.violations(journal.shape, self.relay.shards)
+                refuse(((*section, *key), what) for key, what in found)
+        return self
+
     def topics_of(self, journal: str) -> Topics:
         """Return the top-level `topics` with the keys that the journal sets itself."""
         return self.topics.overridden_by(self.journals[journal].topics)
