@@ -46,10 +46,10 @@ def check(
     register: bool,
     as_json: bool,
 ) -> None:
-    """Test the schemas in FOLDER (default: records.schemas) for compatibility.
+    """Test the schemas in FOLDER for compatibility.
 
-    Connects only to the registry. Exits with code 3 if a schema is invalid or incompatible, and
-    with code 4 if the registry is unreachable.
+    The default is records.schemas. Connects only to the registry. Exits with code 3 if a schema is
+    invalid or incompatible, and with code 4 if the registry is unreachable.
     """
     from bridge.ops.check.result import catch_errors  # noqa: PLC0415 - slow
     from bridge.ops.check.schemas import check_folder, check_subjects  # noqa: PLC0415

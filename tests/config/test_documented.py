@@ -21,10 +21,9 @@ def row_of(section: str, key: str) -> str:
 
 
 def test_every_key_has_a_row() -> None:
-    titles = {1: "Top level", 2: "{0}", 3: "journals.NAME"}
     for path in known_paths(("NAME",)):
         if len(path) <= 3:  # durability's own key is explained in its row
-            row_of(titles[len(path)].format(*path), path[-1])
+            row_of(".".join(path[:-1]) or "Top level", path[-1])
 
 
 def test_every_nested_key_is_named() -> None:
