@@ -82,11 +82,13 @@ class DebeziumFormat:
         headers = [header for header in record.headers if header[0] not in self._replaced]
         headers += [_header(placed, columns) for placed in self.headers]
         headers += self._wrapping
-        key = record.key
-        if self.key_converter != "string":
-            typed = _typed(self.key_type, row.persistence_id, "its key", "key_type")
-            key = convert(self.key_converter, self.key_type.schema, typed) or b""
+        key = record.key if self.key_converter == "string" else self.json_key(row.persistence_id)
         return record._replace(key=key, value=self._value(row, columns), headers=headers)
+
+    def json_key(self, persistence_id: str) -> bytes:
+        """Return the key that JsonConverter writes. Raises UnencodableError."""
+        typed = _typed(self.key_type, persistence_id, "its key", "key_type")
+        return convert(self.key_converter, self.key_type.schema, typed) or b""
 
     def _value(self, row: JournalRow, columns: Mapping[str, str]) -> bytes | None:
         stored = row.payload
