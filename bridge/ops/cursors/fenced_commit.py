@@ -14,6 +14,7 @@ from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store
 from bridge.kafka.produce.open_transactions import KafkaTails
+from bridge.kafka.state.cursors import latest_cursors
 from bridge.relay.factory import process_name, require_no_running_relays
 from bridge.relay.shard.stale_reads import StaleReadGuard
 from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
@@ -50,11 +51,7 @@ def commit_fenced(
 
 def cursors_in_use(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:
     """Return the committed cursors of a journal's shards."""
-    name = cursor_topic_name(config.app, journal)
-    topic = brokers.topics.identities([name]).get(name)
-    shards = range(topic.partitions if topic else 0)
-    found = (cursor_store(config, journal, n, brokers.settings).latest() for n in shards)
-    return [cursor for cursor in found if cursor is not None and cursor.in_use]
+    return latest_cursors(brokers.settings, brokers.topics, cursor_topic_name(config.app, journal))
 
 
 def update_cursors(
