@@ -99,6 +99,7 @@ def test_shards_accept_growth_one_by_one_and_a_later_projection_keeps_the_order(
     assert "the cursor knows 2" in bridge.end_of_call("status").out
     journal.write()
     assert sqlite_stage.drain().code == 6  # shard 0 may publish with 4 partitions meanwhile
+    bridge.verify()
     journal.switch(6)
     assert (journal.counts(0), journal.counts(1)) == ([(2, 4), (4, 6)], [(2, 6)])
     assert "nothing to accept" in bridge.call(*_ACCEPT)
@@ -108,8 +109,25 @@ def test_shards_accept_growth_one_by_one_and_a_later_projection_keeps_the_order(
     journal.switch(7)
     newest = [r for r in sqlite_stage.records() if int(dict(r.headers)["ce_sequence"]) > 6]
     assert {r.partition == partition_of(r.key, 7) for r in newest} == {True}
+    assert "from 6 to 7 partitions" in bridge.call("cursors", "show")
+    journal.write()
+    bridge.call("cursors", "reanchor", "--yes")
+    assert bridge.verify()["records"] == len(_ENTITIES) * journal.head
+    assert bridge.verify("--sample", "50%")["records"] > 0
     catch_up(model.projection(tags=["red"], batch_max_records=5), journal.config)
     journal.assert_applied(model)
+
+
+def test_retention_of_an_old_partition_explains_the_events_of_entities_that_moved(sqlite_stage):
+    journal = _Growing(sqlite_stage, shards=1)
+    journal.publish()
+    journal.grow(4)
+    journal.bridge.call(*_ACCEPT)
+    journal.administrator.empty_topic(journal.topic)
+    journal.publish()
+    assert journal.bridge.verify()["expired"] == len(_ENTITIES) * 2
+    journal.bridge.call("cursors", "reanchor", "--yes", "--if-unknown", "skip")
+    assert journal.bridge.verify()["records"] == len(_ENTITIES) * 2
 
 
 def test_running_workers_wait_for_one_that_lags_behind_the_switch(sqlite_stage, database_url):

@@ -22,7 +22,7 @@ from bridge.ops.reanchor.journal_rows import id_column, rows_from
 from bridge.ops.reanchor.report import DiffReport, IfUnknown
 from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_index import TopicIndex
-from bridge.ops.verify.placement import Placement
+from bridge.ops.verify.placement import Placement, grown_topics
 from bridge.ops.verify.retention import Retention
 from bridge.ops.verify.sources import open_source
 from bridge.ops.verify.topics import OffsetRanges, read_offset_ranges, read_records
@@ -89,7 +89,7 @@ class TopicDiff:
         until_ms = _published_until(cursors, ledger.notes)
         self.notes = {_PUBLISHED_UNTIL: b"%d" % until_ms} if until_ms else {}
         counts = {name: facts.partitions for name, facts in topics.items()}
-        placement = Placement(config, journal, counts)
+        placement = Placement(config, journal, counts, grown_topics(topics, cursors))
         self._retention = Retention(brokers.settings, self._spans, placement, cut_over, until_ms)
         _log.info("reading_topics", records=sum(end - at for at, end in self._spans.values()))
         shape = config.journals[journal].shape

@@ -6,12 +6,15 @@ from dataclasses import dataclass
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
 from bridge.core.model.limits import STAND_IN_PREFIX
+from bridge.core.model.partition_history import PartitionHistory
 from bridge.envelope.cut_over import CutOver
 from bridge.envelope.parked_codec import ParkedLedger
+from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked, topic_names
+from bridge.ops.verify.placement import grown_topics
 from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.topics import OffsetRanges, read_offset_ranges
 from bridge.retry import attempts
@@ -35,6 +38,7 @@ class CapturedOffsets:
         partitions: the partition count of every topic that may hold the journal's events.
         spans: the offset range of each partition, including open transactions.
         cut_over: the cut-over from Debezium, if there was one.
+        grown: the history of each topic that has had fewer partitions.
     """
 
     cursor: Cursor | None
@@ -43,6 +47,7 @@ class CapturedOffsets:
     partitions: Mapping[str, int]
     spans: OffsetRanges
     cut_over: CutOver | None
+    grown: Mapping[str, PartitionHistory]
 
     def is_lost(self, persistence_id: bytes, sequence_nr: int) -> bool:
         """Return whether re-anchoring recorded this event as lost from the journal."""
@@ -76,10 +81,12 @@ def capture_offsets(config: Config, journal: str, brokers: Brokers) -> CapturedO
     cursor = furthest_behind(cursors)
     parked = read_parked(config, journal, brokers.topics, brokers.settings)
     names = topic_names(config, journal)
-    partitions = _tag_topics(brokers.topics, names, f"{config.app}--", cursor)
+    topics = _tag_topics(brokers.topics, names, f"{config.app}--", cursor)
+    partitions = {name: topics[name].partitions for name in sorted(topics)}
     spans = read_offset_ranges(brokers.settings, partitions)
     taken, cut_over = sum(one.rows for one in cursors), CutOver.from_notes(parked.notes)
-    return CapturedOffsets(cursor, taken, parked, partitions, spans, cut_over)
+    grown = grown_topics(topics, cursors)
+    return CapturedOffsets(cursor, taken, parked, partitions, spans, cut_over, grown)
 
 
 def _cursors(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:
@@ -92,13 +99,12 @@ def _cursors(config: Config, journal: str, brokers: Brokers) -> list[Cursor]:
 
 def _tag_topics(
     topics: KafkaTopics, names: TopicNames, internal: str, cursor: Cursor | None
-) -> Mapping[str, int]:
+) -> Mapping[str, TopicFacts]:
     used = {t.name for t in cursor.topics} if cursor else set()
     for _ in attempts(_APPEAR_S, _PAUSE_S):  # a new topic does not reach every broker at once
         existing = topics.existing()
         if used.issubset(existing):
             break
-    found = topics.facts(
+    return topics.facts(
         name for name in existing if names.may_be_tag_topic(name) and not name.startswith(internal)
     )
-    return {name: found[name].partitions for name in sorted(found)}

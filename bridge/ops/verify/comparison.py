@@ -111,23 +111,27 @@ class Comparison:
 
         It requires that keys are persistence ids.
         """
-        if key is None or self._holds(key):
+        if key is None or self._holds(key) or topic in self._captured.grown:
             return True
         return self._partition_of(key, self._captured.partitions[topic]) != partition
 
     def found(self, records: Iterable[TopicRecord]) -> Iterator[FoundRecord]:
         """Convert records for comparison, and report those that are malformed or misplaced."""
         report, number_of, counts = self._report, self.numbers.of, self._captured.partitions
+        grown = self._captured.grown
         for record in records:
             topic, partition, offset, key, number, late, _, _, parts, other_key, _ = record
             if key is None or number is None:
                 self._add_foreign(record)
                 continue
             selected = self._everything or self._holds(key)
-            if not selected and self._partition_of(other_key or key, counts[topic]) == partition:
+            era = grown[topic].count_at(partition, offset) if topic in grown else 0
+            count = era or counts[topic]
+            if not selected and self._partition_of(other_key or key, count) == partition:
                 continue
             report.records += 1
-            home = None if other_key is None else self._partition_of(other_key, counts[topic])
+            usual = other_key is None and not era
+            home = None if usual else self._partition_of(other_key or key, count)
             found = FoundRecord._make(
                 (
                     number_of(topic),
@@ -138,6 +142,7 @@ class Comparison:
                     late,
                     *(parts or _NO_PARTS),
                     home,
+                    era,
                 )
             )
             if late:

@@ -61,6 +61,7 @@ class FoundRecord(NamedTuple):
         late: 1 when the record is marked as breaking its entity's order.
         payload, event_type, time_ms: see `RecordContent`.
         home: the partition that it belongs in; None for the one that its entity hashes to.
+        era: in a topic that has grown, the partition count at its time; it orders before `offset`.
     """
 
     topic: int
@@ -73,6 +74,7 @@ class FoundRecord(NamedTuple):
     event_type: int | None = None
     time_ms: int | None = None
     home: int | None = None
+    era: int = 0
 
 
 class MatchOutcome(Enum):
@@ -170,23 +172,24 @@ def flag_out_of_order(
     Args:
         found: sorted by key.
     """
-    topic, entity, partition, last, noted = -1, b"", -1, -1, False
+    topic, entity, partition, last, noted = -1, b"", -1, (0, -1), False
     misplaced: list[FoundRecord] = []
     for record in found:
         if misplaced and record[:3] != misplaced[0][:3]:
             yield from misplaced
             misplaced = []
         if record[1] != entity or record[0] != topic:
-            topic, entity, last, noted = record[0], record[1], -1, False
+            topic, entity, last, noted = record[0], record[1], (0, -1), False
             partition = partition_for(topic, entity)
         is_misplaced = record[3] != (partition if record[9] is None else record[9])
-        if (record[4] < last or is_misplaced) and not noted:
+        place = (record[10], record[4])
+        if (place < last or is_misplaced) and not noted:
             noted = True
             note(topic, entity)
         if is_misplaced:
             misplaced.append(record)
             continue
-        last = record[4]
+        last = place
         yield record
     yield from misplaced
 
@@ -197,16 +200,23 @@ def out_of_order_records(
     """Yield each record that breaks its entity's order, with the reason, unless marked late.
 
     Args:
-        found: sorted by (topic, persistence id, partition, offset).
+        found: sorted by (topic, persistence id, era, partition, offset).
     """
-    entity: tuple[int, bytes, int] | None = None
-    partition = head = 0
+    before: FoundRecord | None = None
+    partition = head = highest = earlier = 0
     for record in found:
-        if (here := (record[0], record[1], record[3])) != entity:
-            entity, partition, head = here, partition_for(*record[:2]), -(2**63)
+        if before is None or record[:2] != before[:2]:
+            partition, head = partition_for(*record[:2]), -(2**63)
+            highest = earlier = head
+        elif record.era != before.era:
+            head = earlier = highest
+        elif record.partition != before.partition:
+            head = earlier
+        before = record
         if record[3] != (partition if record[9] is None else record[9]):
             yield record, WRONG_PARTITION
         elif record[2] < head and not record[5]:
             yield record, f"after sequence number {head}"
         else:
             head = max(head, record[2])
+            highest = max(highest, head)

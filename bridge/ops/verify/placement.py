@@ -1,14 +1,26 @@
 """The record key and the partitions of an entity."""
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import lru_cache
 
 from bridge.config import Config
+from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.murmur2 import partition_of
+from bridge.core.model.partition_history import PartitionHistory
+from bridge.envelope.records import TopicFacts
 
-__all__ = ["Placement"]
+__all__ = ["Placement", "grown_topics"]
 
 _KEYS_CACHED = 50_000
+
+
+def grown_topics(
+    topics: Mapping[str, TopicFacts], cursors: Sequence[Cursor]
+) -> dict[str, PartitionHistory]:
+    """Return the history of each topic that has had fewer partitions."""
+    identities = (TopicIdentity(t.name, t.topic_id, t.partitions) for t in topics.values())
+    found = {topic.name: PartitionHistory(topic, cursors) for topic in identities}
+    return {name: history for name, history in found.items() if len(history.counts) > 1}
 
 
 class Placement:
@@ -16,12 +28,20 @@ class Placement:
 
     Args:
         counts: the partition count of each existing topic.
+        grown: the result of `grown_topics`.
 
     Attributes:
         keys_are_ids: a record's key is its persistence id.
     """
 
-    def __init__(self, config: Config, journal: str, counts: Mapping[str, int]) -> None:
+    def __init__(
+        self,
+        config: Config,
+        journal: str,
+        counts: Mapping[str, int],
+        grown: Mapping[str, PartitionHistory] | None = None,
+    ) -> None:
+        self._grown = grown or {}
         self._counts = counts
         self.keys_are_ids = config.records_of(journal).format != "debezium"
         self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(partition_of)
@@ -35,7 +55,13 @@ class Placement:
         count = self._counts.get(topic)
         return None if count is None else self._partition_of(self.key(persistence_id), count)
 
+    def counts(self, topic: str) -> Collection[int]:
+        """Return the partition counts under which a topic's records may have been written."""
+        if topic in self._grown:
+            return self._grown[topic].counts
+        return (self._counts[topic],) if topic in self._counts else ()
+
     def partitions(self, topic: str, persistence_id: bytes) -> Collection[int]:
         """Return the partitions that may hold an entity's records."""
-        partition = self.partition(topic, persistence_id)
-        return () if partition is None else (partition,)
+        key = self.key(persistence_id)
+        return {self._partition_of(key, count) for count in self.counts(topic)}

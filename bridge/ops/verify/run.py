@@ -93,11 +93,12 @@ def compare(
     Raises:
         BridgeError: the database or the brokers cannot be read.
     """
-    placement = Placement(config, report.journal, captured.partitions)
+    placement = Placement(config, report.journal, captured.partitions, captured.grown)
     shape = config.journals[report.journal].shape
     spans = {
         (topic, partition): captured.spans[topic, partition]
-        for topic, count in captured.partitions.items()
+        for topic in captured.partitions
+        for count in placement.counts(topic)
         for partition in (selection.partitions(count) if placement.keys_are_ids else range(count))
     }
     names = topic_names(config, report.journal)

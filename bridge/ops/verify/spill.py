@@ -25,7 +25,7 @@ CREATE TABLE expected (
   payload INTEGER, type INTEGER, time INTEGER, rounded INTEGER, rows INTEGER);
 CREATE TABLE found (
   topic INTEGER, pid BLOB, seq INTEGER, part INTEGER, off INTEGER, late INTEGER,
-  payload INTEGER, type INTEGER, time INTEGER, home INTEGER);
+  payload INTEGER, type INTEGER, time INTEGER, home INTEGER, era INTEGER);
 CREATE TABLE unrouted (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;
 CREATE TABLE unexplained AS SELECT * FROM found;
 CREATE TABLE set_aside (
@@ -44,12 +44,12 @@ SELECT topic, pid, seq, min(state), min(gone), max(payload), max(type), max(time
        sum(rows)
 FROM expected GROUP BY topic, pid, seq ORDER BY topic, pid, seq
 """
-_FOUND = "SELECT * FROM found ORDER BY topic, pid, seq, part, off"
+_FOUND = "SELECT * FROM found ORDER BY topic, pid, seq, era, part, off"
 _DISORDERED = """
 SELECT f.* FROM found AS f CROSS JOIN disordered USING (topic, pid)
 WHERE NOT EXISTS (
   SELECT 1 FROM set_aside AS s WHERE s.topic = f.topic AND s.part = f.part AND s.off = f.off)
-ORDER BY topic, pid, part, off
+ORDER BY topic, pid, era, part, off
 """
 _UNEXPLAINED = """
 SELECT u.*, coalesce(u.seq < kept.kept_from, 0) OR EXISTS (

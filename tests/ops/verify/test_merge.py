@@ -61,6 +61,8 @@ def test_outcomes(
         ([have(2, 0), have(1, 1, late=1), have(3, 2)], []),
         ([have(1, 0), have(2, 5, astray=1)], [5]),
         ([have(2, 0), have(1, 0, topic=1)], []),
+        ([have(1, 7)._replace(era=2), have(2, 0, astray=3)._replace(home=3, era=4)], []),
+        ([have(2, 7)._replace(era=2), have(1, 9, astray=3)._replace(home=3, era=4)], [9]),
     ],
 )
 def test_out_of_order_records(found: list[FoundRecord], offsets: list[int]) -> None:
