@@ -103,6 +103,8 @@ class Debezium(Section):
         if shards > 1 and self.key_converter != "string":
             what = "needs relay.shards: 1, or several shards would write to one partition"
             yield ("key_converter",), f"{self.key_converter} {what}"
+        if shape is not None and self.id_column != (shape.event_id or "id"):
+            yield ("id_column",), "must equal columns.event_id, by which a cut-over matches events"
         if shape is None or shape.metadata:  # each event has its own names
             return
         for key, columns in (

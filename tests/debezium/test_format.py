@@ -84,9 +84,9 @@ def test_the_objects_of_an_array_keep_all_nested_members(publish):
 
 
 def test_an_alias_may_take_the_name_of_another_column(publish):
-    columns = (("id", "row"), ("n", "a\0b"), ("type", "Paid"))
-    record = publish(b"{}", columns=columns, id_column="n", headers=["id:type"])
-    assert record.headers == [("ce_id", "7/1"), ("id", b"a\0b"), ("type", "row")]
+    columns = (("id", "e1"), ("n", "a\0b"), ("type", "Paid"))
+    record = publish(b"{}", columns=columns, headers=["n:type"])
+    assert record.headers == [("ce_id", "7/1"), ("id", "e1"), ("type", b"a\0b")]
 
 
 @given(st.floats(allow_nan=False))
@@ -113,6 +113,7 @@ def test_an_event_that_contradicts_the_types_is_parked(publish, payload, argumen
         ({"shards": 2, "key_converter": "json"}, "key_converter .*needs relay.shards: 1"),
         ({"headers": "tenant:t"}, "headers .*column tenant is not read: add it to columns.headers"),
         ({"id_column": "uuid"}, "id_column .*column uuid is not read"),
+        ({"id_column": "n"}, "id_column .*must equal columns.event_id"),
         ({"headers": "type:header:eventType"}, "expected COLUMN or COLUMN:NAME"),
         ({"headers": "type:ce_type"}, "ce_type is reserved"),
         ({"envelope": "type:payload"}, "repeats a field's name"),
