@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.digest import RowDigests
 from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
@@ -93,6 +93,8 @@ class MissingRecordFilter:
     def _filtered(self, row: EncodedRow[OutboundRecord]) -> EncodedRow[OutboundRecord] | None:
         if row.source is None:
             raise ValueError("a row of the journal has a source")
+        if isinstance(row.source, UnreadableRow) and not row.source.tags_known:
+            return None if self._was_discarded(row.source) else row  # any topic may lack it
         missing = self.missing(row.source)
         if not missing.topics:
             return None

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.digest import content_digest
 from bridge.envelope.parked_codec import ParkedLedger
@@ -163,3 +163,10 @@ def test_findings_name_the_first_of_each_kind_and_keep_the_numbers_as_runs() -> 
     shown = [line.strip() for line in findings.lines()]
     assert "'p'/1 in shop.a" in shown
     assert "… and 10 more" in shown
+
+
+def test_a_row_with_unreadable_tags_is_passed_on_to_be_parked() -> None:
+    unreadable = UnreadableRow.of(row("p", 1)._replace(tags=()), "no tags", tags_known=False)
+    with _filter([]) as (row_filter, _):
+        [kept] = row_filter.filter_rows(_encode([unreadable]))
+    assert "no tags" in (kept.problem or "")
