@@ -57,7 +57,9 @@ def all_pages(
 
 def id_column(config: Config, name: str) -> str:
     """Return the name under which a row's metadata has the value of Debezium's header ``id``."""
-    shape = config.journals[name].shape
+    records, shape = config.records_of(name), config.journals[name].shape
+    if records.format == "debezium":
+        return records.debezium.id_column
     return (shape and shape.event_id) or ID_HEADER
 
 

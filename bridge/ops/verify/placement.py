@@ -7,7 +7,9 @@ from bridge.config import Config
 from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.partition_history import PartitionHistory
+from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.records import TopicFacts
+from bridge.kafka.debezium_format import debezium_format
 
 __all__ = ["Placement", "grown_topics"]
 
@@ -43,12 +45,21 @@ class Placement:
     ) -> None:
         self._grown = grown or {}
         self._counts = counts
-        self.keys_are_ids = config.records_of(journal).format != "debezium"
+        records = config.records_of(journal)
+        self.keys_are_ids = (
+            records.format != "debezium" or records.debezium.key_converter == "string"
+        )
+        self._format = None if self.keys_are_ids else debezium_format(config, journal)
         self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(partition_of)
 
     def key(self, persistence_id: bytes) -> bytes:
-        """Return the key of an entity's records."""
-        return persistence_id
+        """Return the key of an entity's records; the id itself if it cannot have any."""
+        if self._format is None:
+            return persistence_id
+        try:
+            return self._format.json_key(persistence_id.decode())
+        except (UnicodeDecodeError, UnencodableError):
+            return persistence_id
 
     def partition(self, topic: str, persistence_id: bytes) -> int | None:
         """Return the partition of an entity's next record; None if the topic does not exist."""

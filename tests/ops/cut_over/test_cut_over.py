@@ -2,7 +2,12 @@
 
 import pytest
 
+from bridge.config import load_config
 from bridge.ops.cut_over.command import CutOverCommand
+from bridge.ops.verify import retention
+from bridge.ops.verify.report import FindingKind
+from bridge.ops.verify.watch import VerifyWatcher
+from tests.integration.purging import purge_all
 from tests.ops.cut_over.outbox import Event, Outbox
 
 _A, _B = "a", "d"
@@ -34,7 +39,7 @@ def test_on_postgresql(tmp_path, database_url, kafka, app, keeps_rows):
     _assert_only_pending_events_are_published(outbox)
 
 
-@pytest.mark.parametrize("keeps_rows", [False, True])
+@pytest.mark.parametrize("keeps_rows", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_on_mariadb_and_mysql(tmp_path, mysql_url, kafka, app, keeps_rows):
     outbox = Outbox(tmp_path, mysql_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
     _assert_only_pending_events_are_published(outbox)
@@ -88,7 +93,7 @@ def test_a_connector_that_stopped_before_init_is_refused_until_it_has_caught_up(
     deleting.assert_delivered()
 
 
-def test_an_idle_partition_needs_the_operators_word(deleting):
+def test_an_idle_partition_needs_a_confirmation(deleting):
     deleting.connector_publishes(deleting.write(_BOTH))
     deleting.bridge.call("init")
     deleting.connector_publishes(deleting.write(_A))
@@ -107,6 +112,7 @@ def test_kept_rows_make_up_for_a_connector_that_stopped_before_init(keeping):
     keeping.assert_delivered()
 
 
+@pytest.mark.slow
 def test_start_now_leaves_out_old_rows_but_no_pending_event(keeping):
     keeping.configure({"start": "now"})
     keeping.write(_BOTH)  # the connector took no snapshot
@@ -230,6 +236,7 @@ def test_a_journal_that_a_relay_has_published_is_refused(deleting):
     assert "it has cursors already" in deleting.refusal()
 
 
+@pytest.mark.slow
 def test_a_table_with_sequence_numbers_is_cut_over_from_the_wal(keeping):
     keeping.configure({"ordering": "wal", "columns": {"sequence_nr": "n"}})
     try:
@@ -243,3 +250,55 @@ def test_a_table_with_sequence_numbers_is_cut_over_from_the_wal(keeping):
         assert keeping.bridge.verify()["coverage"]["compared"] == 6
     finally:
         keeping.bridge.call("uninstall")
+
+
+def _drop_events(outbox, aggregates, **sections):
+    """Move the cursor past new events without publishing them."""
+    outbox.configure(topics={"exclude": ["order"]}, **sections)
+    outbox.write(aggregates)
+    assert outbox.drain().code == 0
+    outbox.configure(**sections)
+
+
+def _missing(outbox):
+    found = outbox.bridge.end_of_call("verify", "--json").json
+    assert [found[kind] for kind in ("duplicated", "inverted", "unexpected", "changed")] == [0] * 4
+    return [(one["persistence_id"], one["detail"]) for one in found["examples"].get("missing", ())]
+
+
+def test_verify_still_fails_afterwards_with_json_keys_and_tombstones(keeping, monkeypatch):
+    records = {"format": "debezium", "debezium": {"key_converter": "json", "tombstones": True}}
+    keeping.configure(records=records)
+    keeping.bridge.call("init")
+    aggregates = "abcdefgh"
+    keeping.connector_publishes(keeping.write(aggregates), key='"{}"')
+    keeping.write(aggregates, empty=True)
+    assert keeping.counts()["pending"] == 8
+    keeping.assert_delivered()
+    with VerifyWatcher(load_config(keeping.bridge.config, {}), "orders", 0.5) as watcher:
+        assert watcher.round().report.clean
+        keeping.write(aggregates)
+        assert keeping.drain().code == 0
+        assert watcher.round().report.clean
+        _drop_events(keeping, "x", records=records)
+        assert watcher.round().report.count(FindingKind.MISSING) == 1
+    assert _missing(keeping) == [("x", None)]
+
+    # Only its number shows that x is newer than the records that are deleted now.
+    monkeypatch.setattr(retention, "CLOCK_SKEW_MS", 0)
+    for partition in (0, 1):
+        tombstone = next(
+            r for r in keeping.consumed() if (r.partition(), r.value()) == (partition, None)
+        )
+        keeping.expire(partition, tombstone.offset() + 1)
+    assert _missing(keeping) == [("x", None)]
+
+
+def test_reanchor_after_a_purge_repeats_neither_producers_events(keeping):
+    expected = _killed_with_one_partition_behind(keeping)
+    keeping.counts()
+    keeping.expire(0, 3)
+    purge_all(keeping.bridge.config)
+    assert keeping.bridge.verify()["coverage"]["compared"] == 4
+    assert "journal and topics agree" in keeping.bridge.call("cursors", "reanchor", "--yes")
+    keeping.assert_delivered(expected)
