@@ -71,7 +71,7 @@ def test_a_null_payload_holds_up_only_its_own_aggregate(outbox):
     kept = outbox.db.execute("SELECT sequence_nr FROM bridge_outbox ORDER BY 1").fetchall()
     assert kept == [(1,), (2,), (4,), (5,)]
     assert "parked" in bridge.call("verify")
-    bridge.call("cursors", "reanchor", "--yes", "--by-number")
+    bridge.call("cursors", "reanchor", "--yes")
     bridge.call("cursors", "reshard", "--shards", "2")
     bridge.but_for("relay.shards", 2, bridge.config.stem)
     assert outbox.parked() == {("Order", "1"): 2, ("Invoice", "1"): 1}

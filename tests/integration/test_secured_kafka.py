@@ -425,6 +425,17 @@ def test_the_printed_acls_are_enough_for_each_role(secured_kafka, tmp_path, app)
     assert shop.projected() == list(range(1, 21))
 
 
+def test_a_projection_runs_without_any_acl_on_the_cursor_topic(secured_kafka, tmp_path, app):
+    """Version 0.1.0 needed none."""
+    shop = restricted_shop(secured_kafka, tmp_path, app, "relay")
+    shop.bridge.run("relay", "--until-caught-up")
+    acls = shop.acls("--role", "projections")
+    older = [acl for acl in acls if not acl["resource"]["name"].endswith("--cursors")]
+    assert len(older) == len(acls) - 1
+    secured_kafka.set_acls(app, older)
+    assert shop.projected() == list(range(1, 21))
+
+
 @pytest.mark.slow
 def test_the_printed_acls_are_enough_to_reshard_and_reanchor(secured_kafka, tmp_path, app):
     shop = restricted_shop(secured_kafka, tmp_path, app, "relay")
