@@ -1,6 +1,8 @@
 """`bridge cut-over` on real servers, with a plain producer in Debezium's place."""
 
 import pytest
+from confluent_kafka import Producer
+from sqlalchemy import text
 
 from bridge.config import load_config
 from bridge.ops.cut_over.command import CutOverCommand
@@ -33,7 +35,7 @@ def _killed_with_one_partition_behind(outbox):
     return [*old, *new[:2], *new]
 
 
-@pytest.mark.parametrize("keeps_rows", [False, True])
+@pytest.mark.parametrize("keeps_rows", [True, pytest.param(False, marks=pytest.mark.slow)])
 def test_on_postgresql(tmp_path, database_url, kafka, app, keeps_rows):
     outbox = Outbox(tmp_path, database_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
     _assert_only_pending_events_are_published(outbox)
@@ -93,6 +95,7 @@ def test_a_connector_that_stopped_before_init_is_refused_until_it_has_caught_up(
     deleting.assert_delivered()
 
 
+@pytest.mark.slow
 def test_an_idle_partition_needs_a_confirmation(deleting):
     deleting.connector_publishes(deleting.write(_BOTH))
     deleting.bridge.call("init")
@@ -103,6 +106,7 @@ def test_an_idle_partition_needs_a_confirmation(deleting):
     deleting.assert_delivered()
 
 
+@pytest.mark.slow
 def test_kept_rows_make_up_for_a_connector_that_stopped_before_init(keeping):
     keeping.configure(relay={"shards": 2})
     keeping.connector_publishes(keeping.write(_BOTH * 3)[:3])
@@ -221,11 +225,41 @@ def test_records_that_cannot_be_matched_are_refused(deleting):
     deleting.connector_publishes(events, key='"{}"')
     assert "the connector's key converter" in deleting.refusal()
 
+    producer = Producer({"bootstrap.servers": deleting.servers, "log_level": 0})
+    producer.produce(deleting.topic, b"{}", b"a", 0)
+    assert producer.flush(60) == 0
+    assert "has no header id" in deleting.refusal()
+
     deleting.configure(
         {"ordering": "gaps", "install": "none", "columns": {"id": "n", "sequence_nr": "n"}}
     )
     ended = deleting.cut_over()
     assert (ended.code, "use `install: outbox`" in ended.err) == (3, True), ended
+
+
+def test_an_id_that_two_events_share_is_refused(deleting):
+    deleting.bridge.call("init")
+    first, _ = events = deleting.write(_BOTH)
+    deleting.connector_publishes(events)
+    with deleting.engine.begin() as db:
+        db.execute(
+            text("INSERT INTO outbox VALUES (:id, 'order', 'a', 't', '{}', 9)"), {"id": first.id}
+        )
+    assert "has the id of an earlier event" in deleting.refusal()
+
+
+def test_an_installation_that_has_not_recorded_its_last_event_must_be_repeated(deleting):
+    deleting.bridge.call("init")
+    deleting.connector_publishes(deleting.write(_BOTH))
+    with deleting.engine.begin() as db:  # as version 0.1.0 leaves it
+        db.execute(text("DELETE FROM bridge_state WHERE key = 'copied_by_init'"))
+    deleting.bridge.call("init")
+    assert "run `bridge uninstall` and `bridge init`" in deleting.refusal()
+
+    deleting.bridge.call("uninstall")
+    deleting.bridge.call("init")
+    deleting.connector_publishes(deleting.write(_BOTH))
+    assert deleting.counts("--dry-run") == {"records": 4, "published": 2}
 
 
 def test_a_journal_that_a_relay_has_published_is_refused(deleting):
