@@ -22,7 +22,8 @@ from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, shortened
-from bridge.projections.handlers import HandlerCaller, RepeatBatchError, cause_of
+from bridge.projections.causes import cause_of
+from bridge.projections.handlers import HandlerCaller, RepeatBatchError
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import ClaimLostError, CommitFailedError, GuardedStore
@@ -105,7 +106,7 @@ class Applier:
         self._subscription = subscription
         self._store = projection.store
         self._guarded = self._store if isinstance(self._store, GuardedStore) else None
-        self._caller = HandlerCaller(projection.handler, projection.store)
+        self._caller = HandlerCaller(projection.function, projection.store)
         self._pause = pause
         # Both are kept across claims, because each failure may also lose the claim.
         self._attempts: dict[PartitionKey, RetryPolicy] = defaultdict(

@@ -5,13 +5,12 @@ import concurrent.futures
 import inspect
 from collections.abc import Callable
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from bridge.envelope.inbound import Event
 from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
 
-__all__ = ["HandlerCaller", "RepeatBatchError", "cause_of", "is_generator"]
+__all__ = ["HandlerCaller", "RepeatBatchError", "is_generator"]
 
 _Handler = Callable[..., Any]
 
@@ -119,16 +118,3 @@ def is_generator(handler: _Handler) -> bool:
     """Return whether a handler contains `yield`, so that calling it runs nothing."""
     kinds = (inspect.isgeneratorfunction, inspect.isasyncgenfunction)
     return any(_is_kind(handler, kind) for kind in kinds)
-
-
-def cause_of(error: BaseException) -> str:
-    """Return an error's type and location. Its message is omitted: it may quote the payload."""
-    if isinstance(error, HandlerMisuseError):
-        return str(error)
-    trace = error.__traceback__
-    if trace is None:
-        return type(error).__name__
-    while trace.tb_next is not None:
-        trace = trace.tb_next
-    file = Path(trace.tb_frame.f_code.co_filename).name
-    return f"{type(error).__name__} at {file}:{trace.tb_lineno}"

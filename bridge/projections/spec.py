@@ -3,8 +3,8 @@
 import inspect
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from typing import Any, Final, Literal
+from dataclasses import KW_ONLY, dataclass
+from typing import Any, Final, Literal, cast
 
 from bridge.errors import ConfigError
 from bridge.projections.handlers import is_generator
@@ -13,7 +13,9 @@ from bridge.projections.stores.base import OffsetStore
 __all__ = ["ProjectionSpec"]
 
 _NAME: Final = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
-_ARGUMENTS: Final = {"exactly_once": 2, "at_least_once": 1}
+_DELIVERIES: Final = ("exactly_once", "at_least_once")
+_NO_STORE: Final[Any] = None
+"""`store` is required, but follows `handler`, which is not."""
 
 
 @dataclass(frozen=True)
@@ -22,12 +24,16 @@ class ProjectionSpec:
 
     name: str
     tags: Sequence[str]
-    handler: Callable[..., Any]
-    store: OffsetStore[Any]
+    handler: Callable[..., Any] | None = None
+    store: OffsetStore[Any] = _NO_STORE
     delivery: Literal["exactly_once", "at_least_once"] = "exactly_once"
     start: Literal["beginning", "earliest-available"] = "beginning"
     attempts: int = 5
     batch_max_records: int = 500
+    _: KW_ONLY
+    batch_handler: Callable[..., Any] | None = None
+    on_error: Literal["stop", "dead_letter"] = "stop"
+    on_reset: Callable[[Any], object] | None = None
 
     def __post_init__(self) -> None:
         """Validate the fields. Raises ConfigError."""
@@ -36,24 +42,46 @@ class ProjectionSpec:
             raise ConfigError(f"{where}: not a legal name", "use a-z, 0-9 and single dashes")
         if isinstance(self.tags, str) or not self.tags:
             raise ConfigError(f"{where}: no list of tags", 'give tags=["…"]')
-        if self.delivery not in _ARGUMENTS:
+        if self.delivery not in _DELIVERIES:
             raise ConfigError(
-                f"{where}: unknown delivery", f"choose one of {', '.join(_ARGUMENTS)}"
+                f"{where}: unknown delivery", f"choose one of {', '.join(_DELIVERIES)}"
             )
         if self.start not in {"beginning", "earliest-available"}:
             raise ConfigError(f"{where}: unknown start", "choose beginning or earliest-available")
         if self.attempts < 1 or self.batch_max_records < 1:
             raise ConfigError(f"{where}: attempts and batch_max_records are 1 or more")
-        if is_generator(self.handler):
-            raise ConfigError(
-                f"{where}: the handler is a generator, whose body would never run",
-                "remove its `yield`",
-            )
-        try:
-            inspect.signature(self.handler).bind(*[None] * _ARGUMENTS[self.delivery])
-        except TypeError as e:
-            wanted = "(event, tx)" if self.delivery == "exactly_once" else "(event)"
-            raise ConfigError(
-                f"{where}: the handler does not fit delivery={self.delivery}",
-                f"it is called with {wanted}",
-            ) from e
+        if self.on_error not in {"stop", "dead_letter"}:
+            raise ConfigError(f"{where}: unknown on_error", "choose stop or dead_letter")
+        if self.store is _NO_STORE:
+            raise ConfigError(f"{where}: no store", "give store=SqlStore(…)")
+        if (self.handler is None) == (self.batch_handler is None):
+            raise ConfigError(f"{where}: give either handler or batch_handler")
+        first = "event" if self.batch_handler is None else "events"
+        arguments = (first, "tx") if self.delivery == "exactly_once" else (first,)
+        _require_callable(
+            where, "the handler", self.function, arguments, f"delivery={self.delivery}"
+        )
+        if self.on_reset is not None:
+            _require_callable(where, "on_reset", self.on_reset, ("tx",), "its purpose")
+
+    @property
+    def function(self) -> Callable[..., Any]:
+        """The handler or the batch handler."""
+        return cast(
+            "Callable[..., Any]", self.batch_handler if self.handler is None else self.handler
+        )
+
+
+def _require_callable(
+    where: str, name: str, function: Callable[..., Any], arguments: Sequence[str], use: str
+) -> None:
+    if is_generator(function):
+        raise ConfigError(
+            f"{where}: {name} is a generator, whose body would never run", "remove its `yield`"
+        )
+    try:
+        inspect.signature(function).bind(*arguments)
+    except TypeError as e:
+        raise ConfigError(
+            f"{where}: {name} does not fit {use}", f"it is called with ({', '.join(arguments)})"
+        ) from e

@@ -87,9 +87,18 @@ class AppliedEvents:
     Args:
         heads: the last sequence number of each entity, not counting late events.
         late: the late events that were applied.
+
+    Attributes:
+        waiting: the entities that have dead letters, in any topic. Those count as applied here.
     """
 
-    def __init__(self, heads: Mapping[EntityKey, int], late: Iterable[tuple[EntityKey, int]]):
+    def __init__(
+        self,
+        heads: Mapping[EntityKey, int],
+        late: Iterable[tuple[EntityKey, int]],
+        waiting: Iterable[EntityKey] = (),
+    ):
+        self.waiting = frozenset(waiting)
         self._heads = dict(heads)
         self._late = set(late)
 

@@ -26,6 +26,7 @@ __all__ = [
     "GuardedStore",
     "HandlerMisuseError",
     "OffsetStore",
+    "is_transient",
 ]
 
 Tx_co = TypeVar("Tx_co", covariant=True)
@@ -99,3 +100,12 @@ class OffsetStore(Protocol[Tx_co]):
 
     def is_gone(self, error: BaseException) -> bool:
         """Return whether an exception from a handler means that the connection is broken."""
+
+
+def is_transient(store: object, error: BaseException) -> bool:
+    """Return whether an error is no fault of an event: a deadlock, a busy lock, a lost connection.
+
+    A store tells by its optional method `is_transient(error)`.
+    """
+    classify = getattr(store, "is_transient", None)
+    return classify is not None and bool(classify(error))

@@ -1,0 +1,97 @@
+"""Deliver events to a projection's handler, one by one or as a batch."""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from bridge.envelope.inbound import Event
+from bridge.projections.handlers import HandlerCaller, RepeatBatchError
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import GuardedStore
+
+__all__ = ["BatchInterruptedError", "Deliverer", "HandlerFailedError"]
+
+
+class HandlerFailedError(Exception):
+    """The handler raised `error`.
+
+    Attributes:
+        index: that of the event; None if a batch handler got several.
+    """
+
+    def __init__(self, index: int | None, error: BaseException) -> None:
+        super().__init__()
+        self.index = index
+        self.error = error
+
+
+class BatchInterruptedError(Exception):
+    """The worker must stop, so the events from `index` on were not delivered."""
+
+    def __init__(self, index: int) -> None:
+        super().__init__()
+        self.index = index
+
+
+class Deliverer:
+    """Calls one function of a projection, and checks that it leaves the transaction intact.
+
+    Args:
+        function: called instead of the projection's handler, for each event.
+    """
+
+    def __init__(
+        self, projection: ProjectionSpec, function: Callable[..., Any] | None = None
+    ) -> None:
+        store = projection.store
+        self._in_batches = function is None and projection.batch_handler is not None
+        self._in_transaction = function is not None or projection.delivery == "exactly_once"
+        self._caller = HandlerCaller(function or projection.function, store)
+        self._guarded = store if isinstance(store, GuardedStore) else None
+
+    async def deliver(
+        self, events: Sequence[Event], tx: Any, must_stop: Callable[[], bool] = bool
+    ) -> None:
+        """Apply events in order.
+
+        Args:
+            tx: the transaction; not used for ``at_least_once``.
+            must_stop: asked between two events.
+
+        Raises:
+            HandlerFailedError, BatchInterruptedError, RepeatBatchError
+        """
+        if not self._in_batches:
+            for index, event in enumerate(events):
+                if index and must_stop():
+                    raise BatchInterruptedError(index)
+                await self.call(event, tx, index)
+        elif events:
+            await self.call(list(events), tx, None if len(events) > 1 else 0)
+
+    async def call(self, argument: Any, tx: Any, index: int | None = None) -> None:
+        """Call the function once. Raises HandlerFailedError or RepeatBatchError."""
+        try:
+            if not self._in_transaction:
+                await self._caller.without_transaction(argument)
+                return
+            try:
+                await self._caller.in_transaction(argument, tx)
+            except Exception:
+                if self._guarded is not None:
+                    await self._guarded.after_handler(tx, failed=True)
+                raise
+            if self._guarded is not None:
+                await self._guarded.after_handler(tx, failed=False)
+        except BaseException as e:
+            if _propagates(e):
+                raise
+            raise HandlerFailedError(index, e) from e
+
+
+def _propagates(error: BaseException) -> bool:
+    """Return whether a handler's exception concerns the worker rather than the event."""
+    if isinstance(error, asyncio.CancelledError):
+        task = asyncio.current_task()
+        return task is None or task.cancelling() > 0  # else it awaited something that was cancelled
+    return isinstance(error, RepeatBatchError | KeyboardInterrupt | GeneratorExit)

@@ -1,0 +1,198 @@
+"""The part of a store that keeps a projection's tags, failures and dead letters.
+
+It is optional, so that a store written for version 0.1.0 still runs a projection. Every method
+raises the errors of `OffsetStore`. An argument `tx` is a transaction that the same store has
+opened, before any handler has used it.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from typing import Any, Literal, NamedTuple, Protocol
+
+from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey
+from bridge.envelope.inbound import Event
+from bridge.errors import SetupError
+
+__all__ = [
+    "DeadLetter",
+    "PartitionFailure",
+    "PartitionStart",
+    "SkippedEvent",
+    "StoreControl",
+    "TagTopics",
+    "WaitingEntity",
+    "control_of",
+    "entity_of",
+    "require_control",
+]
+
+TagTopics = Mapping[str, Sequence[str]]
+"""A projection's tags, each with its topic in every journal."""
+
+
+class PartitionStart(NamedTuple):
+    """Where a rebuild begins in a partition."""
+
+    topic_id: str
+    offset: int
+
+
+@dataclass(frozen=True, slots=True)
+class DeadLetter:
+    """An event that the offset has passed, and that waits to be applied.
+
+    Attributes:
+        error: why it failed; None if it only waits for an earlier event of its entity.
+        at_ms: when it was stored, in Unix ms.
+        id: assigned by the store; an entity's dead letters are applied in its order.
+    """
+
+    event: Event
+    error: str | None
+    at_ms: int
+    id: int = 0
+
+
+class WaitingEntity(NamedTuple):
+    """An entity's first dead letter, and how many it has."""
+
+    first: DeadLetter
+    events: int
+
+
+@dataclass(frozen=True, slots=True)
+class PartitionFailure:
+    """The last record that has failed in a partition.
+
+    Attributes:
+        offset: the record's.
+        next_offset: the stored offset at the time. No record lies between it and `offset`.
+        event: None if the record is not an event.
+        at_ms: when it failed, in Unix ms.
+    """
+
+    key: PartitionKey
+    offset: int
+    next_offset: int
+    event: IncomingEvent | None
+    error: str
+    at_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class SkippedEvent:
+    """The audit record of an event that an operator has left out.
+
+    Attributes:
+        action: ``skip`` passed it in its partition; ``discard`` deleted its dead letter.
+        persistence_id, sequence_nr: None if the record is not an event.
+        by: the operator.
+        note: the operator's reason; may be empty.
+    """
+
+    action: Literal["skip", "discard"]
+    topic: str
+    partition: int
+    offset: int
+    persistence_id: str | None
+    sequence_nr: int | None
+    by: str
+    note: str
+    at_ms: int
+
+
+class StoreControl(Protocol):
+    """The attribute `control` of an open store."""
+
+    async def register(self, projection: str, topics: TagTopics) -> TagTopics:
+        """Store the tags, unless there are offsets for other tags; return the stored ones."""
+
+    def reset(
+        self, projection: str, topics: TagTopics, starts: Mapping[tuple[str, int], PartitionStart]
+    ) -> AbstractAsyncContextManager[Any]:
+        """Open a transaction like that of `advance`, which makes the projection start again.
+
+        It stores the tags, sets the offsets to `starts` with a higher epoch, and deletes all other
+        offsets, the dedupe state, the dead letters and the failures. It waits for batches and
+        retries in flight, and excludes claims until it ends.
+        """
+
+    async def report(self, failure: PartitionFailure) -> None:
+        """Replace a partition's last failure."""
+
+    async def failures(self, projection: str) -> Sequence[PartitionFailure]:
+        """Return the last failure of each partition that has had one."""
+
+    async def add_dead_letters(
+        self, tx: Any, projection: str, letters: Sequence[DeadLetter]
+    ) -> bool:
+        """Append dead letters, in order.
+
+        Returns:
+            False, having added none, if one without an error would be its entity's first: a retry
+            has applied the others since `known` was called.
+        """
+
+    async def waiting(self, projection: str) -> Sequence[WaitingEntity]:
+        """Return the entities that have dead letters, the longest waiting first."""
+
+    async def first_dead_letter(self, projection: str, entity: EntityKey) -> DeadLetter | None:
+        """Return the dead letter that an entity has to apply next."""
+
+    def take(self, projection: str, letter: DeadLetter) -> AbstractAsyncContextManager[Any]:
+        """Open a transaction like that of `advance`, which deletes an entity's first dead letter.
+
+        It excludes a reset, and the batches of the partition of the entity's last dead letter.
+
+        Raises:
+            ClaimLostError: the dead letter is gone; raised at the latest when the block exits.
+        """
+
+    async def set_error(self, projection: str, letter: DeadLetter, error: str) -> None:
+        """Record why a dead letter has failed again, if it still exists."""
+
+    async def add_skipped(self, tx: Any, projection: str, skipped: SkippedEvent) -> None:
+        """Append an audit record."""
+
+    async def skipped(self, projection: str) -> Sequence[SkippedEvent]:
+        """Return the audit records, oldest first. A reset keeps them."""
+
+    async def has_applied(
+        self,
+        projection: str,
+        persistence_id: str,
+        sequence_nr: int,
+        *,
+        tags: Collection[str] | None = None,
+        source: str | None = None,
+    ) -> bool:
+        """Return whether an entity has reached a number, and has no dead letter up to it.
+
+        Both are judged at one moment, or in this order, by index look-ups.
+
+        Args:
+            tags: consider only the topics of these registered tags.
+            source: consider only the entity of this journal.
+        """
+
+
+def control_of(store: object) -> StoreControl | None:
+    """Return the control of an open store; None if it has none."""
+    return getattr(store, "control", None)
+
+
+def require_control(store: object, need: str) -> StoreControl:
+    """Return the control of an open store; raise `SetupError` if it has none."""
+    if (control := control_of(store)) is None:
+        raise SetupError(
+            f"{need} needs tables that the projection's store does not have",
+            "use a SqlStore, and start the projection once with a role that may create tables",
+            code="unsupported",
+        )
+    return control
+
+
+def entity_of(event: Event) -> EntityKey:
+    """Return the key of an event's entity."""
+    return EntityKey(event.source, event.persistence_id.encode())
