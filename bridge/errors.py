@@ -92,6 +92,7 @@ ErrorCode = Literal[
     "command-refused",
     "projection-handler",
     "projection-offsets",
+    "projection-tags",
     "operator",
     # Exit code 70
     "internal",

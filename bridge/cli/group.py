@@ -16,6 +16,8 @@ from bridge.cli.dlq import dlq
 from bridge.cli.importing import import_
 from bridge.cli.install import init, uninstall
 from bridge.cli.project import project
+from bridge.cli.projection import projection
+from bridge.cli.projection_dlq import projection_dlq
 from bridge.cli.relay import relay
 from bridge.cli.schema import schema
 from bridge.cli.state import CliState
@@ -45,6 +47,7 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     import_,
     relay,
     project,
+    projection,
     status,
     verify,
     tail,
@@ -125,6 +128,7 @@ def _accept_global_options(command: click.Command) -> None:
             _accept_global_options(subcommand)
 
 
+projection.add_command(projection_dlq)
 for _command in _COMMANDS:
     _accept_global_options(_command)
     bridge.add_command(_command)

@@ -1,19 +1,23 @@
 """``bridge project``."""
 
 import asyncio
+import sys
 from collections.abc import Coroutine
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from typing import TYPE_CHECKING
 
 import click
 
+from bridge.cli.catching_up import show_catching_up
 from bridge.cli.lifecycle_log import log_start, logged_end
 from bridge.cli.signals import StopRequest
 from bridge.cli.state import CliState, pass_state
+from bridge.errors import BridgeError
 
 if TYPE_CHECKING:
     from bridge.config import Config
     from bridge.projections import Projection
+    from bridge.projections.worker import Worker
 
 __all__ = ["project"]
 
@@ -55,17 +59,19 @@ async def _run(
     loop, port = asyncio.get_running_loop(), None if until_caught_up else config.service.port
     log_start("project", port, tags=list(projection.tags), delivery=projection.delivery)
     async with AsyncExitStack() as stack:
-        if port is None:
-            running = await stack.enter_async_context(projection.running(config))
-        else:
+        monitor = None
+        if port is not None:
             from bridge.service.projection_monitor import ProjectionMonitor
             from bridge.service.server import serving
 
             monitor = ProjectionMonitor(projection, config)
             stack.enter_context(serving(monitor, config.service.host, port))
-            worker = assemble_worker(projection, config, observer=monitor)
-            running = await stack.enter_async_context(run_in_background(worker))
+        worker = assemble_worker(projection, config, observer=monitor)
+        running = await stack.enter_async_context(run_in_background(worker))
+        if monitor is not None:
             await stack.enter_async_context(monitor.checking(worker))
+        if sys.stderr.isatty():
+            stack.callback(asyncio.create_task(_show_progress(worker)).cancel)
 
         stopped = asyncio.Event()
 
@@ -77,6 +83,14 @@ async def _run(
         await _first_of(
             stopped.wait(), running.until_caught_up() if until_caught_up else running.ended()
         )
+
+
+async def _show_progress(worker: "Worker") -> None:
+    async def lag() -> int:
+        return sum((await worker.lag()).values())
+
+    with suppress(BridgeError):  # the worker reports it
+        await show_catching_up(lag)
 
 
 async def _first_of(*waits: Coroutine[None, None, object]) -> None:

@@ -25,6 +25,7 @@ class Subscription:
         self._tags = frozenset(tags)
         self._routes: dict[str, _Route] = {}
         self.without_topic: list[str] = []
+        self.topics_by_tag: dict[str, list[str]] = {tag: [] for tag in sorted(self._tags)}
         for journal, names in journals.items():
             for tag in sorted(self._tags):
                 topic = names.of_tag(tag)
@@ -32,6 +33,7 @@ class Subscription:
                     self.without_topic.append(tag)
                 else:
                     self._routes[topic] = _Route(journal, names)
+                    self.topics_by_tag[tag].append(topic)
 
     @property
     def topics(self) -> frozenset[str]:

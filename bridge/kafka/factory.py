@@ -18,7 +18,7 @@ from bridge.kafka.admin.topics import (
     parked_topic_name,
 )
 from bridge.kafka.client.settings import KafkaSettings
-from bridge.kafka.consume.membership import RelayGroup, relay_group_name
+from bridge.kafka.consume.membership import GroupInspector, relay_group_name
 from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.kafka.state.parked import KafkaParkedStore
@@ -120,9 +120,9 @@ def _heads_topic(topics: KafkaTopics, name: str) -> TopicFacts:
     return found
 
 
-def relay_group(config: Config, journal: str) -> RelayGroup:
+def relay_group(config: Config, journal: str) -> GroupInspector:
     """Return a read-only view of a journal's relay group."""
-    return RelayGroup(kafka_settings(config), relay_group_name(config.app, journal))
+    return GroupInspector(kafka_settings(config), relay_group_name(config.app, journal))
 
 
 def topic_names(config: Config, journal: str) -> TopicNames:

@@ -72,6 +72,8 @@ MESSAGES: Final[Mapping[str, str]] = {
     "topics_missing": "These topics do not exist yet.",
     "waiting_at_switch": "The partition waits for the records from before its topic grew.",
     "cursors_unreadable": "The cursors cannot be read; grant that before the topic grows.",
+    "dead_lettered": "Events were stored as dead letters; see `bridge projection dlq list`.",
+    "restarting": "The projection has failed, and starts again after a pause.",
     "event_failed": "An event could not be applied.",
     "connector_records_skipped": "The partition holds records of Debezium, which are skipped.",
     "repetitions_dropped": "Records that had been applied before were dropped.",

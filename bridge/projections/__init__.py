@@ -2,8 +2,8 @@
 
 from bridge.envelope.inbound import Event
 from bridge.projections.projection import Projection
-from bridge.projections.running import Running
+from bridge.projections.running import ProjectionHealth, Running
 from bridge.projections.stores.memory import MemoryStore
 from bridge.projections.stores.sql import SqlStore
 
-__all__ = ["Event", "MemoryStore", "Projection", "Running", "SqlStore"]
+__all__ = ["Event", "MemoryStore", "Projection", "ProjectionHealth", "Running", "SqlStore"]

@@ -1,32 +1,35 @@
-"""Apply records to the read model: in order, deduplicated, and with retries."""
+"""Apply a partition's records to the read model: in order, in batches, and with retries."""
 
 import asyncio
+import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any
 
 import structlog
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.projection.batch_sizer import BatchSizer
-from bridge.core.projection.offsets import (
-    EntityKey,
-    IncomingEvent,
-    PartitionKey,
-    PartitionOwnership,
-)
+from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
 from bridge.core.projection.retry_policy import RetryPolicy
-from bridge.envelope.cut_over import is_connector_record
 from bridge.envelope.formats.decoder import PayloadDecoder
-from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
+from bridge.envelope.inbound import InboundRecord, MalformedRecordError
 from bridge.envelope.subscription import Subscription
-from bridge.errors import BridgeError, OperatorError, shortened
+from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
+from bridge.projections.batches import BatchBuilder, BatchItem, EventBatch, log_fields
 from bridge.projections.causes import cause_of
-from bridge.projections.handlers import HandlerCaller, RepeatBatchError
+from bridge.projections.delivery import BatchInterruptedError, Deliverer, HandlerFailedError
+from bridge.projections.handlers import RepeatBatchError
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.base import ClaimLostError, CommitFailedError, GuardedStore
+from bridge.projections.stores.base import ClaimLostError, CommitFailedError, is_transient
+from bridge.projections.stores.control import (
+    DeadLetter,
+    PartitionFailure,
+    control_of,
+    require_control,
+)
 
 __all__ = ["Applier"]
 
@@ -34,22 +37,8 @@ _log = structlog.get_logger("bridge.projection")
 
 RETRY_PAUSE = Backoff(first_ms=100, max_ms=5_000)
 
-
-@dataclass(frozen=True, slots=True)
-class _Item:
-    """A record to be passed to the handler.
-
-    Attributes:
-        index: its index in the batch.
-        event: None if the record is malformed.
-        seen: its entry in the dedupe tables.
-        problem: why it is malformed.
-    """
-
-    index: int
-    event: Event | None
-    seen: IncomingEvent | None
-    problem: MalformedRecordError | None
+TURN_S = 1.0
+"""After this time a partition gives way to the others, and a stop no longer waits for a batch."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,13 +46,15 @@ class _Failure:
     """The error that stopped a batch.
 
     Attributes:
-        index: the index of the failed record; None if the database rejected the whole batch.
+        index: the index of the failed record; None if it may be any of the batch.
         gone: the connection is broken, so the claim may be lost.
+        event: the failed record's event, if it is known and has one.
     """
 
     index: int | None
     error: BaseException
     gone: bool = False
+    event: IncomingEvent | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,15 +62,24 @@ class _Progress:
     """The result of a batch, of which the first `applied` records were applied."""
 
     claim: PartitionOwnership
-    applied: int
-    failure: _Failure | None
+    applied: int = 0
+    failure: _Failure | None = None
 
 
-class _HandlerError(Exception):
-    def __init__(self, item: _Item, error: BaseException) -> None:
-        super().__init__()
-        self.item = item
-        self.error = error
+@dataclass(slots=True)
+class _Retries:
+    """A partition's failures. They outlive its claim, because each failure may also lose that.
+
+    Attributes:
+        suspect_up_to: the last offset of a failed batch that is being bisected.
+        given_up: the offset and error of the event that is to become a dead letter.
+        busy: consecutive failures that were no event's fault.
+    """
+
+    attempts: RetryPolicy
+    suspect_up_to: int = -1
+    given_up: tuple[int, str] | None = None
+    busy: int = 0
 
 
 class Applier:
@@ -88,6 +88,10 @@ class Applier:
     Args:
         pause: waits for the given milliseconds, and returns True if partitions are being revoked.
         before_drop: called with each record that counts as a duplicate; may raise to stop.
+        is_releasing: whether partitions are being revoked.
+
+    Attributes:
+        error: why the last batch has to wait for the database; None if it need not.
     """
 
     def __init__(
@@ -98,64 +102,54 @@ class Applier:
         observer: WorkerObserver | None = None,
         decoder: PayloadDecoder | None = None,
         before_drop: Callable[[InboundRecord], None] = lambda _: None,
+        is_releasing: Callable[[], bool] = bool,
     ) -> None:
-        self._before_drop = before_drop
-        self._decoder = decoder or PayloadDecoder()
+        self.error: BridgeError | None = None
         self._observer = observer or WorkerObserver()
         self._projection = projection
-        self._subscription = subscription
         self._store = projection.store
-        self._guarded = self._store if isinstance(self._store, GuardedStore) else None
-        self._caller = HandlerCaller(projection.function, projection.store)
-        self._pause = pause
-        # Both are kept across claims, because each failure may also lose the claim.
-        self._attempts: dict[PartitionKey, RetryPolicy] = defaultdict(
-            lambda: RetryPolicy(projection.attempts, RETRY_PAUSE)
+        self._batches = BatchBuilder(
+            projection, subscription, self._observer, decoder or PayloadDecoder(), before_drop
         )
-        self._refused_up_to: dict[PartitionKey, int] = {}
-        self._with_connector_records: set[tuple[str, int]] = set()
+        self._deliverer = Deliverer(projection)
+        self._pause = pause
+        self._is_releasing = is_releasing
+        self._retries: dict[PartitionKey, _Retries] = defaultdict(
+            lambda: _Retries(RetryPolicy(projection.attempts, RETRY_PAUSE))
+        )
         self._sizer = BatchSizer(projection.batch_max_records)
 
     async def apply(
         self, claim: PartitionOwnership, records: Sequence[InboundRecord]
     ) -> PartitionOwnership | None:
-        """Apply records in order. Return the advanced claim, or None if it was lost or revoked.
+        """Apply records in order, until the partition's turn is over.
+
+        Returns:
+            The advanced claim; None if it was lost or revoked.
 
         Raises:
             OperatorError: an event has used up its attempts. All earlier events are applied.
-            BridgeError: the schema registry does not give a record's schema; nothing is applied.
+            BridgeError: the read model or the schema registry has failed.
         """
-        if unknown := self._decoder.unknown_schemas((r.value, r.headers) for r in records):
-            await asyncio.to_thread(self._decoder.load, unknown)
+        await self._batches.load_schemas(records)
+        retries, turn_ends_s = self._retries[claim.key], _now_s() + TURN_S
         rest, alone = list(records), 0
         while rest:
             if await self._pause(0):
                 return None
-            chunk = rest[: alone or self._batch_size(claim.key, rest)]
-            alone = 0
+            chunk, alone = rest[: alone or self._batch_size(retries, rest)], 0
             try:
                 progress = await self._apply_batch(claim, chunk)
             except ClaimLostError:
-                _log.warning("claim_lost", **self._where(chunk[0]))
+                _log.warning("claim_lost", **log_fields(claim.key, chunk[0]))
                 return None
             claim, rest, failure = progress.claim, rest[progress.applied :], progress.failure
-            if failure is None:
-                continue
-            if failure.index is None and len(chunk) > 1:
-                self._refused_up_to[claim.key] = chunk[-1].offset
-                if failure.gone:
+            if failure is not None:
+                alone = await self._recover(claim, chunk, progress.applied, failure)
+                if failure.gone and (failure.index or 0) <= progress.applied:
                     return None
-                continue
-            index = failure.index or 0
-            delay_ms = self._failed(claim.key, chunk[index], failure)
-            if index > progress.applied and not isinstance(failure.error, SystemExit):
-                alone = index - progress.applied  # first apply the records before it
-                continue
-            if delay_ms is None:
-                raise self._attempts_exhausted(chunk[index], failure) from failure.error
-            if await self._pause(delay_ms) or failure.gone:
-                return None
-            alone = 1
+            if not alone and _now_s() > turn_ends_s:
+                break
         return claim
 
     async def skip(self, claim: PartitionOwnership, to: int) -> PartitionOwnership | None:
@@ -168,184 +162,218 @@ class Applier:
         self._observer.committed((), 0.0)
         return replace(claim, next_offset=to)
 
-    def _batch_size(self, key: PartitionKey, rest: Sequence[InboundRecord]) -> int:
-        """Return the next batch size, bisecting a rejected batch to find the event at fault."""
-        last = self._refused_up_to.get(key, -1)
-        if rest[0].offset > last:
-            return self._sizer.events
-        return max(1, sum(record.offset <= last for record in rest) // 2)
+    def _batch_size(self, retries: _Retries, rest: Sequence[InboundRecord]) -> int:
+        """Return the next batch size, bisecting a failed batch to find the event at fault."""
+        if rest[0].offset > retries.suspect_up_to:
+            return max(1, self._sizer.events >> retries.busy)  # fewer locks, fewer deadlocks
+        return max(1, sum(record.offset <= retries.suspect_up_to for record in rest) // 2)
+
+    # --- one batch ---------------------------------------------------------------------------
 
     async def _apply_batch(
         self, claim: PartitionOwnership, chunk: Sequence[InboundRecord]
     ) -> _Progress:
         """Apply a batch, or the part of it before the first failure."""
-        clock = asyncio.get_running_loop().time
-        started = clock()
-        items = await self._new_items(claim, chunk)
+        started_s, retries = _now_s(), self._retries[claim.key]
+        batch = await self._batches.build(
+            claim.key, chunk, retries.given_up and retries.given_up[0]
+        )
+        if batch.malformed is not None:
+            self._observer.failed()
+            return _Progress(claim, 0, _Failure(*batch.malformed))
+
+        def must_stop() -> bool:
+            return self._is_releasing() and _now_s() > started_s + TURN_S
+
         if self._projection.delivery == "exactly_once":
-            progress = await self._exactly_once(claim, chunk, items)
+            progress = await self._exactly_once(claim, chunk, batch, must_stop)
         else:
-            progress = await self._at_least_once(claim, chunk, items)
-        took_s = clock() - started
+            progress = await self._at_least_once(claim, chunk, batch, must_stop)
+        took_s = _now_s() - started_s
         self._sizer.took(len(chunk), took_s)
         if progress.applied:
-            done = [item.event for item in items if item.event and item.index < progress.applied]
-            self._observer.committed(done, took_s)
-        if progress.failure is not None:
-            self._observer.failed()
-        return progress
+            self._committed(progress, batch, chunk, took_s)
+        if (failure := progress.failure) is None:
+            return progress
+        self._observer.failed()
+        index = 0 if len(chunk) == 1 else failure.index
+        event = next((item.seen for item in batch.due if item.place == index), None)
+        return replace(progress, failure=replace(failure, index=index, event=event))
 
     async def _exactly_once(
-        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], items: Sequence[_Item]
+        self,
+        claim: PartitionOwnership,
+        chunk: Sequence[InboundRecord],
+        batch: EventBatch,
+        must_stop: Callable[[], bool],
     ) -> _Progress:
-        """Commit the handler's changes and the offset in one transaction."""
+        """Commit the handler's changes, the dead letters and the offset in one transaction."""
         to = chunk[-1].offset + 1
         try:
-            async with self._store.advance(claim, to, _seen(items)) as tx:
-                for item in items:
-                    await self._handle(item, tx)
-        except _HandlerError as e:
-            gone = self._store.is_gone(e.error)
-            return _Progress(claim, 0, _Failure(e.item.index, e.error, gone))
-        except RepeatBatchError:
-            return _Progress(claim, 0, None)
+            async with self._store.advance(claim, to, _seen(batch, len(chunk))) as tx:
+                await self._add_dead_letters(tx, claim.key, batch.waiting)
+                await self._deliverer.deliver([item.event for item in batch.due], tx, must_stop)
+        except HandlerFailedError as e:
+            index = None if e.index is None else batch.due[e.index].place
+            return _Progress(claim, 0, _Failure(index, e.error, self._store.is_gone(e.error)))
+        except (RepeatBatchError, BatchInterruptedError):
+            return _Progress(claim)
         except CommitFailedError as e:
-            # In a real outage the next attempt fails earlier, and is not counted.
             _log.warning("unavailable", projection=self._projection.name, code=e.code, error=e.what)
             return _Progress(claim, 0, _Failure(None, e.__cause__ or e, gone=True))
         except (BridgeError, ClaimLostError):
             raise
         except Exception as e:  # noqa: BLE001 - the database's own: a constraint checked at the end
             return _Progress(claim, 0, _Failure(None, e))
-        return _Progress(replace(claim, next_offset=to), len(chunk), None)
+        return _Progress(replace(claim, next_offset=to), len(chunk))
 
     async def _at_least_once(
-        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], items: Sequence[_Item]
+        self,
+        claim: PartitionOwnership,
+        chunk: Sequence[InboundRecord],
+        batch: EventBatch,
+        must_stop: Callable[[], bool],
     ) -> _Progress:
-        """Call the handler for each event, then store the offset after the last success."""
+        """Call the handler, then store the offset after the last success."""
         applied, failure = len(chunk), None
-        for item in items:
-            try:
-                await self._handle(item, None)
-            except _HandlerError as e:
-                applied, failure = item.index, _Failure(item.index, e.error)
-                break
+        try:
+            await self._deliverer.deliver([item.event for item in batch.due], None, must_stop)
+        except BatchInterruptedError as e:
+            applied = batch.due[e.index].place
+        except HandlerFailedError as e:
+            applied = 0 if e.index is None else batch.due[e.index].place
+            failure = _Failure(None if e.index is None else applied, e.error)
         if applied == 0:
             return _Progress(claim, 0, failure)
         to = chunk[applied - 1].offset + 1
-        done = [item for item in items if item.index < applied]
-        async with self._store.advance(claim, to, _seen(done)):
-            pass  # the handler has no part in this transaction
+        try:
+            async with self._store.advance(claim, to, _seen(batch, applied)) as tx:
+                waiting = [item for item in batch.waiting if item.place < applied]
+                await self._add_dead_letters(tx, claim.key, waiting)
+        except RepeatBatchError:
+            return _Progress(claim)
         return _Progress(replace(claim, next_offset=to), applied, failure)
 
-    async def _handle(self, item: _Item, tx: Any) -> None:
-        if item.event is None:
-            raise _HandlerError(item, item.problem or MalformedRecordError())
-        try:
-            if self._projection.delivery == "exactly_once":
-                await self._in_transaction(item.event, tx)
-            else:
-                await self._caller.without_transaction(item.event)
-        except BaseException as e:
-            if _propagates(e):
-                raise
-            raise _HandlerError(item, e) from e
+    async def _add_dead_letters(
+        self, tx: object, key: PartitionKey, items: Sequence[BatchItem]
+    ) -> None:
+        """Raise RepeatBatchError if an entity no longer waits, so that its events are due."""
+        if not items:
+            return
+        errors = dict(filter(None, [self._retries[key].given_up]))
+        letters = [DeadLetter(i.event, errors.get(i.seen.offset), _now_ms()) for i in items]
+        control = require_control(self._store, "on_error='dead_letter'")
+        if not await control.add_dead_letters(tx, key.projection, letters):
+            raise RepeatBatchError
 
-    async def _in_transaction(self, event: Event, tx: Any) -> None:
-        try:
-            await self._caller.in_transaction(event, tx)
-        except Exception:
-            if self._guarded is not None:
-                await self._guarded.after_handler(tx, failed=True)
-            raise
-        if self._guarded is not None:
-            await self._guarded.after_handler(tx, failed=False)
+    def _committed(
+        self, progress: _Progress, batch: EventBatch, chunk: Sequence[InboundRecord], took_s: float
+    ) -> None:
+        key, applied = progress.claim.key, progress.applied
+        retries = self._retries[key]
+        self.error, retries.busy = None, 0
+        self._observer.committed([i.event for i in batch.due if i.place < applied], took_s)
+        if waiting := [item for item in batch.waiting if item.place < applied]:
+            self._observer.dead_lettered(len(waiting))
+            first = chunk[waiting[0].place]
+            _log.warning("dead_lettered", number=len(waiting), **log_fields(key, first))
+        if retries.given_up and retries.given_up[0] < progress.claim.next_offset:
+            retries.given_up = None
 
-    async def _new_items(
-        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord]
-    ) -> list[_Item]:
-        """Drop duplicates, and events that the projection takes from another topic."""
-        items = [item for i, record in enumerate(chunk) if (item := self._item(i, record))]
-        entities = {item.seen.key for item in items if item.seen is not None}
-        if not entities:
-            return items
-        known = await self._store.known(claim.key, entities)
-        wanted = [item for item in items if item.seen is None or known.is_new(item.seen)]
-        if len(wanted) < len(items):
-            for index in sorted({item.index for item in items} - {item.index for item in wanted}):
-                self._before_drop(chunk[index])
-            self._observer.dropped(len(items) - len(wanted))
-            _log.warning(
-                "repetitions_dropped", number=len(items) - len(wanted), **self._where(chunk[0])
-            )
-        return wanted
+    # --- failures ----------------------------------------------------------------------------
 
-    def _item(self, index: int, record: InboundRecord) -> _Item | None:
-        try:
-            event = decode(record, self._subscription.journal_of(record.topic), self._decoder)
-        except MalformedRecordError as e:
-            if not is_connector_record(dict(record.headers)):
-                return _Item(index, None, None, e)
-            # It lacks the type and sequence number of an event.
-            if (record.topic, record.partition) not in self._with_connector_records:
-                self._with_connector_records.add((record.topic, record.partition))
-                _log.warning("connector_records_skipped", **self._where(record))
-            return None
-        if not self._subscription.takes(event):
-            return None
-        key = EntityKey(event.source, event.persistence_id.encode())
-        return _Item(
-            index, event, IncomingEvent(key, event.sequence_nr, event.late, event.offset), None
+    async def _recover(
+        self,
+        claim: PartitionOwnership,
+        chunk: Sequence[InboundRecord],
+        applied: int,
+        failure: _Failure,
+    ) -> int:
+        """Decide what follows a failure, and wait for it; return the next batch's size, or 0."""
+        key, retries = claim.key, self._retries[claim.key]
+        record = chunk[failure.index or 0]
+        if is_transient(self._store, failure.error):
+            await self._wait_for_database(key, record, failure)
+            return 0
+        if failure.index is None:
+            retries.suspect_up_to = chunk[-1].offset
+            return 0
+        cause = cause_of(failure.error)
+        _log.warning("event_failed", error=cause, failed=_name(record), **log_fields(key, record))
+        exits = isinstance(failure.error, SystemExit)  # it may come from a signal handler
+        delay_ms = (
+            None if exits else retries.attempts.failed(key.topic, key.partition, record.offset)
         )
+        if failure.index > applied and not exits:
+            return failure.index - applied  # first apply the records before it
+        if failure.index == applied:
+            await self._report(claim, record, failure.event, cause)
+        if delay_ms is not None:
+            await self._pause(delay_ms)
+        elif self._projection.on_error == "dead_letter" and failure.event and not exits:
+            retries.given_up = (record.offset, cause)
+            retries.attempts = RetryPolicy(self._projection.attempts, RETRY_PAUSE)
+        else:
+            raise self._attempts_exhausted(record, failure) from failure.error
+        return 1
 
-    def _failed(self, key: PartitionKey, record: InboundRecord, failure: _Failure) -> float | None:
-        """Count a failure; return the pause before the next attempt, or None if there is none."""
-        _log.warning(
-            "event_failed",
-            error=cause_of(failure.error),
-            failed=_name(record),
-            **self._where(record),
+    async def _wait_for_database(
+        self, key: PartitionKey, record: InboundRecord, failure: _Failure
+    ) -> None:
+        retries = self._retries[key]
+        retries.busy += 1
+        self.error = error = UnavailableError(
+            f"read model: applying {_name(record)}: {cause_of(failure.error)}",
+            "the database is busy or was unreachable; the event is tried again without a limit",
+            code="database-unavailable",
         )
-        if isinstance(failure.error, SystemExit):  # it may come from a signal handler
-            return None
-        return self._attempts[key].failed(record.topic, record.partition, record.offset)
+        _log.warning("unavailable", projection=key.projection, code=error.code, error=error.what)
+        await self._pause(RETRY_PAUSE.delay_ms(retries.busy))
+
+    async def _report(
+        self,
+        claim: PartitionOwnership,
+        record: InboundRecord,
+        event: IncomingEvent | None,
+        cause: str,
+    ) -> None:
+        """Store a failure for `bridge projection status` and `skip`, if the database lets us."""
+        if (control := control_of(self._store)) is not None:
+            at = (claim.key, record.offset, claim.next_offset)
+            with suppress(UnavailableError):
+                await control.report(PartitionFailure(*at, event, cause, _now_ms()))
 
     def _attempts_exhausted(self, record: InboundRecord, failure: _Failure) -> OperatorError:
         malformed = isinstance(failure.error, MalformedRecordError)
-        why = str(failure.error) if malformed else cause_of(failure.error)
+        fix = "" if malformed else "correct the handler or the read model and start it again, or "
         return OperatorError(
             f"projection {self._projection.name}: {_name(record)} (topic {record.topic}, partition "
-            f"{record.partition}, offset {record.offset}) could not be applied: {why}",
-            f"the projection resumes at {_name(record)}: correct the handler or the read model, "
-            "and start it again",
+            f"{record.partition}, offset {record.offset}) could not be applied: "
+            f"{cause_of(failure.error)}",
+            f"the projection resumes at {_name(record)}: {fix}run `bridge projection skip`",
             code="projection-handler",
         )
 
-    def _where(self, record: InboundRecord) -> dict[str, Any]:
-        return {
-            "projection": self._projection.name,
-            "topic": record.topic,
-            "partition": record.partition,
-            "offset": record.offset,
-        }
 
-
-def _propagates(error: BaseException) -> bool:
-    """Return whether a handler's exception concerns the worker rather than the event."""
-    if isinstance(error, asyncio.CancelledError):
-        task = asyncio.current_task()
-        return task is None or task.cancelling() > 0  # else it awaited something that was cancelled
-    return isinstance(error, RepeatBatchError | KeyboardInterrupt | GeneratorExit)
-
-
-def _seen(items: Sequence[_Item]) -> list[IncomingEvent]:
-    return [item.seen for item in items if item.seen is not None]
+def _seen(batch: EventBatch, records: int) -> list[IncomingEvent]:
+    """Return the new events among the first `records`, in order."""
+    items = sorted([*batch.due, *batch.waiting]) if batch.waiting else batch.due
+    return [item.seen for item in items if item.place < records]
 
 
 def _name(record: InboundRecord) -> str:
     """Describe a record's event for a message."""
-    number = dict(record.headers).get("ce_sequence")
-    if record.key is None or number is None:
+    headers = dict(record.headers)
+    key, number = headers.get("ce_subject") or record.key, headers.get("ce_sequence")
+    if key is None or number is None:
         return "a record that is not an event"
-    entity, digits = record.key.decode(errors="replace"), number.decode(errors="replace")
+    entity, digits = key.decode(errors="replace"), number.decode(errors="replace")
     return f"event {shortened(entity)!r}/{digits.lstrip('0')}"
+
+
+def _now_s() -> float:
+    return asyncio.get_running_loop().time()
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -37,16 +37,18 @@ class Deliverer:
     """Calls one function of a projection, and checks that it leaves the transaction intact.
 
     Args:
-        function: called instead of the projection's handler, for each event.
+        on_reset: called instead of the projection's handler, by `call_with_transaction`.
     """
 
     def __init__(
-        self, projection: ProjectionSpec, function: Callable[..., Any] | None = None
+        self, projection: ProjectionSpec, on_reset: Callable[[Any], object] | None = None
     ) -> None:
         store = projection.store
-        self._in_batches = function is None and projection.batch_handler is not None
-        self._in_transaction = function is not None or projection.delivery == "exactly_once"
-        self._caller = HandlerCaller(function or projection.function, store)
+        self._in_batches = projection.batch_handler is not None
+        self._in_transaction = on_reset is not None or projection.delivery == "exactly_once"
+        self._caller = HandlerCaller(
+            _as_handler(on_reset) if on_reset else projection.function, store
+        )
         self._guarded = store if isinstance(store, GuardedStore) else None
 
     async def deliver(
@@ -65,12 +67,15 @@ class Deliverer:
             for index, event in enumerate(events):
                 if index and must_stop():
                     raise BatchInterruptedError(index)
-                await self.call(event, tx, index)
+                await self._call(event, tx, index)
         elif events:
-            await self.call(list(events), tx, None if len(events) > 1 else 0)
+            await self._call(list(events), tx, None if len(events) > 1 else 0)
 
-    async def call(self, argument: Any, tx: Any, index: int | None = None) -> None:
-        """Call the function once. Raises HandlerFailedError or RepeatBatchError."""
+    async def call_with_transaction(self, tx: Any) -> None:
+        """Call `on_reset`. Raises HandlerFailedError or RepeatBatchError."""
+        await self._call(None, tx, None)
+
+    async def _call(self, argument: Any, tx: Any, index: int | None) -> None:
         try:
             if not self._in_transaction:
                 await self._caller.without_transaction(argument)
@@ -87,6 +92,16 @@ class Deliverer:
             if _propagates(e):
                 raise
             raise HandlerFailedError(index, e) from e
+
+
+def _as_handler(on_reset: Callable[[Any], object]) -> Callable[[None, Any], object]:
+    """Return a handler of the same kind, async or plain, that calls `on_reset`."""
+
+    def handler(_: None, tx: Any) -> object:
+        return on_reset(tx)
+
+    handler.__wrapped__ = on_reset  # type: ignore[attr-defined]
+    return handler
 
 
 def _propagates(error: BaseException) -> bool:

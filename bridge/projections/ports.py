@@ -58,5 +58,8 @@ class Consumer(Protocol):
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
         """Return committed records of these partitions, or none after a short wait."""
 
+    def mirror(self, offsets: Mapping[PartitionId, int]) -> None:
+        """Commit offsets to the group in the background, if possible. They are never read."""
+
     async def position(self, place: PartitionId) -> int | None:
         """Return the next offset to fetch, past aborted records and transaction markers."""

@@ -1,14 +1,18 @@
 """The public `Projection` class."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
+from uuid import UUID
 
 from bridge.config import Config
 from bridge.kafka.client.brokers import Brokers
 from bridge.projections.assemble import assemble_worker
+from bridge.projections.restarting import RestartingWorker
 from bridge.projections.running import Running, run_in_background
 from bridge.projections.spec import ProjectionSpec
+from bridge.projections.waiting import wait_for_event
 
 __all__ = ["Projection"]
 
@@ -30,21 +34,51 @@ class Projection(ProjectionSpec):
             crash, a lost partition or a database error redelivers up to `batch_max_records` events.
         start: applies if there is no stored offset and the topic's first records were deleted:
             ``beginning`` fails, and ``earliest-available`` starts at the first record left.
-        attempts: how often an event is tried, with backoff, before the projection stops.
+        attempts: how often an event is tried, with backoff, before `on_error` applies.
         batch_max_records: the most events in one transaction.
+        batch_handler: instead of `handler`; gets a list of events of one partition, in order. If it
+            fails, the list is halved until the event at fault is found.
+        on_error: what follows an event's last attempt: ``stop``, or ``dead_letter`` to store it and
+            its entity's later events in the read model's database, and go on with other entities.
+        on_reset: `on_reset(tx)` empties the read model, in the transaction of a reset.
     """
 
     @asynccontextmanager
     async def running(
-        self, config: Config, brokers: Brokers | None = None
+        self, config: Config, brokers: Brokers | None = None, *, restart: bool = False
     ) -> AsyncIterator[Running]:
         """Run the projection in the background of the block, and finish its batch on exit.
 
         Args:
             brokers: overrides the configured brokers.
+            restart: after a failure, start again with back-off instead of ending the block.
 
         Raises:
             BridgeError: the projection has failed. The block is cancelled first.
         """
-        async with run_in_background(assemble_worker(self, config, brokers)) as running:
+        new_worker = partial(assemble_worker, self, config, brokers)
+        worker = RestartingWorker(self.name, new_worker) if restart else new_worker()
+        async with run_in_background(worker) as running:
             yield running
+
+    async def wait_for(
+        self,
+        persistence_id: str | UUID,
+        sequence_nr: int,
+        timeout: float | None = 5.0,
+        *,
+        tags: Sequence[str] | None = None,
+        source: str | None = None,
+    ) -> None:
+        """Return once an event is in the read model, whichever process applies it.
+
+        Args:
+            timeout: seconds; None waits without a limit.
+            tags: the event's tags. Needed only if the entity's events differ in their first tag
+                that the projection reads, because a later one may then be applied first.
+            source: the journal's `source`, if several journals have this persistence id.
+
+        Raises:
+            TimeoutError: it was not applied in time, or it is a dead letter.
+        """
+        await wait_for_event(self, str(persistence_id), sequence_nr, timeout, tags, source)

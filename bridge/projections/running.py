@@ -3,18 +3,44 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import Protocol
+from dataclasses import dataclass
+from typing import Literal, Protocol
 
-from bridge.errors import OperatorError
+from bridge.errors import BridgeError, OperatorError
 
-__all__ = ["Runnable", "Running", "run_in_background"]
+__all__ = ["ProjectionHealth", "Runnable", "Running", "run_in_background"]
 
 _LAST_BATCH_S = 15.0
 """How long shutdown waits for the batch in flight before it is cancelled and rolled back."""
 
 
+@dataclass(frozen=True, slots=True)
+class ProjectionHealth:
+    """The state of a running projection, for an application's own probes.
+
+    Attributes:
+        state: ``unavailable`` while it retries a server, and ``restarting`` from a failure until a
+            later worker has caught up or has run for a minute.
+        error: the cause of these two states.
+        restarts: how often it has been restarted.
+    """
+
+    state: Literal["starting", "running", "unavailable", "restarting", "stopped"]
+    error: BridgeError | None = None
+    restarts: int = 0
+
+    @property
+    def ready(self) -> bool:
+        """Whether it applies events as they come."""
+        return self.state == "running"
+
+
 class Runnable(Protocol):
     """The part of a worker that `run_in_background` uses."""
+
+    @property
+    def health(self) -> ProjectionHealth:
+        """The current state."""
 
     async def run(self) -> None:
         """Work until asked to stop."""
@@ -32,6 +58,11 @@ class Running:
     def __init__(self, worker: Runnable, task: "asyncio.Task[None]") -> None:
         self._worker = worker
         self._task = task
+
+    @property
+    def health(self) -> ProjectionHealth:
+        """The current state, from memory."""
+        return self._worker.health
 
     def stop(self) -> None:
         """Request a clean shutdown."""

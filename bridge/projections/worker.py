@@ -1,8 +1,11 @@
 """The main loop of a projection: subscribe, claim partitions, fetch and apply batches."""
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
+from itertools import count
 
 import structlog
 
@@ -17,8 +20,11 @@ from bridge.projections.applier import Applier
 from bridge.projections.claimer import PartitionClaimer
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.ports import Consumer, PartitionId, TopicAdmin
+from bridge.projections.running import ProjectionHealth
 from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import BusyError
 from bridge.projections.switch_barrier import SwitchBarrier
+from bridge.projections.tags import require_same_tags
 
 __all__ = ["Worker"]
 
@@ -26,6 +32,9 @@ _log = structlog.get_logger("bridge.projection")
 
 REVOCATION_S = 8.0
 """How long a rebalance waits for the batch in flight; after that the batch is fenced."""
+
+_START_LIMIT_S = 30.0
+"""How long a worker that has never reached its read model keeps trying."""
 
 _TOPICS_EVERY_S = 2.0
 _WARN_EVERY_S = 60.0
@@ -37,11 +46,7 @@ _RETRY_PAUSE = Backoff(first_ms=200, max_ms=5_000)
 
 
 class Worker:
-    """Runs one projection as a member of its consumer group.
-
-    Attributes:
-        error: the error of the latest iteration, or None if it succeeded.
-    """
+    """Runs one projection as a member of its consumer group."""
 
     def __init__(
         self,
@@ -54,7 +59,8 @@ class Worker:
         decoder: PayloadDecoder | None = None,
         barrier: SwitchBarrier | None = None,
     ) -> None:
-        self.error: BridgeError | None = None
+        self._error: BridgeError | None = None
+        self._releasing = asyncio.Event()
         self._projection = projection
         self._store = projection.store
         self._subscription = subscription
@@ -69,17 +75,32 @@ class Worker:
             observer,
             decoder,
             self._barrier.require_duplicate,
+            self._releasing.is_set,
         )
         self._claims: dict[PartitionId, PartitionOwnership] = {}
         self._not_before: dict[PartitionId, float] = {}
         self._batch = asyncio.Lock()
         self._querying = asyncio.Lock()
-        self._releasing = asyncio.Event()
         self._ready = asyncio.Event()
         self._assignment = 0
         self._stopping = self._has_read = False
         self._subscribed: frozenset[str] = frozenset()
         self._next_refresh_s = self._next_warning_s = 0.0
+        self._unreported: frozenset[str] = frozenset()
+
+    @property
+    def error(self) -> BridgeError | None:
+        """The server's error that it is retrying, if any."""
+        return self._error or self._applier.error
+
+    @property
+    def health(self) -> ProjectionHealth:
+        """Its state."""
+        if self._stopping:
+            return ProjectionHealth("stopped")
+        if error := self.error:
+            return ProjectionHealth("unavailable", error)
+        return ProjectionHealth("running" if self._ready.is_set() else "starting")
 
     @property
     def stopping(self) -> bool:
@@ -92,7 +113,7 @@ class Worker:
         return frozenset(self._consumer.assigned() if self._subscribed else ())
 
     def stop(self) -> None:
-        """Request a clean shutdown: finish the batch in flight, and start no other."""
+        """Request a clean shutdown: finish the batch in flight unless it is slow."""
         self._stopping = True
         self._releasing.set()
 
@@ -104,31 +125,61 @@ class Worker:
         """
         # A new topic takes a moment to reach every broker's metadata, so do not warn yet.
         self._next_warning_s = _now_s() + _TOPICS_EVERY_S
+        is_open = False
         try:
-            await self._store.open()
-            await self._consumer.start(self)
-            self._ready.set()
-            failures, began_s = 0, _now_s()
-            while not self._stopping:
-                try:
-                    await self._round()
-                    failures, self.error = 0, None
-                except UnavailableError as e:
-                    if is_acl_missing_at_start(e, _now_s() - began_s, has_worked=self._has_read):
-                        raise
-                    failures, self.error = failures + 1, e.detached()
-                    _log.warning(
-                        "unavailable", projection=self._projection.name, code=e.code, error=e.what
-                    )
-                    # Fetched records may not have been applied, so claim and seek every partition
-                    # again.
-                    self._claims.clear()
-                    await self._pause(_RETRY_PAUSE.delay_ms(failures))
+            is_open = await self._retrying(self._store.open, _START_LIMIT_S)
+            if is_open and await self._retrying(self._register, _START_LIMIT_S):
+                await self._consumer.start(self)
+                self._ready.set()
+                began_s = _now_s()
+                while await self._retrying(self._round, began_s=began_s):
+                    pass
         finally:
             self._stopping = True
+            self._ready.set()
+            self._report_missing_topics()
             await self._consumer.stop()
-            async with self._querying:  # a running query would leave its connection open
-                await self._store.close()
+            if is_open:
+                async with self._querying:  # a running query would leave its connection open
+                    await self._store.close()
+
+    async def _retrying(
+        self,
+        step: Callable[[], Awaitable[None]],
+        limit_s: float = math.inf,
+        began_s: float | None = None,
+    ) -> bool:
+        """Repeat a step until it succeeds; return False if the worker is stopped first.
+
+        Args:
+            limit_s: how long to retry a server that is not merely busy.
+            began_s: when the worker began to read; by default, now.
+        """
+        began_s = _now_s() if began_s is None else began_s
+        for failures in count(1):
+            if self._stopping:
+                break
+            try:
+                await step()
+            except UnavailableError as e:
+                running_s = _now_s() - began_s
+                if is_acl_missing_at_start(e, running_s, has_worked=self._has_read) or (
+                    running_s >= limit_s and not isinstance(e, BusyError)
+                ):
+                    raise
+                self._error = e.detached()
+                name = self._projection.name
+                _log.warning("unavailable", projection=name, code=e.code, error=e.what)
+                # Fetched records may not have been applied, so claim and seek again.
+                self._claims.clear()
+                await self._pause(_RETRY_PAUSE.delay_ms(failures))
+            else:
+                self._error = None
+                return True
+        return False
+
+    async def _register(self) -> None:
+        await require_same_tags(self._projection, self._subscription.topics_by_tag)
 
     async def revoked(self) -> None:
         """Drop all claims, after waiting up to `REVOCATION_S` for the batch in flight."""
@@ -150,15 +201,20 @@ class Worker:
     async def caught_up(self) -> bool:
         """Wait until all events committed before this call are applied; False if stopped first."""
         await self._ready.wait()
+        if self._stopping:
+            return False
         found = await asyncio.to_thread(self._topics.identities, self._subscription.topics)
+        self._unreported = self._subscription.topics - found.keys()
         await asyncio.to_thread(self._topics.await_visible, found)
         ends = await self._claimer.ends(found.values())
         while True:
             async with self._querying:
                 if self._stopping:
                     return False
-                if not await self._claimer.is_lagging(found, ends):
-                    return True
+                with suppress(UnavailableError):  # the worker reports it, and retries
+                    if not await self._claimer.is_lagging(found, ends):
+                        self._report_missing_topics()
+                        return True
             await asyncio.sleep(_CAUGHT_UP_PAUSE_S)
 
     async def lag(self) -> Mapping[PartitionId, int]:
@@ -190,7 +246,10 @@ class Worker:
         return self._releasing.is_set()
 
     async def _round(self) -> None:
-        await self._refresh_subscription()
+        if (now := _now_s()) >= self._next_refresh_s:
+            await self._refresh_subscription()
+            await self._drop_outdated_claims()
+            self._next_refresh_s = now + _TOPICS_EVERY_S
         if not self._subscribed:
             await self._pause(_TOPICS_EVERY_S * 1000)
             return
@@ -205,23 +264,32 @@ class Worker:
             await self._apply(owned, fetched)
         if not owned or self._barrier.waiting:  # a switch offset follows a marker
             await self._skip_markers()
+        self._consumer.mirror({tp: claim.next_offset for tp, claim in self._claims.items()})
 
     async def _refresh_subscription(self) -> None:
         """Subscribe only to topics that exist: a missing topic would block all the others."""
-        now = _now_s()
-        if now < self._next_refresh_s:
-            return
-        self._next_refresh_s = now + _TOPICS_EVERY_S
         wanted = self._subscription.topics
         found = frozenset(await asyncio.to_thread(self._topics.identities, wanted))
-        if found < wanted and now >= self._next_warning_s:
-            self._next_warning_s = now + _WARN_EVERY_S
-            missing = sorted(wanted - found)
-            _log.warning("topics_missing", projection=self._projection.name, topics=missing)
+        self._unreported = wanted - found
+        if _now_s() >= self._next_warning_s:
+            self._report_missing_topics()
         if not found <= self._subscribed:
             # A deleted topic stays subscribed, so that checking its claims reports it.
             self._subscribed |= found
             self._consumer.subscribe(self._subscribed)
+
+    def _report_missing_topics(self) -> None:
+        if missing := sorted(self._unreported):
+            self._unreported, self._next_warning_s = frozenset(), _now_s() + _WARN_EVERY_S
+            _log.warning("topics_missing", projection=self._projection.name, topics=missing)
+
+    async def _drop_outdated_claims(self) -> None:
+        """Notice a reset or a skip in a partition that gets no records, and so no failed batch."""
+        if claims := dict(self._claims):
+            stored = await self._store.stored(self._projection.name)
+            for tp, claim in claims.items():
+                if tp not in stored or stored[tp].epoch != claim.epoch:
+                    self._claims.pop(tp, None)
 
     async def _claim_assigned(self) -> None:
         now = _now_s()
@@ -234,7 +302,9 @@ class Worker:
             return
         async with self._batch:
             assignment = self._assignment
-            for tp, claim in (await self._claimer.take(wanted)).items():
+            claims = await self._claimer.take(wanted)
+            await self._register()  # after the claims, which a later reset invalidates
+            for tp, claim in claims.items():
                 if assignment != self._assignment:
                     return  # a rebalance has invalidated these claims
                 if not self._releasing.is_set() and self._consumer.seek(tp, claim.next_offset):
@@ -254,12 +324,16 @@ class Worker:
             async with self._batch:
                 if self._claims.get(tp) is not claim:
                     continue  # revoked or claimed again since the fetch
-                if len(records) < len(fetched[tp]) and not self._consumer.seek(
-                    tp, fetched[tp][len(records)].offset
-                ):
-                    del self._claims[tp]
-                    continue
                 await self._move(tp, moved, partial(self._applier.apply, claim, records))
+                self._put_back(tp, fetched[tp])
+
+    def _put_back(self, tp: PartitionId, fetched: Sequence[InboundRecord]) -> None:
+        """Have the records that were not applied fetched again."""
+        claim = self._claims.get(tp)
+        if claim is not None and claim.next_offset <= fetched[-1].offset:
+            first = next(record for record in fetched if record.offset >= claim.next_offset)
+            if not self._consumer.seek(tp, first.offset):
+                del self._claims[tp]
 
     async def _move(
         self,

@@ -14,9 +14,9 @@ from bridge.journals.registry import open_outbox
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.consume.membership import (
+    GroupInspector,
     GroupMember,
     GroupMembership,
-    RelayGroup,
     relay_group_name,
 )
 from bridge.relay.process.instance import InstanceSettings, RelayInstance, StandaloneMembership
@@ -113,7 +113,7 @@ def require_no_running_relays(config: Config, journal: str, brokers: Brokers) ->
     Raises:
         FencedError: relays are running for this journal.
     """
-    group = RelayGroup(brokers.settings, relay_group_name(config.app, journal))
+    group = GroupInspector(brokers.settings, relay_group_name(config.app, journal))
     session_s = config.relay.session_timeout_ms / 1000 + _LEAVE_MARGIN_S
     began = changed = time.monotonic()
     before: Sequence[GroupMember] | None = None

@@ -72,6 +72,8 @@ class ProjectionMonitor(WorkerObserver):
         self._events = counter("events_applied", "Events applied.").labels(projection.name)
         duplicates = counter("duplicates_dropped", "Records that had been applied before.")
         self._duplicates = duplicates.labels(projection.name)
+        dead_letters = counter("dead_letters", "Events stored as dead letters.")
+        self._dead_letters = dead_letters.labels(projection.name)
         self._latency = histogram(
             "end_to_end_latency_seconds",
             "From the event time of a batch's first event to its commit.",
@@ -95,6 +97,9 @@ class ProjectionMonitor(WorkerObserver):
 
     def dropped(self, duplicates: int) -> None:
         self._duplicates.inc(duplicates)
+
+    def dead_lettered(self, events: int) -> None:
+        self._dead_letters.inc(events)
 
     @asynccontextmanager
     async def checking(self, worker: Worker) -> AsyncIterator[None]:

@@ -13,7 +13,7 @@ from bridge import __version__
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import WatermarkPosition
 from bridge.errors import BridgeError
-from bridge.kafka.consume.membership import GroupMember, RelayGroup
+from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
 from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.service.health import Health, HealthLog, error_json
@@ -51,7 +51,7 @@ class RelayMonitor:
         self._lock = threading.Lock()
         self._resolved: BridgeError | None = None
         self._outdated: dict[int, LastCommit | None] = {}
-        self._group: RelayGroup | None = None
+        self._group: GroupInspector | None = None
         self._held_at_s = float("-inf")
         interval_s = config.service.check_interval_ms / 1000
         contact = JournalProbe(config, self._journal, lambda: bool(self._led()))

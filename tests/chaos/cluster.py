@@ -9,7 +9,7 @@ from typing import Self
 
 from bridge.errors import UnavailableError
 from bridge.kafka.client.settings import KafkaSettings
-from bridge.kafka.consume.membership import RelayGroup, relay_group_name
+from bridge.kafka.consume.membership import GroupInspector, relay_group_name
 from tests.hostile import read_model
 from tests.hostile.relays import Relay
 from tests.integration.stage import Stage
@@ -38,7 +38,7 @@ class Cluster:
         self._lives = ExitStack()
         self._living: dict[str, Relay] = {}
         group = relay_group_name(stage.app, "orders")
-        self._group = RelayGroup(KafkaSettings(stage.servers, {"log_level": "0"}), group)
+        self._group = GroupInspector(KafkaSettings(stage.servers, {"log_level": "0"}), group)
         self.ended: Counter[tuple[str, int]] = Counter()
 
     def __enter__(self) -> Self:

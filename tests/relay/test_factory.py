@@ -35,7 +35,7 @@ def _require_no_running_relays(
     clock = SimpleNamespace(monotonic=lambda: -len(left) * each_s, sleep=lambda _: None)
     monkeypatch.setattr(assemble, "time", clock)
     monkeypatch.setattr(retry, "time", clock)
-    monkeypatch.setattr(assemble, "RelayGroup", lambda *_: SimpleNamespace(members=members))
+    monkeypatch.setattr(assemble, "GroupInspector", lambda *_: SimpleNamespace(members=members))
     assemble.require_no_running_relays(_CONFIG, "orders", cast(Any, SimpleNamespace(settings=None)))
 
 

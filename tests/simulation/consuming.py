@@ -123,6 +123,9 @@ class SimConsumer:
             await asyncio.sleep(_FETCH_WAIT_S)
         return fetched
 
+    def mirror(self, offsets: Mapping[PartitionId, int]) -> None:
+        """Do nothing: no worker reads the group's offsets."""
+
     async def position(self, place: PartitionId) -> int | None:
         return self._positions.get(place)
 

@@ -1,12 +1,14 @@
 """The asyncio consumer of projections, with the same settings as all other clients."""
 
 import asyncio
+import os
+import socket
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, Protocol
 
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
-from aiokafka.errors import IllegalStateError, NoOffsetForPartitionError
+from aiokafka.errors import IllegalStateError, KafkaError, NoOffsetForPartitionError
 
 from bridge.envelope.inbound import InboundRecord
 from bridge.kafka.client.aiokafka_errors import connect, translated_errors
@@ -27,6 +29,7 @@ _METADATA_MAX_AGE_MS = 5_000
 
 _FETCH_WAIT_MS = 100
 _POSITION_S = 1.0
+_MIRROR_EVERY_S = 1.0
 _FETCH_BYTES = 4 * 1024 * 1024
 
 
@@ -41,7 +44,7 @@ class RebalanceListener(Protocol):
 
 
 class GroupConsumer:
-    """A group member that never commits or resets offsets; the caller seeks every partition.
+    """A group member that never uses the group's offsets; the caller seeks every partition.
 
     Args:
         check_crcs: False only for librdkafka's mock cluster, whose control batches have no CRC.
@@ -57,6 +60,12 @@ class GroupConsumer:
         self._properties = client_options(settings.properties, settings.bootstrap_servers)
         self._consumer: Any = None
         self._listener: _Rebalances | None = None
+        self._served: set[PartitionId] = set()
+        self._offsets: Mapping[PartitionId, int] = {}
+        self._mirrored: Mapping[PartitionId, int] = {}
+        self._mirroring: asyncio.Task[None] | None = None
+        if "client.id" not in settings.properties:  # `bridge projection status` shows it
+            self._properties["client_id"] = f"bridge-{socket.gethostname()}-{os.getpid()}"
 
     async def start(self, listener: RebalanceListener) -> None:
         """Connect."""
@@ -77,6 +86,7 @@ class GroupConsumer:
             **self._properties,
         )
         await connect(self._bootstrap(), self._settings)
+        self._mirroring = asyncio.create_task(self._keep_mirroring())
 
     async def _bootstrap(self) -> None:
         await self._consumer.start()
@@ -85,6 +95,10 @@ class GroupConsumer:
 
     async def stop(self) -> None:
         """Leave the group."""
+        if self._mirroring is not None:
+            self._mirroring.cancel()
+            await asyncio.wait({self._mirroring})
+            await self._commit_mirror()
         if self._consumer is not None:
             # If no broker responds, the session times out instead.
             with suppress(TimeoutError):
@@ -112,22 +126,52 @@ class GroupConsumer:
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
         """Return committed records of these partitions, in order; empty after a short wait.
 
-        Without partitions it only keeps the membership alive.
+        Partitions take turns. Without any, it only keeps the membership alive.
 
         Raises:
             UnavailableError: the fetch failed. Seek every partition again, because records may have
                 been skipped.
         """
+        # The client would hand out all that it has of one partition before any of the next.
+        others = [place for place in places if place not in self._served]
+        found = await self._fetch(others, max_records, 0) if self._served and others else {}
+        if not found:
+            self._served.clear()
+            found = await self._fetch(places, max_records, _FETCH_WAIT_MS)
+        self._served.update(found)
+        return found
+
+    def mirror(self, offsets: Mapping[PartitionId, int]) -> None:
+        """Have offsets committed to the group within a second, for lag dashboards."""
+        self._offsets = offsets
+
+    async def _keep_mirroring(self) -> None:
+        while True:
+            await asyncio.sleep(_MIRROR_EVERY_S)
+            await self._commit_mirror()
+
+    async def _commit_mirror(self) -> None:
+        assigned = set(self.assigned())
+        offsets = {place: offset for place, offset in self._offsets.items() if place in assigned}
+        if offsets and offsets != self._mirrored:
+            with suppress(KafkaError, TimeoutError):  # the next attempt comes soon
+                async with asyncio.timeout(_MIRROR_EVERY_S):
+                    await self._consumer.commit({TopicPartition(*p): o for p, o in offsets.items()})
+                self._mirrored = offsets
+
+    async def _fetch(
+        self, places: Collection[PartitionId], max_records: int, wait_ms: int
+    ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
         wanted = [TopicPartition(*place) for place in places]
         with translated_errors("fetching"), nullcontext() if wanted else self._paused():
             try:
                 found = await self._consumer.getmany(
-                    *wanted, timeout_ms=_FETCH_WAIT_MS, max_records=max_records
+                    *wanted, timeout_ms=wait_ms, max_records=max_records
                 )
             except NoOffsetForPartitionError:
                 # A partition has no position yet, so nothing was read. The error comes without a
                 # wait.
-                await asyncio.sleep(_FETCH_WAIT_MS / 1000)
+                await asyncio.sleep(wait_ms / 1000)
                 return {}
         return {
             (tp.topic, tp.partition): [

@@ -31,7 +31,7 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.logs.repeats import LogRateLimiter
 from bridge.retry import attempts
 
-__all__ = ["GroupMember", "GroupMembership", "RelayGroup", "relay_group_name"]
+__all__ = ["GroupInspector", "GroupMember", "GroupMembership", "relay_group_name"]
 
 _log = structlog.get_logger("bridge.kafka")
 
@@ -54,19 +54,21 @@ def relay_group_name(app: str, journal: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class GroupMember:
-    """A relay in the group.
+    """A member of the group.
 
     Attributes:
         owner: the relay's name in cursors.
         shards: its assignment; empty for a standby.
+        partitions: the same with the topics, which differ in the group of a projection.
     """
 
     owner: str
     shards: tuple[int, ...]
+    partitions: tuple[tuple[str, int], ...] = ()
 
 
-class RelayGroup:
-    """Describes the relay group without joining it."""
+class GroupInspector:
+    """Describes a consumer group without joining it."""
 
     def __init__(self, settings: KafkaSettings, name: str) -> None:
         self._settings = settings
@@ -133,7 +135,7 @@ class GroupMembership:
         self._properties = settings.group_member(group, owner, session_timeout_ms)
         self._settings = settings
         self._owner = owner
-        self._group = RelayGroup(settings, group)
+        self._group = GroupInspector(settings, group)
         self._topic = topic
         self._consumer: Consumer | None = None
         self._revoked: Revoked = _not_joined
@@ -255,8 +257,8 @@ _REBALANCING = (
 
 
 def _member(found: Any) -> GroupMember:
-    shards = sorted(tp.partition for tp in found.assignment.topic_partitions)
-    return GroupMember(found.client_id, tuple(shards))
+    assigned = sorted((tp.topic, tp.partition) for tp in found.assignment.topic_partitions)
+    return GroupMember(found.client_id, tuple(shard for _, shard in assigned), tuple(assigned))
 
 
 def _numbers(partitions: list[TopicPartition]) -> frozenset[int]:

@@ -1,9 +1,6 @@
 """Request the release of parked entities and wait for the relay's response."""
 
-import getpass
-import os
 import secrets
-import socket
 import time
 from collections.abc import Iterable, Mapping
 
@@ -15,6 +12,7 @@ from bridge.errors import ConfigError
 from bridge.kafka.admin.topics import parked_topic_name
 from bridge.kafka.factory import kafka_settings, kafka_topics, parked_store, read_parked
 from bridge.kafka.state.parked import request_release
+from bridge.ops.identity import operator_name
 from bridge.retry import attempts
 
 __all__ = ["ReleaseResults", "ReleaseTargets", "find_parked", "release"]
@@ -98,14 +96,7 @@ def _request(entity: ParkedEntity, discard: int | None, note: str) -> ReleaseReq
         aggregate_type=entity.aggregate_type,
         request_id=secrets.token_hex(8),
         discard=discard,
-        by=f"{_user()}@{socket.gethostname()}",
+        by=operator_name(),
         note=note,
         requested_at_ms=time.time_ns() // 1_000_000,
     )
-
-
-def _user() -> str:
-    try:
-        return getpass.getuser()
-    except (KeyError, OSError):  # in a container, the uid may have no name
-        return f"uid {os.getuid()}"

@@ -6,8 +6,8 @@ Each batch's transaction starts by updating the offset, on condition that epoch 
 unchanged. For a former owner that update matches no row, and its transaction rolls back.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, Protocol, TypeVar, runtime_checkable
 
 from bridge.core.projection.offsets import (
@@ -21,12 +21,14 @@ from bridge.core.projection.offsets import (
 from bridge.errors import UnavailableError
 
 __all__ = [
+    "BusyError",
     "ClaimLostError",
     "CommitFailedError",
     "GuardedStore",
     "HandlerMisuseError",
     "OffsetStore",
     "is_transient",
+    "opened",
 ]
 
 Tx_co = TypeVar("Tx_co", covariant=True)
@@ -38,6 +40,10 @@ class ClaimLostError(Exception):
 
 class HandlerMisuseError(Exception):
     """A handler did something that would lose its effects. The message quotes no event."""
+
+
+class BusyError(UnavailableError):
+    """The database responds, but a statement met a deadlock or waited too long for a lock."""
 
 
 class CommitFailedError(UnavailableError):
@@ -64,10 +70,10 @@ class OffsetStore(Protocol[Tx_co]):
     """
 
     async def open(self) -> None:
-        """Connect, and create missing tables."""
+        """Connect, and create missing tables. Each call that returns needs its own `close`."""
 
     async def close(self) -> None:
-        """Close all connections. The store can be opened again."""
+        """Close all connections, once every user has called it. It can be opened again."""
 
     async def stored(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
         """Return all offsets of a projection, by topic and partition."""
@@ -100,6 +106,16 @@ class OffsetStore(Protocol[Tx_co]):
 
     def is_gone(self, error: BaseException) -> bool:
         """Return whether an exception from a handler means that the connection is broken."""
+
+
+@asynccontextmanager
+async def opened(store: OffsetStore[Any]) -> AsyncIterator[None]:
+    """Keep a store open during the block."""
+    await store.open()
+    try:
+        yield
+    finally:
+        await store.close()
 
 
 def is_transient(store: object, error: BaseException) -> bool:

@@ -79,6 +79,10 @@ class PartitionFailure:
     error: str
     at_ms: int
 
+    def blocks(self, next_offset: int) -> bool:
+        """Return whether the record is the next one to apply, given the stored offset."""
+        return self.next_offset <= next_offset <= self.offset
+
 
 @dataclass(frozen=True, slots=True)
 class SkippedEvent:

@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from copy import copy
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from bridge.core.projection.offsets import (
@@ -16,6 +17,8 @@ from bridge.core.projection.offsets import (
     eviction_offset,
 )
 from bridge.projections.stores.base import ClaimLostError
+from bridge.projections.stores.control import PartitionStart
+from bridge.projections.stores.memory_control import MemoryControl
 
 __all__ = ["MemoryStore"]
 
@@ -32,6 +35,7 @@ class MemoryStore:
 
     Attributes:
         rows: the read model as committed.
+        control: its tags, failures and dead letters.
     """
 
     def __init__(self) -> None:
@@ -39,6 +43,8 @@ class MemoryStore:
         self._offsets: dict[PartitionKey, StoredOffset] = {}
         self._late: _LateEvents = {}
         self._heads: dict[tuple[str, str, EntityKey], tuple[int, int, int]] = {}
+        self._at_commit: dict[int, list[Callable[[], object]]] = {}
+        self.control = MemoryControl(self)
 
     async def open(self) -> None:
         """Do nothing."""
@@ -72,21 +78,56 @@ class MemoryStore:
             for projection, topic, entity, number in self._late
             if (projection, topic) == key[:2] and entity in wanted
         ]
-        return AppliedEvents(heads, late)
+        waiting = (entity for entity in wanted if self.control.is_waiting(key.projection, entity))
+        return AppliedEvents(heads, late, waiting)
 
     @asynccontextmanager
     async def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
     ) -> AsyncIterator[dict[Any, Any]]:
-        self._require(claim)
-        before = dict(self.rows)
-        rows = _copied(before)
-        yield rows
-        self._require(claim)  # no lock has kept other workers out
+        async with self.transaction(partial(self._require, claim)) as rows:
+            yield rows
         stored = self._offsets[claim.key]
         self._offsets[claim.key] = replace(stored, next_offset=to, leader_epoch=claim.leader_epoch)
-        self._write(before, rows)
         self._remember(claim, to, seen)
+
+    @asynccontextmanager
+    async def transaction(self, check: Callable[[], None]) -> AsyncIterator[dict[Any, Any]]:
+        """Yield a copy of the rows, and commit it unless the block or `check` raises."""
+        check()
+        before = dict(self.rows)
+        rows = _copied(before)
+        changes = self._at_commit[id(rows)] = []
+        try:
+            yield rows
+        finally:
+            del self._at_commit[id(rows)]
+        check()  # no lock has kept others out
+        self._write(before, rows)
+        for change in changes:
+            change()
+
+    def at_commit(self, tx: dict[Any, Any], change: Callable[[], object]) -> None:
+        """Make a change of `control` when a transaction commits."""
+        self._at_commit[id(tx)].append(change)
+
+    def restart(self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]) -> None:
+        """Replace a projection's offsets, and forget which events it has applied."""
+        epochs = {key[1:]: one.epoch for key, one in self._offsets.items() if key[0] == projection}
+        self._offsets = {key: one for key, one in self._offsets.items() if key[0] != projection}
+        self._heads = {key: one for key, one in self._heads.items() if key[0] != projection}
+        self._late = {key: one for key, one in self._late.items() if key[0] != projection}
+        for place, (topic_id, offset) in starts.items():
+            stored = StoredOffset(epochs.get(place, 0) + 1, offset, topic_id, None)
+            self._offsets[PartitionKey(projection, *place)] = stored
+
+    def heads_of(self, projection: str, entity: bytes) -> Mapping[tuple[str, str], int]:
+        """Return an entity's last sequence number, by topic and source."""
+        return {
+            (topic, key.source): number
+            for (name, topic, key), (number, _, _) in self._heads.items()
+            if name == projection and key.entity == entity
+        }
 
     async def call_plain(
         self, tx: dict[Any, Any], function: Callable[[dict[Any, Any]], object]

@@ -11,7 +11,7 @@ from bridge.kafka.admin.topic_settings import TopicDefaults
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.group_consumer import GroupConsumer
-from bridge.kafka.consume.membership import GroupMembership, RelayGroup
+from bridge.kafka.consume.membership import GroupInspector, GroupMembership
 from bridge.relay.shard.runtime import ThreadRuntime
 from tests.contracts.consumer import ConsumerContract, ConsumerSubject
 from tests.contracts.membership import SHARDS, GroupSubject, MembershipContract
@@ -29,7 +29,7 @@ class _RealGroup(GroupSubject):
         self._servers = servers
         self._name = app
         self._stack = stack
-        self._group = RelayGroup(KafkaSettings(servers, {}), app)
+        self._group = GroupInspector(KafkaSettings(servers, {}), app)
         self._proxies: dict[str, Proxy] = {}
         KafkaTopics(KafkaSettings(servers, {}), TopicDefaults(1, 1)).create([app], SHARDS, {})
 

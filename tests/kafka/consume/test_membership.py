@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient
 from bridge.errors import UnavailableError
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume import membership
-from bridge.kafka.consume.membership import GroupMembership, RelayGroup
+from bridge.kafka.consume.membership import GroupInspector, GroupMembership
 from tests.integration.proxy import Api, Proxy
 from tests.services import KafkaBroker
 from tests.waiting import wait_until
@@ -79,7 +79,7 @@ def test_a_coordinator_that_has_moved_is_looked_for_again(monkeypatch: pytest.Mo
         return SimpleNamespace(poll=lambda _: 0, describe_consumer_groups=lambda *_, **__: always)
 
     monkeypatch.setattr(membership, "create_client", make)
-    group = RelayGroup(KafkaSettings("localhost:1", {}), "group")
+    group = GroupInspector(KafkaSettings("localhost:1", {}), "group")
     assert [group.members(), group.members()] == [None, []]
 
 
@@ -95,7 +95,7 @@ def test_a_client_that_found_no_coordinator_is_dropped(
         return client
 
     with Proxy(kafka.bootstrap_servers) as proxy:
-        group = RelayGroup(KafkaSettings(proxy.address, {}), app)
+        group = GroupInspector(KafkaSettings(proxy.address, {}), app)
         proxy.lose_answers(Api.FIND_COORDINATOR, sys.maxsize)
         monkeypatch.setattr(membership, "create_client", noted)
         monkeypatch.setattr(membership, "CALL_TIMEOUT_S", 1.0)

@@ -1,0 +1,160 @@
+"""``bridge projection``."""
+
+import asyncio
+import json
+import sys
+import time
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, TypeVar
+
+import click
+
+from bridge.cli.catching_up import show_catching_up
+from bridge.cli.options import json_option
+from bridge.cli.state import CliState, pass_state
+from bridge.errors import OperatorError
+
+if TYPE_CHECKING:
+    from bridge.projections import Projection
+    from bridge.projections.repairs import Repairs
+    from bridge.projections.stores.control import PartitionFailure
+
+__all__ = ["note_option", "projection", "repair", "target_argument"]
+
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
+
+T = TypeVar("T")
+
+target_argument = click.argument("target", metavar="MODULE:NAME")
+note_option = click.option("--note", default="", metavar="TEXT", help="The reason; it is stored.")
+_yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+
+
+@click.group()
+def projection() -> None:
+    """Inspect, rebuild and repair a projection.
+
+    These commands are safe beside running workers. To run a projection, use `bridge project`.
+    """
+
+
+@projection.command()
+@target_argument
+@json_option
+@pass_state
+def status(state: CliState, target: str, *, as_json: bool) -> None:
+    """Print each partition's offset, lag, owner and error."""
+    from bridge.ops.projection.status import projection_status, status_lines
+
+    config = state.config
+    found = _with_store(target, lambda loaded: projection_status(loaded, config))
+    lines = (
+        [json.dumps(found, indent=2)] if as_json else status_lines(found, int(time.time() * 1000))
+    )
+    click.echo("\n".join(lines))
+
+
+@projection.command()
+@target_argument
+@_yes_option
+@click.option("--wait", is_flag=True, help="Show progress until the workers have caught up.")
+@pass_state
+def reset(state: CliState, target: str, *, yes: bool, wait: bool) -> None:
+    """Rebuild a read model from the start.
+
+    Clears the offsets, the dedupe state and the dead letters, and calls the projection's on_reset
+    in the same transaction. Running workers start again by themselves.
+    """
+    from bridge.ops.projection.status import projection_status
+    from bridge.ops.projection.topics import SubscribedTopics
+
+    config = state.config
+
+    async def run(loaded: "Projection", repairs: "Repairs") -> None:
+        topics = await asyncio.to_thread(SubscribedTopics, loaded, config)
+        starts = topics.starts()
+        click.echo(f"projection {loaded.name}: {len(starts)} partitions start again")
+        if loaded.on_reset is None:
+            click.echo("  it has no on_reset: every event is applied to the rows as they are now")
+        _confirm(yes=yes)
+        await repairs.reset(topics.by_tag, starts)
+        click.echo("reset: its workers rebuild the read model")
+
+        async def behind() -> int:
+            found = (await projection_status(loaded, config))["partitions"]
+            offsets = {(one["topic"], one["partition"]): one["offset"] or 0 for one in found}
+            return sum(max(0, log.end - offsets.get(tp, 0)) for tp, log in topics.logs.items())
+
+        if wait:
+            await show_catching_up(behind)
+            click.echo("caught up")
+
+    repair(target, run)
+
+
+@projection.command()
+@target_argument
+@click.option("--topic", metavar="NAME", help="Needed if several topics are blocked.")
+@click.option("--partition", type=int, metavar="N", help="Needed if several are blocked.")
+@note_option
+@_yes_option
+def skip(target: str, topic: str | None, partition: int | None, note: str, *, yes: bool) -> None:
+    """Pass the event that a projection has failed at.
+
+    The event is never applied, until a reset. Who skipped it is recorded.
+    """
+
+    async def run(loaded: "Projection", repairs: "Repairs") -> None:
+        blocked = await repairs.blocking_failures()
+        found = [f for f in blocked if topic in (None, f.key.topic)]
+        found = [f for f in found if partition in (None, f.key.partition)]
+        if len(found) != 1:
+            places = ", ".join(f"{f.key.topic}[{f.key.partition}]" for f in blocked)
+            raise OperatorError(
+                f"projection {loaded.name} is blocked at {places or 'no event'}",
+                "choose one with --topic and --partition" if blocked else "run it until it fails",
+                code="command-refused",
+            )
+        click.echo(f"projection {loaded.name}: {_describe(found[0])}")
+        _confirm(yes=yes)
+        skipped = await repairs.skip(found[0], note)
+        click.echo("skipped: start the projection" if skipped else "it has been passed meanwhile")
+
+    repair(target, run)
+
+
+def repair(target: str, work: "Callable[[Projection, Repairs], Awaitable[T]]") -> T:
+    """Load a projection, and do `work` while its store is open."""
+    from bridge.ops.identity import operator_name
+    from bridge.projections.repairs import Repairs
+
+    return _with_store(target, lambda loaded: work(loaded, Repairs(loaded, operator_name())))
+
+
+def _with_store(target: str, work: "Callable[[Projection], Awaitable[T]]") -> T:
+    from bridge.projections.loader import load_projection
+    from bridge.projections.stores.base import opened
+
+    loaded = load_projection(target)
+
+    async def run() -> T:
+        async with opened(loaded.store):
+            return await work(loaded)
+
+    return asyncio.run(run())
+
+
+def _confirm(*, yes: bool) -> None:
+    if yes:
+        return
+    if not sys.stdin.isatty():
+        raise click.UsageError("stdin is not a terminal: add --yes")
+    click.confirm("Continue?", abort=True)
+
+
+def _describe(failure: "PartitionFailure") -> str:
+    from bridge.ops.text import printable
+
+    event, (_, topic, partition) = failure.event, failure.key
+    name = f"event {event.key.entity.decode()!r}/{event.sequence_nr}" if event else "the record"
+    return printable(f"{name} at {topic}[{partition}] offset {failure.offset}: {failure.error}")

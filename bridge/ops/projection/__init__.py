@@ -1,0 +1,1 @@
+"""The logic of `bridge projection`: status, reset, skip and dead letters."""

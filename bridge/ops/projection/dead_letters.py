@@ -1,0 +1,67 @@
+"""`bridge projection dlq`: select and format a projection's dead letters."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+from typing import Any
+
+from bridge.envelope.inbound import Event
+from bridge.errors import ConfigError
+from bridge.ops.text import age, printable
+from bridge.projections.stores.control import SkippedEvent, WaitingEntity
+
+__all__ = ["dead_letter_lines", "dead_letters_json", "event_name", "select_entities"]
+
+
+def select_entities(
+    waiting: Sequence[WaitingEntity], persistence_id: str | None, journal: str | None
+) -> list[WaitingEntity]:
+    """Return the entities with this id and journal. Raises ConfigError if an id selects none."""
+    found = [
+        entity
+        for entity in waiting
+        if persistence_id in (None, entity.first.event.persistence_id)
+        and journal in (None, entity.first.event.journal)
+    ]
+    if persistence_id is not None and not found:
+        raise ConfigError(
+            f"entity {persistence_id!r} has no dead letters", "see `bridge projection dlq list`"
+        )
+    return found
+
+
+def dead_letters_json(
+    waiting: Sequence[WaitingEntity], skipped: Sequence[SkippedEvent]
+) -> dict[str, Any]:
+    """Return the waiting entities and the audit records as JSON with stable keys."""
+    fields = ("journal", "persistence_id", "sequence_nr", "type", "topic", "partition", "offset")
+    return {
+        "waiting": [
+            {name: getattr(first.event, name) for name in fields}
+            | {"events": events, "error": first.error, "at_ms": first.at_ms}
+            for first, events in waiting
+        ],
+        "skipped": [asdict(one) for one in skipped],
+    }
+
+
+def dead_letter_lines(
+    waiting: Sequence[WaitingEntity], skipped: Sequence[SkippedEvent], now_ms: int
+) -> Iterator[str]:
+    """Format the waiting entities and the audit records."""
+    yield f"{len(waiting)} entities wait, with {sum(one.events for one in waiting)} dead letters"
+    for first, events in waiting:
+        since = age((now_ms - first.at_ms) / 1000)
+        yield f"  {event_name(first.event)} and {events - 1} later events, since {since} ago"
+        yield printable(f"    {first.error or 'it has not been tried yet'}")
+    for one in skipped:
+        what = f"{one.topic}[{one.partition}] offset {one.offset}"
+        if one.persistence_id is not None:
+            what = f"{one.persistence_id!r}/{one.sequence_nr} ({what})"
+        done = "skipped" if one.action == "skip" else "discarded"
+        note = f": {one.note}" if one.note else ""
+        yield printable(f"{done} {what} {age((now_ms - one.at_ms) / 1000)} ago, by {one.by}{note}")
+
+
+def event_name(event: Event) -> str:
+    """Format an event's identity and type for the terminal."""
+    return printable(f"{event.persistence_id!r}/{event.sequence_nr} ({event.type})")

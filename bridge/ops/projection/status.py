@@ -1,0 +1,94 @@
+"""`bridge projection status`: offsets, lag, owners and errors."""
+
+import asyncio
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from bridge.config import Config
+from bridge.core.projection.offsets import StoredOffset
+from bridge.kafka.acl.required import projection_group_name
+from bridge.kafka.consume.membership import GroupInspector
+from bridge.kafka.factory import kafka_settings
+from bridge.ops.projection.topics import SubscribedTopics
+from bridge.ops.text import age, printable
+from bridge.projections.ports import PartitionId
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.control import PartitionFailure, control_of
+
+__all__ = ["projection_status", "status_lines"]
+
+
+async def projection_status(projection: ProjectionSpec, config: Config) -> dict[str, Any]:
+    """Return the status as JSON with stable keys. The store must be open."""
+    name, control = projection.name, control_of(projection.store)
+    # Read before the high watermarks, so that no offset is beyond them.
+    stored = await projection.store.stored(name)
+    failures = {one.key[1:]: one for one in await control.failures(name)} if control else {}
+    waiting = await control.waiting(name) if control else ()
+    topics = await asyncio.to_thread(SubscribedTopics, projection, config)
+    owners = await asyncio.to_thread(_owners, config, name)
+    partitions = [
+        {
+            "topic": tp[0],
+            "partition": tp[1],
+            "offset": stored[tp].next_offset if tp in stored else None,
+            "end": log.end,
+            "lag": _lag(stored.get(tp), topics.ids[tp[0]], log.start, log.end),
+            "owner": owners.get(tp),
+            "last_error": _error_json(failures.get(tp), stored.get(tp)),
+        }
+        for tp, log in sorted(topics.logs.items())
+    ]
+    return {
+        "projection": name,
+        "tags": list(projection.tags),
+        "lag": sum(partition["lag"] for partition in partitions),  # type: ignore[misc]
+        "dead_letters": sum(entity.events for entity in waiting),
+        "missing_topics": topics.missing,
+        "partitions": partitions,
+    }
+
+
+def status_lines(status: Mapping[str, Any], now_ms: int) -> Iterator[str]:
+    """Format the result of `projection_status`."""
+    yield "projection {projection}: lag {lag}, {dead_letters} dead letters".format_map(status)
+    for topic in status["missing_topics"]:
+        yield f"  topic {topic} does not exist: no event has had its tag yet, or that is misspelled"
+    names = ["{topic}[{partition}]".format_map(one) for one in status["partitions"]]
+    width = max(map(len, ["partition", *names]))
+    if names:
+        yield f"  {'partition':{width}}{'offset':>12}{'lag':>12}  owner"
+    for name, one in zip(names, status["partitions"], strict=True):
+        offset, owner = "-" if one["offset"] is None else one["offset"], one["owner"] or "-"
+        yield f"  {name:{width}}{offset:>12}{one['lag']:>12}  {printable(owner)}"
+        if error := one["last_error"]:
+            how = "blocked by" if error["blocking"] else "last error at"
+            when = age((now_ms - error["at_ms"]) / 1000)
+            yield printable(f"    {how} offset {error['offset']}, {when} ago: {error['message']}")
+
+
+def _lag(stored: StoredOffset | None, topic_id: str, start: int, end: int) -> int:
+    is_valid = stored is not None and stored.topic_id == topic_id
+    return max(0, end - (stored.next_offset if stored and is_valid else start))
+
+
+def _owners(config: Config, name: str) -> dict[PartitionId, str]:
+    """Return the client id of each partition's worker; none during a rebalance."""
+    group = GroupInspector(kafka_settings(config), projection_group_name(config.app, name))
+    return {tp: member.owner for member in group.members() or () for tp in member.partitions}
+
+
+def _error_json(
+    failure: PartitionFailure | None, stored: StoredOffset | None
+) -> dict[str, Any] | None:
+    if failure is None:
+        return None
+    event = failure.event
+    return {
+        "offset": failure.offset,
+        "persistence_id": event and event.key.entity.decode(),
+        "sequence_nr": event and event.sequence_nr,
+        "message": failure.error,
+        "at_ms": failure.at_ms,
+        "blocking": stored is not None and failure.blocks(stored.next_offset),
+    }

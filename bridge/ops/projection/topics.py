@@ -1,0 +1,63 @@
+"""The partitions of a projection's topics, as the brokers have them now."""
+
+from collections.abc import Mapping
+
+from bridge.config import Config
+from bridge.errors import OperatorError
+from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.client.brokers import brokers_of
+from bridge.projections.assemble import subscription_of
+from bridge.projections.ports import PartitionId
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.control import PartitionStart
+
+__all__ = ["SubscribedTopics"]
+
+
+class SubscribedTopics:
+    """A snapshot of a projection's topics; creating it blocks.
+
+    Attributes:
+        by_tag: the topics of each tag.
+        ids: the ids of the topics that exist.
+        missing: the names of the others.
+        logs: the first offset and the high watermark of each partition.
+
+    Raises:
+        BridgeError: the brokers cannot be queried.
+    """
+
+    def __init__(self, projection: ProjectionSpec, config: Config) -> None:
+        self._projection = projection
+        brokers, subscription = brokers_of(config), subscription_of(projection, config)
+        found = brokers.topics.identities(subscription.topics)
+        self.by_tag = subscription.topics_by_tag
+        self.ids = {name: topic.topic_id for name, topic in found.items()}
+        self.missing = sorted(subscription.topics - found.keys())
+        places = [(name, n) for name, topic in found.items() for n in range(topic.partitions)]
+        self.logs = LogRangeReader(brokers.settings).ranges(places)
+
+    def starts(self) -> Mapping[PartitionId, PartitionStart]:
+        """Return where a rebuild begins.
+
+        Raises:
+            OperatorError: it would lack events, so the read model must not be emptied.
+        """
+        name = self._projection.name
+        if not self.ids:
+            raise OperatorError(
+                f"projection {name}: none of its topics exists ({', '.join(self.missing)}), so "
+                "nothing could be rebuilt",
+                "check its tags, and the configuration's app and brokers",
+                code="command-refused",
+            )
+        for (topic, partition), log in sorted(self.logs.items()):
+            if log.start > 0 and self._projection.start == "beginning":
+                raise OperatorError(
+                    f"projection {name}: partition {partition} of topic {topic} begins at offset "
+                    f"{log.start}, so a rebuilt read model would lack the earlier events",
+                    "publish the journal again under a new app, or accept the loss with "
+                    "start='earliest-available'",
+                    code="command-refused",
+                )
+        return {tp: PartitionStart(self.ids[tp[0]], log.start) for tp, log in self.logs.items()}

@@ -1,0 +1,155 @@
+"""An operator's changes to a projection's state. Each is safe beside running workers."""
+
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Literal, NamedTuple
+
+from bridge.core.projection.offsets import EntityKey
+from bridge.errors import BridgeError, OperatorError, UnavailableError
+from bridge.projections.causes import cause_of
+from bridge.projections.delivery import Deliverer, HandlerFailedError
+from bridge.projections.handlers import RepeatBatchError
+from bridge.projections.ports import PartitionId
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import ClaimLostError, is_transient
+from bridge.projections.stores.control import (
+    DeadLetter,
+    PartitionFailure,
+    PartitionStart,
+    SkippedEvent,
+    TagTopics,
+    require_control,
+)
+
+__all__ = ["Repairs", "RetryResult"]
+
+
+class RetryResult(NamedTuple):
+    """How many of an entity's dead letters were applied, and the one that failed, if any."""
+
+    applied: int
+    failed: tuple[DeadLetter, str] | None
+
+
+class Repairs:
+    """Resets a projection, skips an event, and retries or discards dead letters.
+
+    The store must be open. Every method may be repeated after an `UnavailableError`.
+
+    Args:
+        by: the operator, for audit records.
+    """
+
+    def __init__(self, projection: ProjectionSpec, by: str) -> None:
+        self._projection = projection
+        self._name = projection.name
+        self._store = projection.store
+        self._by = by
+        self._deliverer = Deliverer(projection)
+        self.control = require_control(projection.store, "this command")
+
+    async def reset(self, topics: TagTopics, starts: Mapping[PartitionId, PartitionStart]) -> None:
+        """Make the projection start again, and call `on_reset` in the same transaction.
+
+        Raises:
+            OperatorError: `on_reset` failed; nothing was changed.
+        """
+        on_reset = self._projection.on_reset
+        resetter = on_reset and Deliverer(self._projection, on_reset)
+        while True:
+            try:
+                async with self.control.reset(self._name, topics, starts) as tx:
+                    if resetter:
+                        await resetter.call_with_transaction(tx)
+            except RepeatBatchError:
+                continue
+            except BridgeError:
+                raise
+            except Exception as e:  # noqa: BLE001 - the user's, or a constraint at the commit
+                error = self._users_error(e)
+                raise OperatorError(
+                    f"projection {self._name}: on_reset failed: {cause_of(error)}",
+                    "nothing was changed; correct it, and run this again",
+                    code="projection-handler",
+                ) from error
+            return
+
+    async def blocking_failures(self) -> list[PartitionFailure]:
+        """Return the failures whose records are the next of their partitions."""
+        stored = await self._store.stored(self._name)
+        return [
+            failure
+            for failure in await self.control.failures(self._name)
+            if (found := stored.get(failure.key[1:])) and failure.blocks(found.next_offset)
+        ]
+
+    async def skip(self, failure: PartitionFailure, note: str) -> bool:
+        """Move the offset past a failed record. Return False if it is no longer the next one."""
+        stored = (await self._store.stored(self._name)).get(failure.key[1:])
+        if stored is None:
+            return False
+        claim = await self._store.claim(failure.key, stored.topic_id, stored.next_offset)
+        if not failure.blocks(claim.next_offset):
+            return False
+        event, (_, topic, partition) = failure.event, failure.key
+        name = (event.key.entity.decode(), event.sequence_nr) if event else (None, None)
+        audit = self._audit("skip", (topic, partition, failure.offset), name, note)
+        try:
+            async with self._store.advance(
+                claim, failure.offset + 1, [event] if event else []
+            ) as tx:
+                await self.control.add_skipped(tx, self._name, audit)
+        except ClaimLostError:
+            raise UnavailableError(
+                f"projection {self._name}: a worker has taken the partition back", "run this again"
+            ) from None
+        return True
+
+    async def retry(self, entity: EntityKey) -> RetryResult:
+        """Apply an entity's dead letters in order, each in the transaction that deletes it."""
+        applied = 0
+        while (letter := await self.control.first_dead_letter(self._name, entity)) is not None:
+            try:
+                async with self.control.take(self._name, letter) as tx:
+                    await self._deliverer.deliver([letter.event], tx)
+            except (ClaimLostError, RepeatBatchError):
+                continue
+            except BridgeError:
+                raise
+            except Exception as e:  # noqa: BLE001 - the handler's, or a constraint at the commit
+                cause = cause_of(self._users_error(e))
+                with suppress(UnavailableError):
+                    await self.control.set_error(self._name, letter, cause)
+                return RetryResult(applied, (letter, cause))
+            applied += 1
+        return RetryResult(applied, None)
+
+    async def discard(self, letter: DeadLetter, note: str) -> bool:
+        """Delete an entity's first dead letter. Return False if it is gone already."""
+        event = letter.event
+        place = (event.topic, event.partition, event.offset)
+        audit = self._audit("discard", place, (event.persistence_id, event.sequence_nr), note)
+        try:
+            async with self.control.take(self._name, letter) as tx:
+                await self.control.add_skipped(tx, self._name, audit)
+        except ClaimLostError:
+            return False
+        return True
+
+    def _users_error(self, error: Exception) -> BaseException:
+        """Return the error of the user's function; raise `UnavailableError` if it is transient."""
+        cause = error.error if isinstance(error, HandlerFailedError) else error
+        if is_transient(self._store, cause):
+            what = f"read model: {cause_of(cause)}"
+            raise UnavailableError(what, "run this again", code="database-unavailable") from cause
+        return cause
+
+    def _audit(
+        self,
+        action: Literal["skip", "discard"],
+        place: tuple[str, int, int],
+        event: tuple[str | None, int | None],
+        note: str,
+    ) -> SkippedEvent:
+        return SkippedEvent(action, *place, *event, self._by, note, time.time_ns() // 1_000_000)
