@@ -42,7 +42,7 @@ async def projection_status(projection: ProjectionSpec, config: Config) -> dict[
     return {
         "projection": name,
         "tags": list(projection.tags),
-        "lag": sum(partition["lag"] for partition in partitions),  # type: ignore[misc]
+        "lag": sum(partition["lag"] for partition in partitions),
         "dead_letters": sum(entity.events for entity in waiting),
         "missing_topics": topics.missing,
         "partitions": partitions,
