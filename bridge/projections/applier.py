@@ -274,7 +274,6 @@ class Applier:
         self.error, retries.busy = None, 0
         self._observer.committed([i.event for i in batch.due if i.place < applied], took_s)
         if waiting := [item for item in batch.waiting if item.place < applied]:
-            self._observer.dead_lettered(len(waiting))
             first = chunk[waiting[0].place]
             _log.warning("dead_lettered", number=len(waiting), **log_fields(key, first))
         if retries.given_up and retries.given_up[0] < progress.claim.next_offset:

@@ -18,6 +18,3 @@ class WorkerObserver:
 
     def dropped(self, duplicates: int) -> None:
         """Record duplicates that were dropped."""
-
-    def dead_lettered(self, events: int) -> None:
-        """Record events that were stored as dead letters."""

@@ -23,6 +23,7 @@ from bridge.projections.ports import Consumer, PartitionId, TopicAdmin
 from bridge.projections.running import ProjectionHealth
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import BusyError
+from bridge.projections.stores.control import control_of
 from bridge.projections.switch_barrier import SwitchBarrier
 from bridge.projections.tags import require_same_tags
 
@@ -234,6 +235,14 @@ class Worker:
             tp: max(0, log.end - (stored[tp].next_offset if tp in stored else log.start))
             for tp, log in ranges.items()
         }
+
+    async def dead_letters(self) -> int:
+        """Count the events that wait as dead letters. Raises the read model's errors."""
+        await self._ready.wait()
+        async with self._querying:
+            control = None if self._stopping else control_of(self._store)
+            waiting = await control.waiting(self._projection.name) if control else ()
+        return sum(entity.events for entity in waiting)
 
     async def _pause(self, ms: float) -> bool:
         """Wait for `ms`. Return True, at once, if the worker must release its partitions."""

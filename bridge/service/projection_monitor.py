@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 from prometheus_client import Counter, Histogram, Metric
@@ -30,6 +30,7 @@ STUCK_S = 240.0
 """An event loop that is blocked for this long is stuck, probably in a blocking handler."""
 
 _TICK_S = 0.5
+_COUNT_EVERY_S = 30.0
 _SUBJECT = "the brokers and the read model"
 _STATES: Sequence[ProcessState] = (
     "starting",
@@ -52,6 +53,7 @@ class ProjectionMonitor(WorkerObserver):
         self._lag: CheckOutcome[Mapping[PartitionId, int]] = CheckOutcome()
         self._owned: frozenset[PartitionId] = frozenset()
         self._applied = 0
+        self._dead_letters: int | None = None
         self._committed_at_ms: int | None = None
         self.registry = registry = new_registry(self._gauges)
 
@@ -72,8 +74,6 @@ class ProjectionMonitor(WorkerObserver):
         self._events = counter("events_applied", "Events applied.").labels(projection.name)
         duplicates = counter("duplicates_dropped", "Records that had been applied before.")
         self._duplicates = duplicates.labels(projection.name)
-        dead_letters = counter("dead_letters", "Events stored as dead letters.")
-        self._dead_letters = dead_letters.labels(projection.name)
         self._latency = histogram(
             "end_to_end_latency_seconds",
             "From the event time of a batch's first event to its commit.",
@@ -98,13 +98,11 @@ class ProjectionMonitor(WorkerObserver):
     def dropped(self, duplicates: int) -> None:
         self._duplicates.inc(duplicates)
 
-    def dead_lettered(self, events: int) -> None:
-        self._dead_letters.inc(events)
-
     @asynccontextmanager
     async def checking(self, worker: Worker) -> AsyncIterator[None]:
         """Follow the worker, in its event loop, while the block runs."""
-        tasks = [asyncio.create_task(work(worker)) for work in (self._follow, self._measure)]
+        works = (self._follow, self._measure, self._count_dead_letters)
+        tasks = [asyncio.create_task(work(worker)) for work in works]
         try:
             yield
         finally:
@@ -171,6 +169,12 @@ class ProjectionMonitor(WorkerObserver):
                 measuring.cancel()
             await asyncio.sleep(self._config.service.check_interval_ms / 1000)
 
+    async def _count_dead_letters(self, worker: Worker) -> None:
+        while True:
+            with suppress(Exception):  # the measurement of the lag reports the same error
+                self._dead_letters = await worker.dead_letters()
+            await asyncio.sleep(_COUNT_EVERY_S)
+
     def _gauges(self) -> Iterator[Metric]:
         labels, at_ms = {"projection": self._projection.name}, self._committed_at_ms
         yield from health_gauges("bridge_projection", labels, _STATES, self._health)
@@ -181,6 +185,11 @@ class ProjectionMonitor(WorkerObserver):
                 ({**labels, "topic": topic, "partition": partition}, lag)
                 for (topic, partition), lag in (self._lag.value or {}).items()
             ],
+        )
+        yield gauge(
+            "bridge_projection_dead_letters",
+            "Events that wait as dead letters.",
+            [(labels, self._dead_letters)],
         )
         yield gauge(
             "bridge_projection_last_commit_timestamp_seconds",

@@ -74,6 +74,18 @@ tests:
           - {labels: '{alertname="BridgeBypassedRows"}', value: 1}
           - {labels: '{alertname="BridgeRetainedWal"}', value: 1}
 
+  - name: dead letters of a projection, which every worker reports
+    interval: 1m
+    input_series:
+      - {series: 'bridge_projection_dead_letters{job="journal-bridge", instance="a", projection="some"}', values: 3x60}
+      - {series: 'bridge_projection_dead_letters{job="journal-bridge", instance="b", projection="some"}', values: 3x60}
+      - {series: 'bridge_projection_dead_letters{job="journal-bridge", instance="a", projection="none"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (alertname, projection) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="BridgeProjectionDeadLetters", projection="some"}', value: 1}
+
   - name: a late record fires for half an hour, also one from before the first scrape
     interval: 1m
     input_series:

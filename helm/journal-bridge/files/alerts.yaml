@@ -124,3 +124,13 @@ groups:
           summary: Projection {{ $labels.projection }} does not advance.
           description: Its read model falls behind. No event is skipped.
           runbook: docs/operations/runbooks.md#bridgeprojectionstalled
+
+      - alert: BridgeProjectionDeadLetters
+        expr: max by (job, projection) (bridge_projection_dead_letters{job="journal-bridge"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Projection {{ $labels.projection }} has {{ $value }} dead letters.
+          description: Its read model is out of date for their entities. All other entities flow.
+          runbook: docs/operations/runbooks.md#bridgeprojectiondeadletters
