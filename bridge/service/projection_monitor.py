@@ -30,7 +30,9 @@ STUCK_S = 240.0
 """An event loop that is blocked for this long is stuck, probably in a blocking handler."""
 
 _TICK_S = 0.5
-_COUNT_EVERY_S = 30.0
+_CHECKS_PER_COUNT = 6
+"""Dead letters are counted less often than lag is measured, because there may be many."""
+
 _SUBJECT = "the brokers and the read model"
 _STATES: Sequence[ProcessState] = (
     "starting",
@@ -173,7 +175,7 @@ class ProjectionMonitor(WorkerObserver):
         while True:
             with suppress(Exception):  # the measurement of the lag reports the same error
                 self._dead_letters = await worker.dead_letters()
-            await asyncio.sleep(_COUNT_EVERY_S)
+            await asyncio.sleep(_CHECKS_PER_COUNT * self._config.service.check_interval_ms / 1000)
 
     def _gauges(self) -> Iterator[Metric]:
         labels, at_ms = {"projection": self._projection.name}, self._committed_at_ms

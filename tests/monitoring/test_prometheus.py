@@ -106,6 +106,7 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
             stack.enter_context(served(stage.bridge, "orders-relay")),
             stack.enter_context(served(second, "billing-relay", bypassed_interval_ms=500)),
             stack.enter_context(served(stage.bridge, "worker", "project", target)),
+            stack.enter_context(served(stage.bridge, "failing", "project", "gated:failing")),
         ]
         query = stack.enter_context(_prometheus(tmp_path, processes))
 
@@ -116,7 +117,7 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
                 wait_until(lambda alert=alert: query(alert), LIMIT_S, f"{name} fires")
 
         wait_until(lambda: query("sum(bridge_leader) == 2"), LIMIT_S, "both relays lead")
-        wait_until(lambda: query("count(up == 1) == 3"), LIMIT_S, "all are scraped")
+        wait_until(lambda: query("count(up == 1) == 4"), LIMIT_S, "all are scraped")
         stage.append(rows("a", 1, start=2))
         stage.append(rows("a", 1) + rows("b", 1, padding=_TOO_LARGE))
         long_transaction = stack.enter_context(stage.connect())  # the slot cannot pass it
@@ -130,7 +131,7 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
         wait_for_alerts(
             "BridgeLateRecord", "BridgeParkedEntity", "BridgeRetainedWal", journal="orders"
         )
-        wait_for_alerts("BridgeProjectionStalled")
+        wait_for_alerts("BridgeProjectionStalled", "BridgeProjectionDeadLetters")
 
         numbers = iter(range(1, 1_000_000))
         for expression in dashboard_queries():

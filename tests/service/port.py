@@ -28,6 +28,9 @@ async def apply(event, tx):
 
 
 seen = Projection("seen", tags=["orders"], handler=apply, store=SqlStore({url!r}))
+failing = Projection(
+    "failing", ["orders"], lambda *_: 1 / 0, SqlStore({url!r}), attempts=1, on_error="dead_letter"
+)
 """
 
 
