@@ -74,6 +74,8 @@ MESSAGES: Final[Mapping[str, str]] = {
     "cursors_unreadable": "The cursors cannot be read; grant that before the topic grows.",
     "dead_lettered": "Events were stored as dead letters; see `bridge projection dlq list`.",
     "restarting": "The projection has failed, and starts again after a pause.",
+    "control_tables_missing": "The role may not create these tables: no dead letters or reset.",
+    "tables_not_transactional": "These tables do not use InnoDB; a handler must not write to them.",
     "event_failed": "An event could not be applied.",
     "connector_records_skipped": "The partition holds records of Debezium, which are skipped.",
     "repetitions_dropped": "Records that had been applied before were dropped.",
