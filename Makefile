@@ -129,7 +129,7 @@ test-mysqlclient: setup
 SEEDS ?= 10000
 simulate: $(VENV)/.ready
 	SEED='$(SEED)' STEPS='$(STEPS)' RELAYS='$(RELAYS)' SHARDS='$(SHARDS)' PROJECTIONS='$(PROJECTIONS)' \
-	ORDERING='$(ORDERING)' WRITERS='$(WRITERS)' ENTITIES='$(ENTITIES)' FAULTS='$(FAULTS)' SEEDS='$(SEEDS)' FIRST='$(FIRST)' $(BIN)/python -m tests.simulation
+	ORDERING='$(ORDERING)' HANDLER='$(HANDLER)' WRITERS='$(WRITERS)' ENTITIES='$(ENTITIES)' FAULTS='$(FAULTS)' SEEDS='$(SEEDS)' FIRST='$(FIRST)' $(BIN)/python -m tests.simulation
 
 # Injects faults into real servers and processes for MINUTES, then does a rolling restart.
 # `python -m tests.chaos --help` lists further options.

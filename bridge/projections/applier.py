@@ -71,13 +71,13 @@ class _Retries:
     """A partition's failures. They outlive its claim, because each failure may also lose that.
 
     Attributes:
-        suspect_up_to: the last offset of a failed batch that is being bisected.
+        suspects: the offsets of a failed batch that is being bisected.
         given_up: the offset and error of the event that is to become a dead letter.
         busy: consecutive failures that were no event's fault.
     """
 
     attempts: RetryPolicy
-    suspect_up_to: int = -1
+    suspects: range = range(0)
     given_up: tuple[int, str] | None = None
     busy: int = 0
 
@@ -164,9 +164,9 @@ class Applier:
 
     def _batch_size(self, retries: _Retries, rest: Sequence[InboundRecord]) -> int:
         """Return the next batch size, bisecting a failed batch to find the event at fault."""
-        if rest[0].offset > retries.suspect_up_to:
+        if rest[0].offset not in retries.suspects:
             return max(1, self._sizer.events >> retries.busy)  # fewer locks, fewer deadlocks
-        return max(1, sum(record.offset <= retries.suspect_up_to for record in rest) // 2)
+        return max(1, sum(record.offset in retries.suspects for record in rest) // 2)
 
     # --- one batch ---------------------------------------------------------------------------
 
@@ -295,7 +295,7 @@ class Applier:
             await self._wait_for_database(key, record, failure)
             return 0
         if failure.index is None:
-            retries.suspect_up_to = chunk[-1].offset
+            retries.suspects = range(chunk[0].offset, chunk[-1].offset + 1)
             return 0
         cause = cause_of(failure.error)
         _log.warning("event_failed", error=cause, failed=_name(record), **log_fields(key, record))

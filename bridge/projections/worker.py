@@ -197,6 +197,7 @@ class Worker:
     def assigned(self) -> None:
         """Drop all claims, so that they are renewed: the consumer has lost its positions."""
         self._assignment += 1
+        self._applier.error = None  # its partition may now be another worker's
         self._claims.clear()
 
     async def caught_up(self) -> bool:

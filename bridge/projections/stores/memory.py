@@ -1,7 +1,7 @@
 """An in-memory read model for tests of handlers. It passes the same contract as `SqlStore`."""
 
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from copy import copy
 from dataclasses import replace
 from functools import partial
@@ -16,7 +16,7 @@ from bridge.core.projection.offsets import (
     StoredOffset,
     eviction_offset,
 )
-from bridge.projections.stores.base import ClaimLostError
+from bridge.projections.stores.base import BusyError, ClaimLostError
 from bridge.projections.stores.control import PartitionStart
 from bridge.projections.stores.memory_control import MemoryControl
 
@@ -44,6 +44,7 @@ class MemoryStore:
         self._late: _LateEvents = {}
         self._heads: dict[tuple[str, str, EntityKey], tuple[int, int, int]] = {}
         self._at_commit: dict[int, list[Callable[[], object]]] = {}
+        self._resetting: set[str] = set()
         self.control = MemoryControl(self)
 
     async def open(self) -> None:
@@ -111,6 +112,25 @@ class MemoryStore:
         """Make a change of `control` when a transaction commits."""
         self._at_commit[id(tx)].append(change)
 
+    @contextmanager
+    def resetting(self, projection: str) -> Iterator[None]:
+        """Refuse a projection's other commits during the block: their rows would survive it."""
+        self.require_no_reset(projection)
+        self._resetting.add(projection)
+        try:
+            yield
+        finally:
+            self._resetting.remove(projection)
+
+    def require_no_reset(self, projection: str) -> None:
+        """Raise BusyError while the projection is being reset."""
+        if projection in self._resetting:
+            raise BusyError(
+                f"read model: projection {projection} is being reset",
+                "try again when the reset has ended",
+                code="database-unavailable",
+            )
+
     def restart(self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]) -> None:
         """Replace a projection's offsets, and forget which events it has applied."""
         epochs = {key[1:]: one.epoch for key, one in self._offsets.items() if key[0] == projection}
@@ -138,6 +158,7 @@ class MemoryStore:
         return False
 
     def _require(self, claim: PartitionOwnership) -> None:
+        self.require_no_reset(claim.key.projection)
         stored = self._offsets.get(claim.key)
         if stored is None or (stored.epoch, stored.next_offset, stored.topic_id) != (
             claim.epoch,

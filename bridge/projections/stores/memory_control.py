@@ -1,7 +1,7 @@
 """The tags, failures and dead letters of a `MemoryStore`."""
 
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from dataclasses import replace
 from itertools import count
 from typing import Any, Protocol
@@ -27,6 +27,10 @@ class _Store(Protocol):
     def transaction(self, check: Callable[[], None]) -> AbstractAsyncContextManager[Any]: ...
 
     def at_commit(self, tx: Any, change: Callable[[], object]) -> None: ...
+
+    def resetting(self, projection: str) -> AbstractContextManager[None]: ...
+
+    def require_no_reset(self, projection: str) -> None: ...
 
     def restart(
         self, projection: str, starts: Mapping[tuple[str, int], PartitionStart]
@@ -60,8 +64,9 @@ class MemoryControl:
     async def reset(
         self, projection: str, topics: TagTopics, starts: Mapping[tuple[str, int], PartitionStart]
     ) -> AsyncIterator[Any]:
-        async with self._store.transaction(lambda: None) as tx:
-            yield tx
+        with self._store.resetting(projection):
+            async with self._store.transaction(lambda: None) as tx:
+                yield tx
         self._store.restart(projection, starts)
         self._topics[projection] = topics
         self._failures = {key: one for key, one in self._failures.items() if key[0] != projection}
@@ -100,6 +105,7 @@ class MemoryControl:
         key = (projection, entity_of(letter.event))
 
         def require_first() -> None:
+            self._store.require_no_reset(projection)
             if not self._is_first(projection, letter):
                 raise ClaimLostError
 
