@@ -1,23 +1,21 @@
 """Append events to `bridge_events` through SQLAlchemy, inside the caller's transaction."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, TypeAlias
+from typing import Any
+from uuid import UUID
 
-from sqlalchemy import Connection, false, func, insert, select, update
+from sqlalchemy import Connection, false, insert, select, update
 from sqlalchemy.exc import IntegrityError
-from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
-from sqlalchemy.orm import Session, scoped_session
 
 from bridge.errors import ConfigError
 from bridge.writer.encoding import EventRow, check_append, encode_events, wall_clock_ms
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
 from bridge.writer.events import BIGINT_MAX, Event
+from bridge.writer.reading import head_of
 from bridge.writer.tables import bridge_counter, bridge_events, counted_events
+from bridge.writer.targets import AsyncTarget, SyncTarget, connection_of, in_schema, run_sync
 
-__all__ = ["AsyncTarget", "SyncTarget", "append", "append_async"]
-
-SyncTarget: TypeAlias = Connection | Session | scoped_session[Any]
-AsyncTarget: TypeAlias = AsyncConnection | AsyncSession
+__all__ = ["append", "append_async"]
 
 _UNIQUE_VIOLATION = "23505"
 _DUPLICATE_ENTRY = 1062
@@ -25,7 +23,7 @@ _DUPLICATE_ENTRY = 1062
 
 def append(
     target: SyncTarget,
-    persistence_id: str,
+    persistence_id: str | UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,
@@ -41,7 +39,7 @@ def append(
 
     Args:
         target: a connection or session of the journal's database, not in AUTOCOMMIT.
-        persistence_id: the entity's id: 1 to 255 characters, none of them NUL.
+        persistence_id: the entity's id: a UUID, or 1 to 255 characters, none of them NUL.
         events: stored in this order, with consecutive sequence numbers.
         expected_sequence_nr: the entity's last sequence number as the caller knows it, or 0 for a
             new entity. None appends after the current last event; a concurrent append can still
@@ -60,12 +58,12 @@ def append(
         SequenceConflictError: another writer has appended; the transaction remains usable.
         ConfigError: `target` is not a transactional connection or session.
     """
-    check_append(persistence_id, expected_sequence_nr, len(events))
+    persistence_id = check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
-    connection = _connection(target)
-    options = {} if schema is None else {"schema_translate_map": {None: schema}}
+    connection = connection_of("append", target)
+    options = in_schema(schema)
     _enter_transaction(connection, options)
-    head = _head(connection, persistence_id, options)
+    head = head_of(connection, persistence_id, options)
     expected = head if expected_sequence_nr is None else expected_sequence_nr
     if head != expected:
         raise SequenceConflictError(persistence_id, expected=expected, found=head)
@@ -89,7 +87,7 @@ def append(
 
 async def append_async(
     target: AsyncTarget,
-    persistence_id: str,
+    persistence_id: str | UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,
@@ -98,8 +96,6 @@ async def append_async(
     now_ms: Callable[[], int] = wall_clock_ms,
 ) -> int:
     """Run `append` on an asyncio connection or session of SQLAlchemy."""
-    if not isinstance(target, AsyncConnection | AsyncSession):
-        raise _unusable(target, "AsyncConnection or AsyncSession")
 
     def run(sync_target: SyncTarget) -> int:
         return append(
@@ -112,22 +108,7 @@ async def append_async(
             now_ms=now_ms,
         )
 
-    return await target.run_sync(run)
-
-
-def _unusable(target: object, wanted: str) -> ConfigError:
-    return ConfigError(
-        f"append got {type(target).__name__}, not {wanted}",
-        "pass the connection or session that holds the transaction of your own changes",
-    )
-
-
-def _connection(target: SyncTarget) -> Connection:
-    if isinstance(target, Connection):
-        return target
-    if isinstance(target, Session | scoped_session):
-        return target.connection()
-    raise _unusable(target, "Connection or Session")
+    return await run_sync("append", target, run)
 
 
 def _enter_transaction(connection: Connection, options: dict[str, Any]) -> None:
@@ -156,14 +137,6 @@ def _enter_transaction(connection: Connection, options: dict[str, Any]) -> None:
         )
 
 
-def _head(connection: Connection, persistence_id: str, options: dict[str, Any]) -> int:
-    statement = select(func.coalesce(func.max(bridge_events.c.sequence_nr), 0)).where(
-        bridge_events.c.persistence_id == persistence_id
-    )
-    head: int = connection.execute(statement, execution_options=options).scalar_one()
-    return head
-
-
 def _insert(
     connection: Connection,
     rows: list[EventRow],
@@ -184,7 +157,7 @@ def _insert(
                 connection.execute(insert(bridge_events), rows, execution_options=options)
     except IntegrityError as error:
         persistence_id = rows[0]["persistence_id"]
-        found = _head(connection, persistence_id, options)
+        found = head_of(connection, persistence_id, options)
         if not _is_duplicate(error.orig) and found == expected:
             raise
         # Not chained to SQLAlchemy's own error: its message quotes the payloads.

@@ -39,7 +39,7 @@ _MINE = "SELECT append_id FROM {0} WHERE persistence_id = ? AND sequence_nr = ?"
 
 def append(
     target: Session,
-    persistence_id: str,
+    persistence_id: str | uuid.UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,
@@ -62,7 +62,7 @@ def append(
         UnavailableError: the outcome is unknown. Retry with the same `expected_sequence_nr`: if the
             events were stored, that raises a conflict.
     """
-    check_append(persistence_id, expected_sequence_nr, len(events))
+    persistence_id = check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
     if schema is None and target.keyspace is None:
         raise ConfigError("append got a session without a keyspace", "name the keyspace")

@@ -27,7 +27,7 @@ _LAST = "last_sequence_nr"
 
 def append(
     target: Any,
-    persistence_id: str,
+    persistence_id: str | uuid.UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,
@@ -52,7 +52,7 @@ def append(
             events were stored, that raises a conflict.
         SetupError: the table is missing or not writable.
     """
-    check_append(persistence_id, expected_sequence_nr, len(events))
+    persistence_id = check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
     _check_count(persistence_id, len(encoded))
     require_client(target, "dynamodb")

@@ -4,7 +4,11 @@ import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TypedDict
+from functools import lru_cache
+from typing import Any, TypedDict
+from uuid import UUID
+
+from pydantic import PydanticUserError, TypeAdapter
 
 from bridge.writer.checks import (
     FaultError,
@@ -14,9 +18,9 @@ from bridge.writer.checks import (
     check_text,
 )
 from bridge.writer.errors import InvalidEventError
-from bridge.writer.events import BIGINT_MAX, TAGS_MAX, Event
+from bridge.writer.events import BIGINT_MAX, TAGS_MAX, Event, is_model_class
 
-__all__ = ["EventFields", "EventRow", "check_append", "encode_events", "wall_clock_ms"]
+__all__ = ["EventFields", "EventRow", "check_append", "check_id", "encode_events", "wall_clock_ms"]
 
 
 class EventFields(TypedDict):
@@ -52,22 +56,29 @@ def _located(where: str, index: int | None) -> Iterator[None]:
         ) from fault.__cause__
 
 
-def check_append(persistence_id: object, expected: object, count: int) -> None:
-    """Validate the arguments of an append of `count` events.
+def check_id(call: str, persistence_id: object) -> str:
+    """Return a persistence id as it is stored. Raises InvalidEventError, which names `call`."""
+    given = str(persistence_id) if isinstance(persistence_id, UUID) else persistence_id
+    with _located(call, None):
+        return check_name("persistence_id", "persistence id", given)
+
+
+def check_append(persistence_id: object, expected: object, count: int) -> str:
+    """Validate the arguments of an append of `count` events, and return the id as it is stored.
 
     Raises:
         InvalidEventError: the persistence id or the expected sequence number is invalid.
     """
-    with _located("append", None):
-        check_name("persistence_id", "persistence id", persistence_id)
+    stored_id = check_id("append", persistence_id)
     if expected is not None:
-        with _located(f"append to {persistence_id!r}", None):
+        with _located(f"append to {stored_id!r}", None):
             number = check_bigint("expected_sequence_nr", expected, minimum=0)
             if number > BIGINT_MAX - count:
                 raise FaultError(
                     "expected_sequence_nr",
                     f"{count} more events after {number} exceed the largest sequence number",
                 )
+    return stored_id
 
 
 def encode_events(
@@ -87,7 +98,7 @@ def encode_events(
             raise InvalidEventError(
                 f"event {index} of append to {persistence_id!r} is "
                 f"{type(event).__name__}, not Event",
-                "pass a list of bridge.writer.Event",
+                "pass a list of bridge.writer.Event; a model goes into Event(payload=…)",
                 field="events",
                 index=index,
             )
@@ -98,6 +109,8 @@ def encode_events(
 
 
 def _encode(event: Event, append_ms: int) -> EventFields:
+    if event.type == "":
+        raise FaultError("type", "event type is empty", "give Event(type=…)")
     event_type = check_name("type", "event type", event.type)
     payload, default_content_type = _payload(event.payload)
     return {
@@ -120,11 +133,35 @@ def _payload(payload: object) -> tuple[bytes, str]:
             return payload, "application/octet-stream"
         case str():
             return _utf8(payload), "text/plain;charset=utf-8"
+    if is_model_class(type(payload)):
+        return _json(_json_values(payload)), "application/json"
     raise FaultError(
         "payload",
         f"payload is {type(payload).__name__}",
-        "pass a dict (stored as JSON), bytes, or a str (stored as UTF-8)",
+        "pass a dict, pydantic model or dataclass (stored as JSON), bytes, or a str (stored as "
+        "UTF-8)",
     )
+
+
+@lru_cache(maxsize=1024)
+def _adapter(model: type) -> TypeAdapter[Any]:
+    return TypeAdapter(model)
+
+
+def _json_values(payload: object) -> object:
+    """Return a model as JSON values, in the form that its class validates."""
+    model: type = type(payload)
+    try:
+        return _adapter(model).dump_python(
+            payload, mode="json", by_alias=True, round_trip=True, warnings="error"
+        )
+    except (ValueError, PydanticUserError) as error:
+        # Not chained: pydantic's message quotes the payload.
+        raise FaultError(
+            "payload",
+            f"pydantic cannot write this {model.__name__} as JSON ({type(error).__name__})",
+            "give each field a value of its declared type, and a type that pydantic can serialize",
+        ) from None
 
 
 def _utf8(text: str) -> bytes:
@@ -137,7 +174,7 @@ def _utf8(text: str) -> bytes:
         ) from None
 
 
-def _json(payload: dict[object, object]) -> bytes:
+def _json(payload: object) -> bytes:
     try:
         text = json.dumps(payload, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
     except (TypeError, ValueError, RecursionError) as error:
@@ -150,7 +187,7 @@ def _json(payload: dict[object, object]) -> bytes:
     return _utf8(text)
 
 
-def _require_string_keys(payload: dict[object, object]) -> None:
+def _require_string_keys(payload: object) -> None:
     # json writes the keys 1, 1.0, True, None as strings: {1: "a", "1": "b"} would lose a value.
     # The encoder ran before, so that there is no cycle here.
     pending: list[object] = [payload]

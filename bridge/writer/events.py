@@ -4,8 +4,10 @@ Limits are checked when writing, because a relay that meets a bad row later can 
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass, field, is_dataclass
+from typing import Any, ClassVar, Protocol, TypeAlias
+
+from pydantic import BaseModel
 
 __all__ = [
     "BIGINT_MAX",
@@ -13,6 +15,8 @@ __all__ = [
     "NAME_MAX_CHARACTERS",
     "TAGS_MAX",
     "Event",
+    "Model",
+    "is_model_class",
 ]
 
 NAME_MAX_CHARACTERS = 255
@@ -26,26 +30,44 @@ TAGS_MAX = 64
 BIGINT_MIN, BIGINT_MAX = -(2**63), 2**63 - 1
 
 
+class _Dataclass(Protocol):
+    __dataclass_fields__: ClassVar[dict[str, Any]]
+
+
+Model: TypeAlias = BaseModel | _Dataclass
+
+
+def is_model_class(kind: object) -> bool:
+    """Return whether this is the class of a pydantic model or of a dataclass."""
+    return isinstance(kind, type) and (issubclass(kind, BaseModel) or is_dataclass(kind))
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
     """One event, before it has a sequence number.
 
     Attributes:
-        type: name of the event type, not empty; becomes the record's ``ce_type``.
+        type: name of the event type, not empty; becomes the record's ``ce_type``. If the payload
+            is a model, it defaults to the name of its class.
         payload: a dict is stored as JSON (UTF-8, no spaces, keys in their order), bytes as they
             are, a str as UTF-8. Values that JSON does not have (Decimal, datetime, NaN, keys that
-            are not str) are refused: how they are written is the application's decision.
+            are not str) are refused: how they are written is the application's decision. A pydantic
+            model or a dataclass is stored as pydantic's JSON, with aliases.
         tags: each becomes one topic; repeated ones count once, order is kept.
         metadata: string pairs that travel as record headers (``traceparent``, …). Keys are header
             tokens; ``content-type`` and names starting with ``ce_`` or ``bridge_`` are reserved.
         timestamp_ms: the event's own time in ms since 1970-01-01 UTC; None: time of the append.
-        content_type: media type of the payload; None: ``application/json`` for a dict,
+        content_type: media type of the payload; None: ``application/json`` for a dict or a model,
             ``text/plain;charset=utf-8`` for a str, ``application/octet-stream`` for bytes.
     """
 
-    type: str
-    payload: dict[str, Any] | bytes | str
+    type: str = ""
+    payload: dict[str, Any] | bytes | str | Model
     tags: Sequence[str] = ()
     metadata: Mapping[str, str] = field(default_factory=dict)
     timestamp_ms: int | None = None
     content_type: str | None = None
+
+    def __post_init__(self) -> None:
+        if self.type == "" and is_model_class(type(self.payload)):
+            object.__setattr__(self, "type", type(self.payload).__name__)

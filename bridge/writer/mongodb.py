@@ -5,6 +5,7 @@ An append is one document, so it is atomic with or without a transaction.
 
 from collections.abc import Callable, Sequence
 from typing import Any
+from uuid import UUID
 
 from pymongo.client_session import ClientSession
 from pymongo.collection import Collection
@@ -26,7 +27,7 @@ _WAIT_MS = 30_000
 
 def append(
     target: Database[Any],
-    persistence_id: str,
+    persistence_id: str | UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,
@@ -50,7 +51,7 @@ def append(
             events were stored, that raises a conflict. In a transaction the driver's own error is
             raised instead, so that `with_transaction` can decide whether to retry.
     """
-    check_append(persistence_id, expected_sequence_nr, len(events))
+    persistence_id = check_append(persistence_id, expected_sequence_nr, len(events))
     encoded = encode_events(persistence_id, events, now_ms)
     if not isinstance(target, Database):
         raise ConfigError(

@@ -34,7 +34,7 @@ _log = structlog.get_logger("bridge.s3")
 
 def append(
     target: Any,
-    persistence_id: str,
+    persistence_id: str | uuid.UUID,
     events: Sequence[Event],
     *,
     expected_sequence_nr: int | None,
@@ -60,7 +60,7 @@ def append(
             events were stored, that raises a conflict.
         SetupError: `bridge init` has not created a journal there, or a permission is missing.
     """
-    check_append(persistence_id, expected_sequence_nr, len(events))
+    persistence_id = check_append(persistence_id, expected_sequence_nr, len(events))
     body = _body(persistence_id, encode_events(persistence_id, events, now_ms))
     require_client(target, "s3")
     objects, name = JournalObjects(target, bucket, prefix), entity_name(persistence_id)

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from urllib.parse import urlsplit
+from uuid import uuid4
 
 import pytest
 from cassandra import ConsistencyLevel, WriteTimeout, WriteType
@@ -136,3 +137,9 @@ def test_errors_of_the_driver_say_what_to_do(session: Session) -> None:
     cut_off.shutdown()
     with pytest.raises(UnavailableError):
         append(cut_off, "c", [_event()], expected_sequence_nr=0)
+
+
+def test_a_uuid_is_stored_as_its_string(session: Session) -> None:
+    pid = uuid4()
+    append(session, pid, [_event()], expected_sequence_nr=0)
+    assert _numbers(session, str(pid)) == [1]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from typing import Any
+from uuid import uuid4
 
 import pytest
 from botocore.exceptions import ReadTimeoutError
@@ -144,3 +145,9 @@ def test_an_attempt_whose_response_was_lost_is_no_conflict(
 
     monkeypatch.setattr(journal.client, "transact_write_items", twice)
     assert _append(journal, "repeated", [_event()], 0) == 1
+
+
+def test_a_uuid_is_stored_as_its_string(journal: BridgeSubject) -> None:
+    pid = uuid4()
+    append(journal.client, pid, [_event()], expected_sequence_nr=0, table=journal.table.name)
+    assert [row.sequence_nr for row in _events(journal, str(pid))] == [1]

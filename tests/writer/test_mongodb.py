@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any
+from uuid import uuid4
 
 import pytest
 from pymongo.client_session import ClientSession
@@ -126,3 +127,9 @@ def test_a_conflicting_transaction_is_retried_as_a_whole(
     with database.client.start_session() as session:
         assert session.with_transaction(order) == 2
     assert (_numbers(database, "shared"), database["orders"].count_documents({})) == ([1, 2], 1)
+
+
+def test_a_uuid_is_stored_as_its_string(database: Database[dict[str, Any]]) -> None:
+    pid = uuid4()
+    append(database, pid, [_event()], expected_sequence_nr=0)
+    assert _numbers(database, str(pid)) == [1]

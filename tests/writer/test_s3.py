@@ -6,6 +6,7 @@ from contextlib import closing
 from pathlib import Path
 from threading import Barrier
 from typing import Any
+from uuid import uuid4
 
 import pytest
 from botocore.exceptions import ReadTimeoutError
@@ -132,3 +133,9 @@ def test_an_append_has_succeeded_though_the_index_refuses_it(journal: S3Subject)
         assert journal.append("a", 1, 0) == 1
     assert [log["event"] for log in logs] == ["append_not_indexed"]
     assert keys(Reading(journal).poll()) == [("a", 1)]
+
+
+def test_a_uuid_is_stored_as_its_string(journal: S3Subject) -> None:
+    pid = uuid4()
+    journal.append(pid, 1, 0)
+    assert keys(Reading(journal).poll()) == [(str(pid), 1)]
