@@ -8,9 +8,12 @@ from bridge.drivers import mysql
 from bridge.drivers.extras import require_driver
 from bridge.errors import BridgeError
 
-__all__ = ["connection_error", "limit_waits", "require_extra"]
+__all__ = ["MYSQL_PACKAGES", "connection_error", "limit_waits", "require_extra"]
 
-_EXTRA_OF_DRIVER = {"psycopg": "postgres", "pymysql": "mysql"}
+MYSQL_PACKAGES = frozenset({"aiomysql", "asyncmy", "MySQLdb", "pymysql"})
+"""The drivers whose errors have the server's error number as their first argument."""
+
+_EXTRA_OF_DRIVER = {"asyncmy": "mysql", "psycopg": "postgres", "pymysql": "mysql"}
 
 
 def require_extra(url: URL) -> None:
@@ -50,6 +53,6 @@ def connection_error(error: Any, what: str, *, reached: bool) -> BridgeError | N
         from bridge.drivers import postgres  # noqa: PLC0415 - an extra
 
         return postgres.connection_error(error, what, reached=reached)
-    if package in {"pymysql", "MySQLdb"}:
+    if package in MYSQL_PACKAGES:
         return mysql.connection_error(error, what, reached=reached)
     return None

@@ -10,4 +10,5 @@ pytest.register_assert_rewrite(
     "tests.contracts.journal_subject",
     "tests.contracts.offset_store",
     "tests.contracts.publisher",
+    "tests.contracts.store_control",
 )

@@ -16,8 +16,9 @@ from bridge.core.projection.offsets import (
     PartitionOwnership,
 )
 from bridge.projections.stores.base import ClaimLostError, OffsetStore
+from bridge.projections.stores.control import StoreControl, require_control
 
-__all__ = ["OffsetStoreContract", "ReadModelSubject"]
+__all__ = ["ANNA", "KEY", "ContractWorker", "OffsetStoreContract", "ReadModelSubject", "play"]
 
 Store = OffsetStore[Any]
 KEY = PartitionKey("totals", "shop.orders", 0)
@@ -44,19 +45,23 @@ class ReadModelSubject(ABC):
         """Return the committed read model."""
 
 
-class _Worker:
+class ContractWorker:
     """A worker of the subject: an open store."""
 
     def __init__(self, subject: ReadModelSubject) -> None:
         self._subject = subject
         self.store = subject.store()
 
-    async def __aenter__(self) -> "_Worker":
+    async def __aenter__(self) -> "ContractWorker":
         await self.store.open()
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.store.close()
+
+    @property
+    def control(self) -> StoreControl:
+        return require_control(self.store, "the contract")
 
     async def claim(self, key: PartitionKey = KEY, topic_id: str = "id-1") -> PartitionOwnership:
         return await self.store.claim(key, topic_id, 0)
@@ -78,40 +83,42 @@ def _seen(number: int, *, late: bool = False, offset: int | None = None) -> Inco
     return IncomingEvent(ANNA, number, late, number if offset is None else offset)
 
 
+def play(
+    subject: ReadModelSubject, act: Callable[[ContractWorker, ContractWorker], Awaitable[None]]
+) -> None:
+    """Run a test with two workers."""
+
+    async def run() -> None:
+        async with ContractWorker(subject) as one, ContractWorker(subject) as other:
+            await act(one, other)
+
+    asyncio.run(run())
+
+
 class OffsetStoreContract:
     """Subclasses provide the fixture `subject`."""
 
-    @staticmethod
-    def _play(
-        subject: ReadModelSubject, act: Callable[[_Worker, _Worker], Awaitable[None]]
-    ) -> None:
-        async def play() -> None:
-            async with _Worker(subject) as one, _Worker(subject) as other:
-                await act(one, other)
-
-        asyncio.run(play())
-
     def test_a_first_claim_starts_at_the_given_offset(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, _: _Worker) -> None:
+        async def act(one: ContractWorker, _: ContractWorker) -> None:
             assert await one.store.stored("totals") == {}
             claim = await one.store.claim(KEY, "id-1", 600)
             assert claim == PartitionOwnership(KEY, 1, 600, "id-1", None)
             assert await one.offset() == 600
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_effect_and_offset_commit_together(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, other: _Worker) -> None:
+        async def act(one: ContractWorker, other: ContractWorker) -> None:
             claim = replace(await one.claim(), leader_epoch=7)
             await one.move(claim, 5)
             assert await subject.rows() == {"at": 5}
             after = await other.claim()
             assert after == PartitionOwnership(KEY, claim.epoch + 1, 5, "id-1", 7)
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_an_effect_that_fails_leaves_nothing(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, _: _Worker) -> None:
+        async def act(one: ContractWorker, _: ContractWorker) -> None:
             claim = await one.claim()
 
             async def fail() -> None:
@@ -126,10 +133,10 @@ class OffsetStoreContract:
             assert (await one.store.known(KEY, [ANNA])).is_new(_seen(1))
             await one.move(claim, 5)
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_a_former_owner_changes_nothing(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, other: _Worker) -> None:
+        async def act(one: ContractWorker, other: ContractWorker) -> None:
             former = await one.move(await one.claim(), 10)
             latter = await other.claim()
             with pytest.raises(ClaimLostError):
@@ -140,12 +147,12 @@ class OffsetStoreContract:
             assert await other.offset() == 40
             assert await subject.rows() == {"at": 40}
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_an_offset_advances_only_from_its_current_value(
         self, subject: ReadModelSubject
     ) -> None:
-        async def act(one: _Worker, _: _Worker) -> None:
+        async def act(one: ContractWorker, _: ContractWorker) -> None:
             claim = await one.claim()
             await one.move(claim, 10)
             # the same batch again: its commit outcome was unknown
@@ -155,10 +162,10 @@ class OffsetStoreContract:
                 await one.move(claim, 5)
             assert await one.offset() == 10
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_the_topic_is_part_of_the_claim(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, _: _Worker) -> None:
+        async def act(one: ContractWorker, _: ContractWorker) -> None:
             await one.move(await one.claim(topic_id="id-1"), 10)
             claim = await one.claim(topic_id="id-2")
             assert claim.topic_id == "id-1"
@@ -166,12 +173,12 @@ class OffsetStoreContract:
                 await one.move(replace(claim, topic_id="id-2"), 20)
             assert await one.offset() == 10
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_a_takeover_during_an_open_transaction(self, subject: ReadModelSubject) -> None:
         """Either it waits and finds the offset moved, or the open transaction cannot commit."""
 
-        async def act(one: _Worker, other: _Worker) -> None:
+        async def act(one: ContractWorker, other: ContractWorker) -> None:
             held, release = asyncio.Event(), asyncio.Event()
 
             async def hold(claim: PartitionOwnership) -> bool:
@@ -195,10 +202,10 @@ class OffsetStoreContract:
             await other.move(claim, 40)
             assert await other.offset() == 40
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_partitions_and_projections_are_isolated(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, other: _Worker) -> None:
+        async def act(one: ContractWorker, other: ContractWorker) -> None:
             keys = [KEY, KEY._replace(partition=1), KEY._replace(projection="others")]
             claims = [await one.claim(key) for key in keys]
             for number, claim in enumerate(claims, start=1):
@@ -206,10 +213,10 @@ class OffsetStoreContract:
             assert [await one.offset(key) for key in keys] == [1, 2, 3]
             assert set(await one.store.stored("totals")) == {("shop.orders", 0), ("shop.orders", 1)}
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_the_next_worker_sees_the_applied_events(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, other: _Worker) -> None:
+        async def act(one: ContractWorker, other: ContractWorker) -> None:
             claim = await one.move(await one.claim(), 3, _seen(1), _seen(2))
             await one.move(claim, 4, _seen(7), _seen(3, late=True, offset=3))
             known = await other.store.known(KEY, [ANNA])
@@ -223,20 +230,50 @@ class OffsetStoreContract:
             elsewhere = await other.store.known(KEY._replace(topic="shop.bills"), [ANNA])
             assert elsewhere.is_new(_seen(1))
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_any_persistence_id_can_be_stored(self, subject: ReadModelSubject) -> None:
-        keys = [ANNA._replace(entity=e) for e in (b"a\0b", b"a", "ключ".encode(), b"A" * 300)]
+        ids = (b"a\0b", b"a", "ключ".encode(), b"", b"'\\,\"%s{:x}", b"x" * 2047 + b"1")
+        keys = [ANNA._replace(entity=entity) for entity in ids]
+        similar = [ANNA._replace(entity=e) for e in (b"A", b"a ", b"a\0", b"x" * 2047 + b"2")]
+        similar += [EntityKey(source, b"a") for source in ("/SHOP/orders", "/shop/orders ")]
 
-        async def act(one: _Worker, _: _Worker) -> None:
+        async def act(one: ContractWorker, _: ContractWorker) -> None:
             await one.move(await one.claim(), 1, *[_seen(1)._replace(key=key) for key in keys])
-            known = await one.store.known(KEY, keys)
+            known = await one.store.known(KEY, keys + similar)
             assert not any(known.is_new(_seen(1)._replace(key=key)) for key in keys)
+            assert all(known.is_new(_seen(1)._replace(key=key)) for key in similar)
 
-        self._play(subject, act)
+        play(subject, act)
+
+    def test_a_batch_may_be_large_and_mix_sources(self, subject: ReadModelSubject) -> None:
+        keys = [EntityKey(f"/shop/{n % 2}", b"%d" % (n // 2)) for n in range(2_500)]
+        events = [IncomingEvent(key, n + 1, False, n) for n, key in enumerate(keys)]
+
+        async def act(one: ContractWorker, _: ContractWorker) -> None:
+            await one.move(await one.claim(), len(events), *events)
+            known = await one.store.known(KEY, keys)
+            assert not any(map(known.is_new, events))
+            assert all(known.is_new(e._replace(sequence_nr=e.sequence_nr + 1)) for e in events)
+
+        play(subject, act)
+
+    def test_it_stays_open_until_its_last_user_closes_it(self, subject: ReadModelSubject) -> None:
+        store = subject.store()
+
+        async def share() -> None:
+            await asyncio.gather(store.open(), store.open(), store.open())
+            await asyncio.gather(store.close(), store.close())
+            await store.claim(KEY, "id-1", 0)
+            await asyncio.gather(store.close(), store.open())
+            assert len(await store.stored("totals")) == 1
+            await store.close()
+
+        asyncio.run(share())
+        asyncio.run(share())
 
     def test_long_idle_entities_are_evicted(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, _: _Worker) -> None:
+        async def act(one: ContractWorker, _: ContractWorker) -> None:
             bert = ANNA._replace(entity=b"bert")
             claim = await one.move(await one.claim(), 10, _seen(5, offset=9))
             await one.move(
@@ -248,10 +285,10 @@ class OffsetStoreContract:
             assert known.is_new(_seen(1))
             assert not known.is_new(_seen(1)._replace(key=bert))
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_a_synchronous_handler_shares_the_transaction(self, subject: ReadModelSubject) -> None:
-        async def act(one: _Worker, _: _Worker) -> None:
+        async def act(one: ContractWorker, _: ContractWorker) -> None:
             claim = await one.claim()
 
             async def put(*, fail: bool) -> None:
@@ -266,7 +303,7 @@ class OffsetStoreContract:
             await put(fail=False)
             assert await subject.rows() == {"at": 1}
 
-        self._play(subject, act)
+        play(subject, act)
 
     def test_many_workers_may_open_it_at_once(self, subject: ReadModelSubject) -> None:
         async def open_all() -> None:

@@ -429,11 +429,6 @@ def test_reading_offsets_does_not_end_a_batch_on_a_shared_connection() -> None:
     asyncio.run(work())
 
 
-def test_mariadb_is_refused_because_its_ddl_commits() -> None:
-    with pytest.raises(ConfigError, match="not supported"):
-        project(apply, SqlStore("mysql+asyncmy://shop@127.0.0.1:1/shop"))
-
-
 def test_a_cancelled_worker_interrupts_the_block() -> None:
     class Cancelling:
         async def run(self) -> None:

@@ -1,7 +1,8 @@
-"""Translate SQLAlchemy's exceptions into the errors of :mod:`bridge.errors`."""
+"""Classify the errors of a read model's database, and translate them into those of bridge."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from typing import Final
 
 from sqlalchemy.exc import (
     DBAPIError,
@@ -12,33 +13,83 @@ from sqlalchemy.exc import (
 )
 from sqlalchemy.exc import TimeoutError as PoolTimeoutError
 
-from bridge.drivers.engines import connection_error
-from bridge.drivers.failures import network_error, outage
+from bridge.drivers.engines import MYSQL_PACKAGES, connection_error
+from bridge.drivers.failures import Refusal, network_error, outage, refused
 from bridge.errors import BridgeError, SetupError, UnavailableError
-from bridge.projections.stores.base import CommitFailedError
+from bridge.projections.stores.base import BusyError, CommitFailedError
 from bridge.redact import redact
 
-__all__ = ["is_gone", "translate_commit_errors", "translate_errors"]
+__all__ = [
+    "code_of",
+    "is_busy",
+    "is_gone",
+    "is_transient",
+    "translate_commit_errors",
+    "translate_errors",
+]
 
-_REFUSED_CLASSES = ("28", "3D", "42")
-"""SQLSTATE classes for a wrong password, a missing database, and a missing privilege or table."""
+_BUSY: Final = (
+    *("40001", "40P01", "55P03"),  # serialization failure, deadlock, lock time-out
+    *("mysql 1020", "mysql 1205", "mysql 1213"),  # row changed since the snapshot, and the same
+    *("mysql 1613", "mysql 1614"),  # an XA transaction was rolled back for these
+    *("SQLITE_BUSY", "SQLITE_LOCKED"),
+)
+
+_SESSION_ENDED: Final = (
+    *("57P", "25P03"),  # by an administrator, a crash or an idle time-out
+    *("mysql 1053", "mysql 1927", "mysql 4031"),
+    *("08003", "mysql 2006", "mysql 2013", "mysql 2055"),  # as the driver reports it
+)
+
+_OUTAGE_CLASSES: Final = ("08", "53", "55", "57", "58")
+"""SQLSTATE classes for the connection, resources, an object's state, a shutdown, and I/O."""
+
+_REFUSALS: Final[Mapping[str, Refusal]] = {"28": "database-login", "3D": "database-unknown"}
+_MISSING_TABLE: Final = ("42P01", "3F000", "mysql 1146")
+_PACKET_TOO_LARGE: Final = "mysql 1153"
+_INVALID_CONNECTION: Final = "8s2b"
+"""SQLAlchemy's code for the use of a connection whose loss was reported before."""
 
 
-_GONE_CLASSES = ("08", "57P", "25P03")
-"""SQLSTATE classes for a session ended by the network, an administrator or an idle time-out."""
+def code_of(error: BaseException) -> str:
+    """Return the SQLSTATE, SQLite's error name, or ``mysql`` and a number; empty if it has none."""
+    origin = _origin(error)
+    if _package(origin) in MYSQL_PACKAGES:
+        return f"mysql {origin.args[0]}" if origin.args and isinstance(origin.args[0], int) else ""
+    return str(getattr(origin, "sqlstate", None) or getattr(origin, "sqlite_errorname", ""))
+
+
+def is_busy(error: BaseException) -> bool:
+    """Return whether a statement met a deadlock, a serialization failure or a lock time-out."""
+    return code_of(error).startswith(_BUSY)
 
 
 def is_gone(error: BaseException) -> bool:
     """Return whether the connection is broken, so that its transaction is rolled back."""
-    if not isinstance(error, DBAPIError):
-        return False
-    state = str(getattr(error.orig, "sqlstate", None))
-    return error.connection_invalidated or state.startswith(_GONE_CLASSES)
+    if isinstance(error, PendingRollbackError):
+        return error.code == _INVALID_CONNECTION
+    if isinstance(error, DBAPIError) and error.connection_invalidated:
+        return True
+    return code_of(error).startswith(_SESSION_ENDED)
+
+
+def is_transient(error: BaseException) -> bool:
+    """Return whether an error, or one of its causes, is a lock conflict or a lost connection."""
+    seen: list[BaseException] = []
+    cause: BaseException | None = error
+    while cause is not None and cause not in seen:
+        if code_of(cause) == _PACKET_TOO_LARGE:  # it ends the connection at every attempt
+            return False
+        if is_busy(cause) or is_gone(cause):
+            return True
+        seen.append(cause)
+        cause = cause.__cause__
+    return False
 
 
 @contextmanager
 def translate_errors(doing: str, *, reached: bool = True) -> Iterator[None]:
-    """Translate outages and setup errors of the database.
+    """Translate lock conflicts, outages and setup errors of the database.
 
     Other errors, such as a deferred constraint, are caused by the handler and pass through.
 
@@ -47,8 +98,8 @@ def translate_errors(doing: str, *, reached: bool = True) -> Iterator[None]:
     """
     try:
         yield
-    except (DBAPIError, OSError, PoolTimeoutError) as e:
-        error = _error(e, doing, reached=reached)
+    except Exception as e:
+        error = _translated(e, doing, reached=reached)
         if error is None:
             raise
         raise error from e
@@ -59,60 +110,68 @@ def translate_commit_errors() -> Iterator[None]:
     """Translate errors of a commit, at which deferred constraints and triggers run.
 
     Raises:
+        BusyError: the transaction is rolled back because of another one.
         CommitFailedError: it looks like an outage. Other errors stay those of the driver.
     """
-    doing = "committing to the read model"
     try:
         yield
-    except PendingRollbackError as e:  # a handler caught the error of a broken connection
-        lost = outage(f"read model: {doing}: the connection was lost")
-        raise CommitFailedError(lost.what, lost.hint, code=lost.code) from e
-    except DBAPIError as e:
-        error = _error(e, doing, reached=True)
+    except Exception as e:
+        error = _translated(e, "committing to the read model", reached=True)
         if not isinstance(error, UnavailableError):
             raise
-        if getattr(e.orig, "sqlite_errorname", "").startswith("SQLITE_BUSY"):
-            raise error from e  # another process holds the file
+        if isinstance(error, BusyError):
+            raise error from e
         raise CommitFailedError(error.what, error.hint, code=error.code) from e
 
 
-def _error(
-    error: DBAPIError | OSError | PoolTimeoutError, doing: str, *, reached: bool
-) -> BridgeError | None:
-    what = f"read model: {doing}: {_reason(error)}"
-    origin = error.orig if isinstance(error, DBAPIError) else error
-    if found := connection_error(origin, what, reached=reached):
+def _translated(error: Exception, doing: str, *, reached: bool) -> BridgeError | None:
+    if isinstance(error, PendingRollbackError):  # a handler caught the error of the connection
+        return outage(f"read model: {doing}: the connection was lost")
+    # SQLAlchemy does not wrap all errors of asyncpg.
+    if not isinstance(error, DBAPIError | OSError | PoolTimeoutError) and not _of_asyncpg(error):
+        return None
+    what, code = f"read model: {doing}: {_reason(error)}", code_of(error)
+    if is_busy(error):
+        return BusyError(what, "another transaction holds a lock", code="database-unavailable")
+    if found := connection_error(_origin(error), what, reached=reached) or _refusal(error, what):
         return found
-    if _is_unavailable(error):
-        return network_error(what, reached=reached)
-    if isinstance(error, DBAPIError) and _is_refusal(error):
-        return SetupError(
-            what,
-            "grant the projection's role the privilege named in the message",
-            code="database-privilege",
-        )
+    is_outage = (
+        isinstance(error, OSError | PoolTimeoutError | OperationalError | InterfaceError)
+        or is_gone(error)
+        or code.startswith(_OUTAGE_CLASSES)
+        or (_of_asyncpg(error) and not code)
+    )
+    return network_error(what, reached=reached) if is_outage else None
+
+
+def _refusal(error: Exception, what: str) -> SetupError | None:
+    code = code_of(error)
+    if code[:2] in _REFUSALS:
+        return refused(_REFUSALS[code[:2]], what)
+    if code in _MISSING_TABLE:
+        hint = "create the schema if it is missing, and start the projection to create its tables"
+        return refused("database-privilege", what, hint)
+    if code.startswith("42") or (not code and isinstance(error, ProgrammingError)):
+        hint = "grant the projection's role the privilege named in the message"
+        return refused("database-privilege", what, hint)
     return None
 
 
-def _is_unavailable(error: DBAPIError | OSError | PoolTimeoutError) -> bool:
-    """Return whether the database is down or busy, so that a retry may succeed."""
-    if not isinstance(error, DBAPIError):
-        return True
-    if _is_refusal(error):
-        return False
-    return is_gone(error) or isinstance(error, OperationalError | InterfaceError)
+def _origin(error: BaseException) -> BaseException:
+    return error.orig if isinstance(error, DBAPIError) and error.orig is not None else error
 
 
-def _is_refusal(error: DBAPIError) -> bool:
-    state = getattr(error.orig, "sqlstate", None)
-    if state is None:  # SQLite, and a connection that was never made
-        return isinstance(error, ProgrammingError)
-    return str(state).startswith(_REFUSED_CLASSES)
+def _package(error: BaseException) -> str:
+    return type(error).__module__.partition(".")[0]
+
+
+def _of_asyncpg(error: BaseException) -> bool:
+    return _package(error) == "asyncpg"
 
 
 def _reason(error: BaseException) -> str:
     """Return the driver's message, without the statement and its parameters."""
-    origin = error.orig if isinstance(error, DBAPIError) else error
+    origin = _origin(error)
     lines = str(origin).strip().splitlines() or [type(origin).__name__]
     # Later lines of a server error may quote rows; those of a connection error list other hosts.
     return lines[0] if getattr(origin, "sqlstate", None) else redact(" ".join(lines))

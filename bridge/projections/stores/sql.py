@@ -1,16 +1,14 @@
-"""Read models in PostgreSQL and SQLite, through SQLAlchemy's asyncio engine."""
+"""Read models in PostgreSQL, MariaDB, MySQL and SQLite, through SQLAlchemy's asyncio engine."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext
-from typing import Any
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
+from typing import Self
 
-from sqlalchemy import URL, Connection, StaticPool, Table, delete, select, text, update
-from sqlalchemy.dialects.postgresql import Insert as PostgresInsert
-from sqlalchemy.dialects.sqlite import Insert as SqliteInsert
-from sqlalchemy.exc import ArgumentError, DBAPIError, InvalidRequestError
-from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_engine
-from sqlalchemy.sql.elements import ColumnElement
+import structlog
+from sqlalchemy import URL, Connection, bindparam, delete, func, select, update
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.core.projection.offsets import (
     AppliedEvents,
@@ -21,34 +19,40 @@ from bridge.core.projection.offsets import (
     StoredOffset,
     eviction_offset,
 )
-from bridge.drivers.engines import limit_waits, require_extra
-from bridge.drivers.failures import mark_reached, was_reached
-from bridge.drivers.urls import sqlalchemy_url
-from bridge.errors import ConfigError, SetupError
+from bridge.errors import ConfigError, OperatorError
 from bridge.projections.stores.base import ClaimLostError
-from bridge.projections.stores.errors import is_gone, translate_commit_errors, translate_errors
-from bridge.projections.stores.tables import ProjectionTables
-from bridge.projections.stores.transaction_guard import TransactionGuard, guard_for
+from bridge.projections.stores.control import StoreControl
+from bridge.projections.stores.database import ReadModelDatabase, guard_of
+from bridge.projections.stores.dialects.base import HEAD, LATE
+from bridge.projections.stores.engines import engine_or_url
+from bridge.projections.stores.errors import is_gone, is_transient
+from bridge.projections.stores.schema import ensure_tables
+from bridge.projections.stores.sql_control import SqlControl, lock_projection
+from bridge.projections.stores.tables import ProjectionTables, matching
 
 __all__ = ["SqlStore"]
 
+_log = structlog.get_logger("bridge.projection")
+
 CLAIM_WAIT_S = 2
 """How long one attempt to claim waits for a transaction of the former owner."""
-
-_DRIVERS = {"postgresql": "postgresql+psycopg", "sqlite": "sqlite+aiosqlite"}
-_SQLITE_BUSY_S = 30
-_TABLES_LOCK = 0x6272_6964_6765  # any number that all workers share
 
 
 class SqlStore:
     """Stores offsets in the read model's database, in the transaction that changes it.
 
+    The projections of one event loop may share a store. `async with store:` keeps it open.
+
     Args:
-        database: a SQLAlchemy or libpq URL (``postgres://a,b/shop``, ``sqlite:///…``), or an
-            engine. The caller sets an engine's time-outs and disposes of it.
-        schema: the schema of the offset tables; None uses the connection's default.
-        max_idle_s: PostgreSQL aborts a handler's transaction that is idle for this long, so that a
+        database: a SQLAlchemy or libpq URL (``postgres://a,b/shop``, ``mysql://…``,
+            ``sqlite:///…``), or an asyncio engine. The caller sets an engine's time-outs and
+            disposes of it.
+        schema: the schema of the store's tables; None uses the connection's default.
+        max_idle_s: the server aborts a handler's transaction that is idle for this long, so that a
             frozen worker cannot block a takeover.
+
+    Attributes:
+        control: set by `open`; None if its tables are missing and the role may not create them.
     """
 
     def __init__(
@@ -58,48 +62,47 @@ class SqlStore:
         schema: str | None = None,
         max_idle_s: float = 60.0,
     ) -> None:
-        self._given = database if isinstance(database, AsyncEngine) else _url(database)
-        self._opened: AsyncEngine | None = None
+        self.control: StoreControl | None = None
+        self._given = engine_or_url(database)
         self._tables = ProjectionTables(schema)
-        self._max_idle_ms = int(max_idle_s * 1000)
-        self._guards: dict[AsyncConnection, TransactionGuard] = {}
-        self._pooled = False
-        self._turn: AbstractAsyncContextManager[None] = nullcontext()
+        self._max_idle_s = max_idle_s
+        self._connected: ReadModelDatabase | None = None
+        self._users = 0
+        self._was_open = False
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._opening = asyncio.Lock()
+        offsets = self._tables.offsets
+        owned = ("projection", "topic", "partition", "epoch", "next_offset", "topic_id")
+        self._move = update(offsets).where(*(offsets.c[c] == bindparam(f"old_{c}") for c in owned))
+
+    async def __aenter__(self) -> Self:
+        await self.open()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
 
     async def open(self) -> None:
-        given = self._given
-        self._opened = given if isinstance(given, AsyncEngine) else _engine(given)
-        if self._engine.dialect.name not in _DRIVERS:
-            raise ConfigError(
-                f"read models in {self._engine.dialect.name} are not supported",
-                "use PostgreSQL or SQLite",
-            )
-        if isinstance(self._engine.pool, StaticPool):  # SQLite in memory has one connection
-            self._turn = asyncio.Lock()
-        server = self._engine.url.render_as_string()
-        with translate_errors("opening the read model", reached=was_reached(server)):
-            async with self._engine.begin() as connection:
-                mark_reached(server)
-                await self._require_transactions(connection)
-                self._pooled = await _is_pooled(connection)
-                await self._prepare_nothing_if_pooled(connection)
-                # Two workers that find a table missing at once would collide.
-                lock = f"SELECT pg_advisory_xact_lock({_TABLES_LOCK})"
-                await connection.execute(text(lock if self._on_postgresql else "BEGIN IMMEDIATE"))
-                await connection.run_sync(self._tables.metadata.create_all)
+        async with self._lock():
+            if self._users == 0:
+                await self._connect()
+            self._users += 1
 
     async def close(self) -> None:
-        """Close all connections, unless the caller supplied the engine."""
-        if self._opened is not None and not isinstance(self._given, AsyncEngine):
-            await self._opened.dispose()
-        self._opened = None
+        """Close all connections after the last user, unless the caller supplied the engine."""
+        if self._users == 0:
+            return
+        database = self._database
+        self._users -= 1
+        async with self._lock():
+            if self._users == 0:
+                await database.disconnect()
 
     async def stored(self, projection: str) -> Mapping[tuple[str, int], StoredOffset]:
         offsets = self._tables.offsets
         wanted = select(offsets).where(offsets.c.projection == projection)
-        with translate_errors("reading the offsets"):
-            async with self._transaction() as connection:
-                rows = (await connection.execute(wanted)).all()
+        async with self._database.transaction("reading the offsets") as connection:
+            rows = (await connection.execute(wanted)).all()
         return {
             (row.topic, row.partition): StoredOffset(
                 row.epoch, row.next_offset, row.topic_id, row.leader_epoch
@@ -108,79 +111,66 @@ class SqlStore:
         }
 
     async def claim(self, key: PartitionKey, topic_id: str, initial: int) -> PartitionOwnership:
-        offsets = self._tables.offsets
-        first = {**key._asdict(), "epoch": 0, "next_offset": initial, "topic_id": topic_id}
-        raise_epoch = (
-            update(offsets)
-            .where(*self._is(key))
-            .values(epoch=offsets.c.epoch + 1)
-            .returning(offsets)
-        )
-        with translate_errors(f"claiming partition {key.partition} of {key.topic}"):
-            async with self._transaction() as connection:
-                if self._on_postgresql:
-                    await connection.execute(text(f"SET LOCAL lock_timeout = '{CLAIM_WAIT_S}s'"))
-                await connection.execute(self._insert(offsets), first)
-                row = (await connection.execute(raise_epoch)).one()
+        database, offsets = self._database, self._tables.offsets
+        database.dialect.check_key(projection=key.projection, topic=key.topic)
+        is_partition = matching(offsets, **key._asdict())
+        raise_epoch = update(offsets).where(*is_partition).values(epoch=offsets.c.epoch + 1)
+        doing = f"claiming partition {key.partition} of {key.topic}"
+        async with database.locking(doing, CLAIM_WAIT_S) as connection:
+            if (await connection.execute(raise_epoch)).rowcount == 0:
+                if self.control is not None:  # a reset cannot lock a row that does not exist yet
+                    await lock_projection(database, connection, key.projection)
+                first = {**key._asdict(), "epoch": 0, "next_offset": initial, "topic_id": topic_id}
+                await connection.execute(database.dialect.upsert(offsets, ["projection"]), first)
+                await connection.execute(raise_epoch)
+            row = (await connection.execute(select(offsets).where(*is_partition))).one()
+            await self._require_not_set_back(connection, key, row.next_offset)
         return PartitionOwnership(key, row.epoch, row.next_offset, row.topic_id, row.leader_epoch)
 
     async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
-        ids = sorted({entity.entity for entity in entities})
+        by_source: dict[str, dict[bytes, EntityKey]] = defaultdict(dict)
+        for entity in entities:
+            by_source[entity.source][entity.entity] = entity
         heads: dict[EntityKey, int] = {}
         late: list[tuple[EntityKey, int]] = []
-        with translate_errors("reading the last numbers"):
-            async with self._transaction() as connection:
-                for table in (self._tables.heads, self._tables.late):
-                    wanted = select(table.c.source, table.c.entity, table.c.sequence_nr).where(
-                        table.c.projection == key.projection,
-                        table.c.topic == key.topic,
-                        table.c.entity.in_(ids),
-                    )
-                    rows = (await connection.execute(wanted)).all()
-                    found = [(EntityKey(r.source, bytes(r.entity)), r.sequence_nr) for r in rows]
-                    if table is self._tables.heads:
-                        heads = dict(found)
+        waiting: list[EntityKey] = []
+        database = self._database
+        async with database.transaction("reading the last sequence numbers") as connection:
+            for source, keys in by_source.items():
+                rows = await database.dialect.look_up(connection, key, source, list(keys))
+                for kind, found, number in rows:
+                    if kind == HEAD:
+                        heads[keys[found]] = number
+                    elif kind == LATE:
+                        late.append((keys[found], number))
                     else:
-                        late = found
-        return AppliedEvents(heads, late)
+                        waiting.append(keys[found])
+        return AppliedEvents(heads, late, waiting)
 
-    @asynccontextmanager
-    async def advance(
+    def advance(
         self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]
-    ) -> AsyncIterator[AsyncConnection]:
-        offsets = self._tables.offsets
-        move = (
-            update(offsets)
-            .where(
-                *self._is(claim.key),
-                offsets.c.epoch == claim.epoch,
-                offsets.c.next_offset == claim.next_offset,
-                offsets.c.topic_id == claim.topic_id,
-            )
-            .values(next_offset=to, leader_epoch=claim.leader_epoch)
-        )
-        async with AsyncExitStack() as transaction:
-            with translate_errors("writing to the read model"):
-                connection = await transaction.enter_async_context(self._transaction())
-                # This comes first: a worker that has lost the claim must not do anything else.
-                if (await connection.execute(move)).rowcount != 1:
-                    raise ClaimLostError
-                if self._on_postgresql:
-                    limit = f"SET LOCAL idle_in_transaction_session_timeout = {self._max_idle_ms}"
-                    await connection.execute(text(limit))
-                await self._remember(connection, claim, to, seen)
-                guard = self._guards[connection] = await guard_for(connection)
-                transaction.callback(self._guards.pop, connection)
-                transaction.push_async_callback(guard.stop)
-                await guard.start()
-            yield connection
-            with translate_commit_errors():
-                await guard.confirm()
-                await guard.stop()
-                await connection.commit()
+    ) -> AbstractAsyncContextManager[AsyncConnection]:
+        move = {
+            **{f"old_{column}": value for column, value in claim.key._asdict().items()},
+            "old_epoch": claim.epoch,
+            "old_next_offset": claim.next_offset,
+            "old_topic_id": claim.topic_id,
+            "next_offset": to,
+            "leader_epoch": claim.leader_epoch,
+        }
+
+        async def prepare(connection: AsyncConnection) -> None:
+            # This comes first: a worker that has lost the claim must not do anything else.
+            if (await connection.execute(self._move, move)).rowcount != 1:
+                raise ClaimLostError
+            await self._remember(connection, claim.key, seen)
+            if (limit := eviction_offset(claim.next_offset, to)) is not None:
+                await self._forget(connection, claim.key, limit)
+
+        return self._database.guarded("writing to the read model", prepare)
 
     async def after_handler(self, tx: AsyncConnection, *, failed: bool) -> None:
-        await self._guards[tx].after_handler(failed=failed)
+        await guard_of(tx).after_handler(failed=failed)
 
     async def call_plain(
         self, tx: AsyncConnection, function: Callable[[Connection], object]
@@ -190,142 +180,76 @@ class SqlStore:
     def is_gone(self, error: BaseException) -> bool:
         return is_gone(error)
 
+    def is_transient(self, error: BaseException) -> bool:
+        """Return whether an error or its cause is a lock conflict or a lost connection."""
+        return is_transient(error)
+
     @property
-    def _engine(self) -> AsyncEngine:
-        if self._opened is None:
+    def _database(self) -> ReadModelDatabase:
+        if self._connected is None or self._users == 0:
             raise RuntimeError("the store is not open")
-        return self._opened
+        return self._connected
 
-    @property
-    def _on_postgresql(self) -> bool:
-        return self._engine.dialect.name == "postgresql"
+    def _lock(self) -> asyncio.Lock:
+        """Return the lock of `open` and `close`. A store may outlive an event loop."""
+        loop = asyncio.get_running_loop()
+        if loop is not self._loop:
+            is_in_use = self._users > 0 or self._opening.locked()
+            if is_in_use and self._loop is not None and self._loop.is_running():
+                raise ConfigError(
+                    "the projection's store is open in the event loop of another thread",
+                    "use it in that loop, or create a SqlStore for each thread",
+                )
+            self._loop, self._opening = loop, asyncio.Lock()
+        return self._opening
 
-    @asynccontextmanager
-    async def _transaction(self) -> AsyncIterator[AsyncConnection]:
-        """Commit after the block, or roll back. A failed rollback does not hide its cause."""
-        failure: BaseException | None = None
+    async def _connect(self) -> None:
+        database = self._connected or ReadModelDatabase(self._given, self._tables, self._max_idle_s)
+        self._connected = database
         try:
-            async with self._turn, self._engine.begin() as connection:
-                try:
-                    await self._prepare_nothing_if_pooled(connection)
-                    yield connection
-                except BaseException as e:
-                    failure = e
-                    raise
-        except DBAPIError:
-            if failure is None:
-                raise
-            raise failure from failure.__cause__
+            await database.connect()
+            has_control = database.dialect.has_control = await ensure_tables(database)
+            if not self._was_open:
+                async with database.transaction("opening the read model") as connection:
+                    await database.dialect.check_tables(connection)
+        except BaseException:
+            await database.disconnect()
+            raise
+        if not has_control and not self._was_open:
+            _log.warning("control_tables_missing", tables=[t.name for t in self._tables.control])
+        self.control = SqlControl(database) if has_control else None
+        self._was_open = True
 
-    async def _prepare_nothing_if_pooled(self, connection: AsyncConnection) -> None:
-        """Disable prepared statements behind a pooler: they would leak into other sessions."""
-        if self._pooled:
-            (await _driver(connection)).prepare_threshold = None
-
-    async def _require_transactions(self, connection: AsyncConnection) -> None:
-        if await _autocommits(connection):
-            raise ConfigError(
-                "the engine of the read model commits each statement by itself",
-                "create it without isolation_level=AUTOCOMMIT: effect and offset commit together",
-            )
-
-    def _is(self, key: PartitionKey) -> list[ColumnElement[bool]]:
-        columns = self._tables.offsets.c
-        return [columns[name] == value for name, value in key._asdict().items()]
+    async def _require_not_set_back(
+        self, connection: AsyncConnection, key: PartitionKey, next_offset: int
+    ) -> None:
+        for table in (self._tables.heads, self._tables.late):
+            last = select(func.max(table.c.seen_offset)).where(*matching(table, **key._asdict()))
+            seen = await connection.scalar(last)
+            if seen is not None and seen >= next_offset:
+                raise OperatorError(
+                    f"projection {key.projection}: partition {key.partition} of topic {key.topic} "
+                    f"has the stored offset {next_offset}, but its record at offset {seen} was "
+                    "applied: the offset was set back, and events would be dropped as duplicates",
+                    "restore the offset, or rebuild the read model with `bridge projection reset`",
+                    code="projection-offsets",
+                )
 
     async def _remember(
-        self,
-        connection: AsyncConnection,
-        claim: PartitionOwnership,
-        to: int,
-        seen: Sequence[IncomingEvent],
+        self, connection: AsyncConnection, key: PartitionKey, seen: Sequence[IncomingEvent]
     ) -> None:
-        key = claim.key
-        heads: dict[EntityKey, dict[str, object]] = {}
-        late: list[dict[str, object]] = []
-        for event in seen:
-            row = {
-                "projection": key.projection,
-                "topic": key.topic,
-                "partition": key.partition,
-                **event.key._asdict(),
-                "sequence_nr": event.sequence_nr,
-                "seen_offset": event.offset,
-            }
-            if event.late:
-                late.append(row)
-            else:  # an entity's last event has its highest sequence number
-                heads[event.key] = row
-        if heads:
-            replaced = ("sequence_nr", "partition", "seen_offset")
-            statement = self._insert(self._tables.heads, replaced)
-            await connection.execute(statement, list(heads.values()))
-        if late:
-            await connection.execute(self._insert(self._tables.late), late)
-        limit = eviction_offset(claim.next_offset, to)
-        if limit is not None:
-            await self._forget(connection, key, limit)
+        # An entity's last event has its highest sequence number.
+        heads = {event.key: event for event in seen if not event.late}
+        late = {(event.key, event.sequence_nr): event for event in seen if event.late}
+        for table, events in (
+            (self._tables.heads, heads.values()),
+            (self._tables.late, late.values()),
+        ):
+            for source in {event.key.source for event in events}:
+                of_source = [event for event in events if event.key.source == source]
+                await self._database.dialect.remember(connection, table, key, of_source)
 
     async def _forget(self, connection: AsyncConnection, key: PartitionKey, below: int) -> None:
         for table in (self._tables.heads, self._tables.late):
-            await connection.execute(
-                delete(table).where(
-                    table.c.projection == key.projection,
-                    table.c.topic == key.topic,
-                    table.c.partition == key.partition,
-                    table.c.seen_offset < below,
-                )
-            )
-
-    def _insert(self, table: Table, replace: Sequence[str] = ()) -> PostgresInsert | SqliteInsert:
-        """Return an INSERT that on conflict updates only the columns in `replace`, if any."""
-        insert: PostgresInsert | SqliteInsert
-        insert = (PostgresInsert if self._on_postgresql else SqliteInsert)(table)
-        if not replace:
-            return insert.on_conflict_do_nothing()
-        changed = {column: insert.excluded[column] for column in replace}
-        return insert.on_conflict_do_update(index_elements=list(table.primary_key), set_=changed)
-
-
-async def _driver(connection: AsyncConnection) -> Any:
-    return (await connection.get_raw_connection()).driver_connection
-
-
-async def _autocommits(connection: AsyncConnection) -> bool:
-    """Detect autocommit through the driver; the server reports an isolation level either way."""
-    raw = await connection.get_raw_connection()
-    if connection.dialect.detect_autocommit_setting(raw):
-        return True
-    if connection.dialect.name != "sqlite":
-        return False
-    driver = await _driver(connection)  # Python 3.12's flag must be read on the connection's thread
-    return await driver._execute(getattr, driver._conn, "autocommit", None) is True
-
-
-async def _is_pooled(connection: AsyncConnection) -> bool:
-    """Detect a pooler: the process id that it announces differs from the backend's."""
-    if connection.dialect.driver != "psycopg":
-        return False
-    pid = await connection.scalar(text("SELECT pg_backend_pid()"))
-    return bool(pid != (await _driver(connection)).info.backend_pid)
-
-
-def _url(given: str | URL) -> URL:
-    url = sqlalchemy_url(given, "the URL of the read model")
-    return url.set(drivername=_DRIVERS.get(url.drivername, url.drivername))
-
-
-def _engine(url: URL) -> AsyncEngine:
-    on_sqlite = url.get_backend_name() == "sqlite"
-    arguments = {"timeout": _SQLITE_BUSY_S} if on_sqlite else {}
-    require_extra(url)
-    try:
-        engine = create_async_engine(url, connect_args=arguments)
-    except (InvalidRequestError, ArgumentError, ImportError) as e:
-        raise SetupError(
-            f"no driver for {url.drivername}: {e}",
-            "install it (psycopg[binary] for PostgreSQL, aiosqlite for SQLite)",
-            code="extra-missing",
-        ) from e
-    limit_waits(engine.sync_engine)
-    return engine
+            expired = (*matching(table, **key._asdict()), table.c.seen_offset < below)
+            await connection.execute(delete(table).where(*expired))

@@ -4,8 +4,8 @@ A commit in the middle of a batch would store the offset of events that are not 
 database is made to refuse it. A rollback cannot be prevented; it is detected before the commit.
 """
 
-import sqlite3
-from contextlib import suppress
+from abc import ABC, abstractmethod
+from time import monotonic
 from typing import Any, Final
 
 from sqlalchemy import Connection, event
@@ -13,11 +13,11 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.projections.stores.base import HandlerMisuseError
-from bridge.projections.stores.errors import is_gone
+from bridge.projections.stores.errors import code_of, is_busy, is_gone
 
-__all__ = ["TransactionGuard", "guard_for"]
+__all__ = ["ENDED", "IN_FAILED_TRANSACTION", "TransactionGuard"]
 
-_ENDED: Final = (
+ENDED: Final = (
     "the handler committed, rolled back or closed its transaction; it must leave that to the "
     "projection, and use tx.begin_nested() to undo its own work"
 )
@@ -25,60 +25,72 @@ _ABORTED: Final = (
     "the handler caught the error of a statement, which has aborted the transaction; run such a "
     "statement inside tx.begin_nested()"
 )
-
-# PostgreSQL evaluates a cursor WITH HOLD when its transaction commits. This one fails then, and
-# the failure rolls back. A cursor ends with its transaction, so closing it proves that none ended.
-_DECLARE: Final = (
-    "DECLARE bridge_guard CURSOR WITH HOLD FOR "
-    "SELECT current_setting('bridge.a_handler_must_not_commit')"
-)
-_CLOSE: Final = "CLOSE bridge_guard"
-
-# SQLite rolls back by itself for ON CONFLICT ROLLBACK. Releasing proves that it did not.
-_SAVEPOINT: Final = "SAVEPOINT bridge_guard"
-_RELEASE: Final = "RELEASE bridge_guard"
+IN_FAILED_TRANSACTION: Final = "25P02"
 
 
-class TransactionGuard:
-    """Watches one transaction from before the first handler until after the last."""
+class TransactionGuard(ABC):
+    """Begins and commits one transaction, and watches it while handlers use it.
 
-    _opening: str
-    _closing: str
+    Args:
+        driver: the driver's own connection.
+        max_idle_s: the server ends the session if the transaction is idle for so long; 0 is never.
+    """
 
-    def __init__(self, connection: AsyncConnection, driver: Any) -> None:
+    def __init__(self, connection: AsyncConnection, driver: Any, max_idle_s: float) -> None:
         self._connection = connection
         self._driver = driver
+        self._max_idle_s = max_idle_s
         self._ended = False
+        self._error: BaseException | None = None
+        self._called_s = 0.0
+
+    @abstractmethod
+    async def begin(self, lock_wait_s: int | None) -> None:
+        """Set the transaction's limits, before its first statement.
+
+        Args:
+            lock_wait_s: also selects READ COMMITTED, so that a statement sees the work of the
+                transactions that it has waited for. None keeps the engine's settings for both.
+        """
 
     async def start(self) -> None:
         """Refuse commits from now on."""
-        await self._connection.exec_driver_sql(self._opening)
         event.listen(self._connection.sync_connection, "commit", self._refuse_commit)
+        self._called_s = monotonic()
+
+    def note_error(self, error: BaseException) -> None:
+        """Record the error of a statement, which the handler may catch."""
+        if self._error is None or not is_busy(self._error):
+            self._error = error
 
     async def after_handler(self, *, failed: bool) -> None:
-        """Check the transaction as `GuardedStore` specifies, without sending a query."""
-        connection = self._connection
+        """Check the transaction as `GuardedStore` specifies; usually without a query."""
+        connection, error, self._error = self._connection, self._error, None
+        before_s, self._called_s = self._called_s, monotonic()
+        if 0 < self._max_idle_s <= self._called_s - before_s and await self._has_timed_out():
+            raise HandlerMisuseError(
+                f"the handler left its transaction idle for more than {self._max_idle_s:g} s, so "
+                "the database ended it; shorten the handler, or raise the store's max_idle_s"
+            )
         if not connection.closed and connection.invalidated:
             return  # the connection broke; its next use reports that
+        if await self._hides_abort(error, failed=failed):
+            raise HandlerMisuseError(_ABORTED) from error  # a deadlock is still transient
         if self._ended or connection.closed or not connection.in_transaction() or self._is_idle():
-            raise HandlerMisuseError(_ENDED)
-        if failed:
-            return
-        if self._is_aborted():
-            raise HandlerMisuseError(_ABORTED)
+            raise HandlerMisuseError(ENDED)
         # A later rollback of a savepoint left open would undo the events after this one.
-        while (savepoint := connection.get_nested_transaction()) is not None:
+        while not failed and (savepoint := connection.get_nested_transaction()) is not None:
             await savepoint.commit()
 
     async def confirm(self) -> None:
         """Raise HandlerMisuseError unless this is still the transaction that was started."""
         try:
-            await self._connection.exec_driver_sql(self._closing)
+            await self._prove_intact()
         except DBAPIError as e:
-            if is_gone(e):
+            if is_gone(e) or is_busy(e):
                 raise
-            aborted = getattr(e.orig, "sqlstate", None) == "25P02"
-            raise HandlerMisuseError(_ABORTED if aborted else _ENDED) from e
+            aborted = code_of(e) == IN_FAILED_TRANSACTION
+            raise HandlerMisuseError(_ABORTED if aborted else ENDED) from e
 
     async def stop(self) -> None:
         """Allow the transaction to end."""
@@ -86,62 +98,40 @@ class TransactionGuard:
         if event.contains(connection, "commit", self._refuse_commit):
             event.remove(connection, "commit", self._refuse_commit)
 
+    async def commit(self) -> None:
+        """Commit the transaction."""
+        await self._connection.commit()
+
+    @abstractmethod
+    async def _prove_intact(self) -> None:
+        """Run a statement that fails if the transaction has ended since `start`."""
+
+    def _is_idle(self) -> bool:
+        """Return whether the driver knows that no transaction is open."""
+        return False
+
+    async def _hides_abort(self, error: BaseException | None, *, failed: bool) -> bool:  # noqa: ARG002
+        """Return whether the transaction is aborted, and the handler's result may not show why."""
+        return False
+
+    async def _has_timed_out(self) -> bool:
+        if self._connection.closed:
+            return False
+        error = await self._ping()
+        return error is not None and is_gone(error)
+
+    async def _ping(self) -> Exception | None:
+        try:
+            await self._connection.exec_driver_sql("SELECT 1")
+        except Exception as e:  # noqa: BLE001 - the caller classifies it
+            return e
+        return None
+
     def _refuse_commit(self, connection: Connection) -> None:
         self._ended = True
         # SQLAlchemy now considers the transaction ended, and would not roll it back.
+        self._roll_back(connection)
+        raise HandlerMisuseError(ENDED)
+
+    def _roll_back(self, connection: Connection) -> None:
         connection.dialect.do_rollback(connection.connection)
-        raise HandlerMisuseError(_ENDED)
-
-    def _is_idle(self) -> bool:
-        return False
-
-    def _is_aborted(self) -> bool:
-        return False
-
-
-class _PostgresGuard(TransactionGuard):
-    """With a driver other than psycopg, only `confirm` detects a raw COMMIT or ROLLBACK."""
-
-    _opening, _closing = _DECLARE, _CLOSE
-
-    def _is_idle(self) -> bool:
-        return self._status() == "IDLE"
-
-    def _is_aborted(self) -> bool:
-        return self._status() == "INERROR"
-
-    def _status(self) -> str | None:
-        info = getattr(self._driver, "info", None)
-        return None if info is None else str(info.transaction_status.name)
-
-
-class _SqliteGuard(TransactionGuard):
-    _opening, _closing = _SAVEPOINT, _RELEASE
-
-    async def start(self) -> None:
-        await super().start()
-        await self._set_authorizer(self._authorize)
-
-    async def stop(self) -> None:
-        await super().stop()
-        with suppress(ValueError, sqlite3.ProgrammingError):  # the connection is closed
-            await self._set_authorizer(None)
-
-    def _is_idle(self) -> bool:
-        return not self._driver.in_transaction
-
-    def _authorize(self, action: int, verb: str | None, *_: str | None) -> int:
-        if action != sqlite3.SQLITE_TRANSACTION:
-            return sqlite3.SQLITE_OK
-        self._ended = True
-        return sqlite3.SQLITE_OK if verb == "ROLLBACK" else sqlite3.SQLITE_DENY
-
-    async def _set_authorizer(self, authorizer: object) -> None:
-        driver = self._driver  # aiosqlite has a method for this only from 0.22 on
-        await driver._execute(driver._conn.set_authorizer, authorizer)
-
-
-async def guard_for(connection: AsyncConnection) -> TransactionGuard:
-    """Return the guard for a connection to PostgreSQL or SQLite; it is not started."""
-    kind = _PostgresGuard if connection.dialect.name == "postgresql" else _SqliteGuard
-    return kind(connection, (await connection.get_raw_connection()).driver_connection)

@@ -1,22 +1,24 @@
 """The stores by the common contract."""
 
-import asyncio
 from pathlib import Path
-from typing import Any
 
 import pytest
 from sqlalchemy import Connection, text
-from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
-from sqlalchemy.pool import NullPool
+from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.projections.stores.memory import MemoryStore
 from bridge.projections.stores.sql import SqlStore
 from tests.contracts.offset_store import OffsetStoreContract, ReadModelSubject, Store
+from tests.contracts.store_control import StoreControlContract
+from tests.projections.stores.databases import run_sql
 
-_TABLE = "CREATE TABLE numbers (name text PRIMARY KEY, number integer NOT NULL)"
+_TABLE = "CREATE TABLE numbers (name varchar(20) PRIMARY KEY, number integer NOT NULL)"
 _PUT = (
     "INSERT INTO numbers (name, number) VALUES (:name, :number) "
     "ON CONFLICT (name) DO UPDATE SET number = excluded.number"
+)
+_PUT_ON_MYSQL = (
+    "INSERT INTO numbers VALUES (:name, :number) ON DUPLICATE KEY UPDATE number = :number"
 )
 
 
@@ -24,34 +26,26 @@ _PUT = (
 def _claims_wait_long(monkeypatch: pytest.MonkeyPatch) -> None:
     """Tests hold a row while a claim waits for it, and may be slow to let go."""
     monkeypatch.setattr("bridge.projections.stores.sql.CLAIM_WAIT_S", 60)
+    monkeypatch.setattr("bridge.projections.stores.sql_control._LOCK_WAIT_S", 60)
 
 
 class SqlSubject(ReadModelSubject):
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, put: str = _PUT) -> None:
         self._url = url
-        asyncio.run(self._query(_TABLE))
+        self._put = text(put)
+        run_sql(url, _TABLE)
 
     def store(self) -> Store:
         return SqlStore(self._url)
 
     async def put(self, tx: AsyncConnection, name: str, number: int) -> None:
-        await tx.execute(text(_PUT), {"name": name, "number": number})
+        await tx.execute(self._put, {"name": name, "number": number})
 
     def put_plain(self, tx: Connection, name: str, number: int) -> None:
-        tx.execute(text(_PUT), {"name": name, "number": number})
+        tx.execute(self._put, {"name": name, "number": number})
 
     async def rows(self) -> dict[str, int]:
-        return {
-            str(name): int(number)
-            for name, number in await self._query("SELECT name, number FROM numbers")
-        }
-
-    async def _query(self, statement: str) -> list[Any]:
-        url = self._url.replace("sqlite:", "sqlite+aiosqlite:").replace("sql:", "sql+psycopg:")
-        engine = create_async_engine(url, poolclass=NullPool)
-        async with engine.begin() as connection:
-            result = await connection.execute(text(statement))
-            return list(result.all()) if result.returns_rows else []
+        return dict(run_sql(self._url, "SELECT name, number FROM numbers"))
 
 
 class MemorySubject(ReadModelSubject):
@@ -71,19 +65,31 @@ class MemorySubject(ReadModelSubject):
         return dict(self._store.rows)
 
 
-class TestMemory(OffsetStoreContract):
+class TestMemory(OffsetStoreContract, StoreControlContract):
     @pytest.fixture
     def subject(self) -> ReadModelSubject:
         return MemorySubject()
 
 
-class TestSqlite(OffsetStoreContract):
+class TestSqlite(OffsetStoreContract, StoreControlContract):
     @pytest.fixture
     def subject(self, tmp_path: Path) -> ReadModelSubject:
         return SqlSubject(f"sqlite:///{tmp_path / 'model.db'}")
 
 
-class TestPostgres(OffsetStoreContract):
+class TestPostgres(OffsetStoreContract, StoreControlContract):
     @pytest.fixture
     def subject(self, database_url: str) -> ReadModelSubject:
         return SqlSubject(database_url)
+
+
+class TestAsyncpg(OffsetStoreContract, StoreControlContract):
+    @pytest.fixture
+    def subject(self, database_url: str) -> ReadModelSubject:
+        return SqlSubject(database_url.replace("postgresql:", "postgresql+asyncpg:"))
+
+
+class TestMysql(OffsetStoreContract, StoreControlContract):
+    @pytest.fixture
+    def subject(self, mysql_url: str) -> ReadModelSubject:
+        return SqlSubject(mysql_url, _PUT_ON_MYSQL)

@@ -1,0 +1,176 @@
+"""The connections and transactions of a `SqlStore`."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext
+from typing import Any, Final
+
+from sqlalchemy import URL, Connection, StaticPool, event
+from sqlalchemy.engine import ExceptionContext
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
+
+from bridge.drivers.failures import mark_reached, was_reached
+from bridge.errors import ConfigError
+from bridge.projections.stores.dialects.base import StoreDialect
+from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
+from bridge.projections.stores.dialects.postgres import PostgresStoreDialect
+from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect
+from bridge.projections.stores.engines import new_engine
+from bridge.projections.stores.errors import translate_commit_errors, translate_errors
+from bridge.projections.stores.tables import ProjectionTables
+from bridge.projections.stores.transaction_guard import TransactionGuard
+
+__all__ = ["ReadModelDatabase", "guard_of"]
+
+_DIALECTS: Final[Mapping[str, type[StoreDialect]]] = {
+    "postgresql": PostgresStoreDialect,
+    "sqlite": SqliteStoreDialect,
+    "mysql": MysqlStoreDialect,
+    "mariadb": MysqlStoreDialect,
+}
+
+_guards: dict[Connection | None, TransactionGuard] = {}
+"""The transactions that handlers are using."""
+
+
+class ReadModelDatabase:
+    """Opens transactions, and translates their errors; `doing` names the work in a message.
+
+    Raises:
+        ConfigError: the database is not supported.
+        SetupError: the driver is missing.
+    """
+
+    def __init__(self, given: AsyncEngine | URL, tables: ProjectionTables, max_idle_s: float):
+        name = given.get_backend_name() if isinstance(given, URL) else given.dialect.name
+        if name not in _DIALECTS:
+            raise ConfigError(
+                f"read models in {name} are not supported",
+                "use PostgreSQL, MariaDB, MySQL or SQLite",
+            )
+        self._owns_engine = isinstance(given, URL)
+        self._engine = engine = new_engine(given) if isinstance(given, URL) else given
+        self.tables = tables
+        self.dialect = _DIALECTS[name](tables, engine.dialect)
+        self._max_idle_s = max_idle_s
+        self._is_pooled: bool | None = None
+        self._turn: AbstractAsyncContextManager[None] = nullcontext()
+        if not event.contains(engine.sync_engine, "handle_error", _note_error):
+            event.listen(engine.sync_engine, "handle_error", _note_error)
+
+    async def connect(self) -> None:
+        """Prepare for use in this event loop, and check the engine the first time."""
+        if isinstance(self._engine.pool, StaticPool):  # SQLite in memory has one connection
+            self._turn = asyncio.Lock()
+        if self._is_pooled is not None:
+            return
+        server = self._engine.url.render_as_string()
+        with translate_errors("opening the read model", reached=was_reached(server)):
+            async with self._connection() as connection:
+                mark_reached(server)
+                if await _autocommits(connection):
+                    raise ConfigError(
+                        "the engine of the read model commits each statement by itself",
+                        "create it without isolation_level=AUTOCOMMIT: effect and offset commit "
+                        "together",
+                    )
+                self._is_pooled = await _is_behind_pooler(connection)
+
+    async def disconnect(self) -> None:
+        """Close all connections, unless the caller supplied the engine."""
+        if self._owns_engine:
+            await self._engine.dispose()
+
+    @asynccontextmanager
+    async def transaction(self, doing: str) -> AsyncIterator[AsyncConnection]:
+        """Open a transaction with the engine's settings, for work that locks no rows."""
+        with translate_errors(doing):
+            async with self._connection() as connection:
+                yield connection
+
+    @asynccontextmanager
+    async def locking(self, doing: str, lock_wait_s: int) -> AsyncIterator[AsyncConnection]:
+        """Open a READ COMMITTED transaction that limits its lock waits and its idle time."""
+        async with self.transaction(doing) as connection:
+            guard = await self._begin(connection, lock_wait_s)
+            yield connection
+            await guard.commit()
+
+    @asynccontextmanager
+    async def guarded(
+        self,
+        doing: str,
+        prepare: Callable[[AsyncConnection], Awaitable[None]],
+        lock_wait_s: int | None = None,
+    ) -> AsyncIterator[AsyncConnection]:
+        """Open a transaction for handlers, whose errors pass through. `prepare` runs first."""
+        async with AsyncExitStack() as transaction:
+            with translate_errors(doing):
+                connection = await transaction.enter_async_context(self._connection())
+                guard = await self._begin(connection, lock_wait_s)
+                await prepare(connection)
+                _guards[connection.sync_connection] = guard
+                transaction.callback(_guards.pop, connection.sync_connection)
+                transaction.push_async_callback(guard.stop)
+                await guard.start()
+            yield connection
+            with translate_commit_errors():
+                await guard.confirm()
+                await guard.stop()
+                await guard.commit()
+
+    async def _begin(self, connection: AsyncConnection, wait_s: int | None) -> TransactionGuard:
+        guard = self.dialect.guard(connection, await _driver(connection), self._max_idle_s)
+        await guard.begin(wait_s)
+        return guard
+
+    @asynccontextmanager
+    async def _connection(self) -> AsyncIterator[AsyncConnection]:
+        """Commit after the block, or roll back. A failed rollback does not hide its cause."""
+        failure: BaseException | None = None
+        try:
+            async with self._turn, self._engine.begin() as connection:
+                try:
+                    if self._is_pooled:  # prepared statements would leak into other sessions
+                        (await _driver(connection)).prepare_threshold = None
+                    yield connection
+                except BaseException as e:
+                    failure = e
+                    raise
+        except Exception as e:
+            if failure is None or failure is e:
+                raise
+            raise failure from failure.__cause__
+
+
+def guard_of(tx: AsyncConnection) -> TransactionGuard:
+    """Return the guard of a transaction that `ReadModelDatabase.guarded` has opened."""
+    return _guards[tx.sync_connection]
+
+
+def _note_error(context: ExceptionContext) -> None:
+    if (guard := _guards.get(context.connection)) is not None:
+        guard.note_error(context.sqlalchemy_exception or context.original_exception)
+
+
+async def _driver(connection: AsyncConnection) -> Any:
+    return (await connection.get_raw_connection()).driver_connection
+
+
+async def _autocommits(connection: AsyncConnection) -> bool:
+    """Detect autocommit through the driver; the server reports an isolation level either way."""
+    raw = await connection.get_raw_connection()
+    if connection.dialect.detect_autocommit_setting(raw):
+        return True
+    if connection.dialect.name != "sqlite":
+        return False
+    driver = await _driver(connection)  # Python 3.12's flag must be read on the connection's thread
+    return await driver._execute(getattr, driver._conn, "autocommit", None) is True
+
+
+async def _is_behind_pooler(connection: AsyncConnection) -> bool:
+    """Detect a pooler: the process id that it announces differs from the backend's."""
+    if connection.dialect.driver != "psycopg":
+        return False
+    pid = (await connection.exec_driver_sql("SELECT pg_backend_pid()")).scalar()
+    return bool(pid != (await _driver(connection)).info.backend_pid)

@@ -1,0 +1,103 @@
+"""The part of a `SqlStore` that differs by database."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Sequence
+from typing import Any, ClassVar, Final, TypeVar
+
+from sqlalchemy import Dialect, Executable, Table
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from bridge.core.projection.offsets import IncomingEvent, PartitionKey
+from bridge.projections.stores.tables import ProjectionTables
+from bridge.projections.stores.transaction_guard import TransactionGuard
+
+__all__ = ["DEDUPE_COLUMNS", "HEAD", "LATE", "WAITING", "StoreDialect", "chunks"]
+
+T = TypeVar("T")
+
+HEAD, LATE, WAITING = range(3)
+"""The kinds of rows that `StoreDialect.look_up` returns."""
+
+DEDUPE_COLUMNS: Final = (
+    "projection",
+    "topic",
+    "source",
+    "entity",
+    "sequence_nr",
+    "partition",
+    "seen_offset",
+)
+
+_ROWS_PER_STATEMENT: Final = 1_000
+"""Keeps a statement below SQLite's limit on parameters and MySQL's on packets."""
+
+
+class StoreDialect(ABC):
+    """Builds and runs the statements of one database.
+
+    Attributes:
+        requires_control: the store never runs without the tables of `StoreControl`.
+        has_control: those tables exist.
+    """
+
+    guard: ClassVar[type[TransactionGuard]]
+    requires_control: ClassVar[bool] = True
+
+    def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
+        self.has_control = False
+        self._tables = tables
+        self._quote = dialect.identifier_preparer
+        self._names = {
+            table: self._quote.format_table(table) for table in tables.metadata.tables.values()
+        }
+        self._dedupe_columns = ", ".join(map(self._quote.quote, DEDUPE_COLUMNS))
+
+    @abstractmethod
+    async def lock_schema(self, connection: AsyncConnection) -> None:
+        """Keep other workers from creating the tables, until `unlock_schema` and the commit."""
+
+    async def unlock_schema(self, connection: AsyncConnection) -> None:  # noqa: B027
+        """Release the lock of `lock_schema`, if it outlives the transaction."""
+
+    async def check_tables(self, connection: AsyncConnection) -> None:  # noqa: B027
+        """Raise `SetupError` if the tables cannot take part in a transaction."""
+
+    def check_key(self, **columns: str | bytes) -> None:  # noqa: B027
+        """Raise `SetupError` if a value is too long for its key column."""
+
+    @abstractmethod
+    def upsert(self, table: Table, replace: Sequence[str]) -> Executable:
+        """Return an INSERT that locks an existing row instead, and updates these columns."""
+
+    @abstractmethod
+    async def look_up(
+        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+    ) -> Sequence[Any]:
+        """Return kind, id and sequence number for the heads, late events and dead letters."""
+
+    @abstractmethod
+    async def remember(
+        self,
+        connection: AsyncConnection,
+        table: Table,
+        key: PartitionKey,
+        events: Sequence[IncomingEvent],
+    ) -> None:
+        """Upsert events of one source into a dedupe table. No two have the same primary key."""
+
+    def _look_up_sql(self, projection: str, topic: str, source: str, ids: str) -> str:
+        """Return the query of `look_up`, given an SQL expression for each value."""
+        tables, names = self._tables, self._names
+        entities = f"projection = {projection} AND source = {source} AND entity IN ({ids})"
+        in_topic = f"WHERE {entities} AND topic = {topic}"
+        query = (
+            f"SELECT {HEAD}, entity, sequence_nr FROM {names[tables.heads]} {in_topic} UNION ALL "
+            f"SELECT {LATE}, entity, sequence_nr FROM {names[tables.late]} {in_topic}"
+        )
+        letters = f"SELECT DISTINCT {WAITING}, entity, 0 FROM {names[tables.dead_letters]}"
+        return f"{query} UNION ALL {letters} WHERE {entities}"
+
+
+def chunks(rows: Sequence[T]) -> Iterator[Sequence[T]]:
+    """Split rows into the parts that fit into one statement."""
+    return (rows[at : at + _ROWS_PER_STATEMENT] for at in range(0, len(rows), _ROWS_PER_STATEMENT))

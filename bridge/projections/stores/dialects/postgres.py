@@ -1,0 +1,144 @@
+"""Read models in PostgreSQL, through psycopg or asyncpg.
+
+Arrays are sent as literals in strings: a driver takes far longer to adapt a list item by item.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
+
+from sqlalchemy import Dialect, Executable, Table, TextClause, text
+from sqlalchemy.dialects.postgresql import insert
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from bridge.core.projection.offsets import IncomingEvent, PartitionKey
+from bridge.projections.stores.dialects.base import HEAD, LATE, WAITING, StoreDialect
+from bridge.projections.stores.errors import code_of
+from bridge.projections.stores.tables import ProjectionTables
+from bridge.projections.stores.transaction_guard import IN_FAILED_TRANSACTION, TransactionGuard
+
+__all__ = ["PostgresStoreDialect"]
+
+_TABLES_LOCK: Final = 0x6272_6964_6765  # any number that all workers share
+
+# PostgreSQL evaluates a cursor WITH HOLD when its transaction commits. This one fails then, and
+# the failure rolls back. A cursor ends with its transaction, so closing it proves that none ended.
+_DECLARE: Final = (
+    "DECLARE bridge_guard CURSOR WITH HOLD FOR "
+    "SELECT current_setting('bridge.a_handler_must_not_commit')"
+)
+
+_IDS: Final = "CAST(CAST(:ids AS text) AS bytea[])"
+_PSYCOPG_IDLE, _PSYCOPG_IN_ERROR = 0, 3
+
+
+class _PostgresGuard(TransactionGuard):
+    _limits_lock_waits = False
+
+    async def begin(self, lock_wait_s: int | None) -> None:
+        run = self._connection.exec_driver_sql
+        if lock_wait_s is not None:
+            self._limits_lock_waits = True
+            await run("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
+            await run(f"SET LOCAL lock_timeout = '{lock_wait_s}s'")
+        await run(f"SET LOCAL idle_in_transaction_session_timeout = {int(self._max_idle_s * 1000)}")
+
+    async def start(self) -> None:
+        if self._limits_lock_waits:
+            await self._connection.exec_driver_sql("SET LOCAL lock_timeout TO DEFAULT")
+        await self._connection.exec_driver_sql(_DECLARE)
+        await super().start()
+
+    async def _prove_intact(self) -> None:
+        await self._connection.exec_driver_sql("CLOSE bridge_guard")
+
+    def _is_idle(self) -> bool:
+        driver = self._driver
+        if hasattr(driver, "pgconn"):
+            return bool(driver.pgconn.transaction_status == _PSYCOPG_IDLE)
+        return not driver.is_closed() and not driver.is_in_transaction()
+
+    async def _hides_abort(self, error: BaseException | None, *, failed: bool) -> bool:
+        if failed or self._connection.closed:
+            return False
+        if hasattr(self._driver, "pgconn"):
+            return bool(self._driver.pgconn.transaction_status == _PSYCOPG_IN_ERROR)
+        refusal = None if error is None else await self._ping()  # asyncpg hides the status
+        return refusal is not None and code_of(refusal) == IN_FAILED_TRANSACTION
+
+
+class PostgresStoreDialect(StoreDialect):
+    """Implements `StoreDialect` with one statement for all entities of a batch."""
+
+    guard = _PostgresGuard
+    requires_control = False  # a role that ran version 0.1.0 may be unable to create tables
+
+    def __init__(self, tables: ProjectionTables, dialect: Dialect) -> None:
+        super().__init__(tables, dialect)
+        self._look_up = {waiting: self._look_up_query(waiting=waiting) for waiting in (False, True)}
+        self._remember = {table: self._upsert_query(table) for table in (tables.heads, tables.late)}
+
+    async def lock_schema(self, connection: AsyncConnection) -> None:
+        await connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({_TABLES_LOCK})")
+
+    def upsert(self, table: Table, replace: Sequence[str]) -> Executable:
+        statement = insert(table)
+        changed = {column: statement.excluded[column] for column in replace}
+        return statement.on_conflict_do_update(index_elements=table.primary_key, set_=changed)
+
+    async def look_up(
+        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+    ) -> Sequence[Any]:
+        values = {"projection": key.projection, "topic": key.topic, "source": source}
+        query = self._look_up[self.has_control]
+        return (await connection.execute(query, {**values, "ids": _bytea_array(ids)})).all()
+
+    async def remember(
+        self,
+        connection: AsyncConnection,
+        table: Table,
+        key: PartitionKey,
+        events: Sequence[IncomingEvent],
+    ) -> None:
+        entities, numbers, _, offsets = zip(*events, strict=True)
+        values = {
+            "source": entities[0].source,
+            "ids": _bytea_array([entity.entity for entity in entities]),
+            "numbers": _integer_array(numbers),
+            "offsets": _integer_array(offsets),
+        }
+        await connection.execute(self._remember[table], key._asdict() | values)
+
+    def _look_up_query(self, *, waiting: bool) -> TextClause:
+        tables, names = self._tables, self._names
+        entity = "projection = :projection AND source = :source AND entity = wanted.id"
+        found = [
+            f"(SELECT {kind} AS kind, sequence_nr FROM {names[table]} "
+            f"WHERE {entity} AND topic = :topic ORDER BY sequence_nr)"
+            for kind, table in ((HEAD, tables.heads), (LATE, tables.late))
+        ]
+        if waiting:
+            letters = names[tables.dead_letters]
+            found.append(f"(SELECT {WAITING}, 0 FROM {letters} WHERE {entity} LIMIT 1)")
+        return text(
+            f"SELECT kind, wanted.id, sequence_nr FROM unnest({_IDS}) AS wanted (id), "
+            f"LATERAL ({' UNION ALL '.join(found)}) AS found"
+        )
+
+    def _upsert_query(self, table: Table) -> TextClause:
+        replaced = [column.name for column in table.c if not column.primary_key]
+        return text(
+            f"INSERT INTO {self._names[table]} ({self._dedupe_columns}) "
+            "SELECT :projection, :topic, :source, id, nr, :partition, seen "
+            f"FROM unnest({_IDS}, CAST(CAST(:numbers AS text) AS bigint[]), "
+            "CAST(CAST(:offsets AS text) AS bigint[])) AS events (id, nr, seen) "
+            f"ON CONFLICT ({', '.join(table.primary_key.columns.keys())}) DO UPDATE SET "
+            + ", ".join(f"{column} = excluded.{column}" for column in replaced)
+        )
+
+
+def _bytea_array(items: Iterable[bytes]) -> str:
+    return r"{\\x" + r",\\x".join(map(bytes.hex, items)) + "}"
+
+
+def _integer_array(items: Iterable[int]) -> str:
+    return "{" + str(list(items))[1:-1] + "}"

@@ -1,0 +1,90 @@
+"""Read models in SQLite, where a transaction that writes locks the whole file."""
+
+import sqlite3
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from sqlalchemy import Executable, Table
+from sqlalchemy.dialects.sqlite import insert
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from bridge.core.projection.offsets import IncomingEvent, PartitionKey
+from bridge.projections.stores.dialects.base import StoreDialect, chunks
+from bridge.projections.stores.transaction_guard import TransactionGuard
+
+__all__ = ["SqliteStoreDialect"]
+
+
+class _SqliteGuard(TransactionGuard):
+    async def begin(self, lock_wait_s: int | None) -> None:  # noqa: ARG002
+        self._max_idle_s = 0  # SQLite ends no transaction, and has one time-out for all locks
+
+    async def start(self) -> None:
+        # SQLite rolls back by itself for ON CONFLICT ROLLBACK. Releasing proves that it did not.
+        await self._connection.exec_driver_sql("SAVEPOINT bridge_guard")
+        await super().start()
+        await self._set_authorizer(self._authorize)
+
+    async def stop(self) -> None:
+        await super().stop()
+        with suppress(ValueError, sqlite3.ProgrammingError):  # the connection is closed
+            await self._set_authorizer(None)
+
+    async def _prove_intact(self) -> None:
+        await self._connection.exec_driver_sql("RELEASE bridge_guard")
+
+    def _is_idle(self) -> bool:
+        return not self._driver.in_transaction
+
+    def _authorize(self, action: int, verb: str | None, *_: str | None) -> int:
+        if action != sqlite3.SQLITE_TRANSACTION:
+            return sqlite3.SQLITE_OK
+        self._ended = True
+        return sqlite3.SQLITE_OK if verb == "ROLLBACK" else sqlite3.SQLITE_DENY
+
+    async def _set_authorizer(self, authorizer: object) -> None:
+        driver = self._driver  # aiosqlite has a method for this only from 0.22 on
+        await driver._execute(driver._conn.set_authorizer, authorizer)
+
+
+class SqliteStoreDialect(StoreDialect):
+    """Implements `StoreDialect` for aiosqlite."""
+
+    guard = _SqliteGuard
+
+    async def lock_schema(self, connection: AsyncConnection) -> None:
+        driver: Any = (await connection.get_raw_connection()).driver_connection
+        if driver.in_transaction:  # a listener of the engine has sent BEGIN
+            await connection.exec_driver_sql("COMMIT")
+        await connection.exec_driver_sql("BEGIN IMMEDIATE")
+
+    def upsert(self, table: Table, replace: Sequence[str]) -> Executable:
+        statement = insert(table)
+        changed = {column: statement.excluded[column] for column in replace}
+        return statement.on_conflict_do_update(index_elements=table.primary_key, set_=changed)
+
+    async def look_up(
+        self, connection: AsyncConnection, key: PartitionKey, source: str, ids: Sequence[bytes]
+    ) -> Sequence[Any]:
+        rows: list[Any] = []
+        for chunk in chunks(ids):
+            marks = ",".join(["?"] * len(chunk))
+            query = self._look_up_sql("?", "?", "?", marks)
+            entities = (key.projection, source, *chunk)
+            values = (*entities, key.topic) * 2 + entities
+            rows += (await connection.exec_driver_sql(query, values)).all()
+        return rows
+
+    async def remember(
+        self,
+        connection: AsyncConnection,
+        table: Table,
+        key: PartitionKey,
+        events: Sequence[IncomingEvent],
+    ) -> None:
+        projection, topic, partition = key
+        await connection.exec_driver_sql(
+            f"REPLACE INTO {self._names[table]} ({self._dedupe_columns}) VALUES (?,?,?,?,?,?,?)",
+            [(projection, topic, *e.key, e.sequence_nr, partition, e.offset) for e in events],
+        )

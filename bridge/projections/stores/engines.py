@@ -1,0 +1,66 @@
+"""Turn the `database` argument of a `SqlStore` into an asyncio engine."""
+
+from typing import Any, Final
+
+from sqlalchemy import URL
+from sqlalchemy.exc import ArgumentError, InvalidRequestError
+from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
+
+from bridge.drivers.engines import limit_waits, require_extra
+from bridge.drivers.urls import sqlalchemy_url
+from bridge.errors import ConfigError, SetupError
+
+__all__ = ["engine_or_url", "new_engine"]
+
+_ASYNC_DRIVERS: Final = {
+    **dict.fromkeys(("postgresql", "postgresql+psycopg2"), "postgresql+psycopg"),
+    **dict.fromkeys(("sqlite", "sqlite+pysqlite"), "sqlite+aiosqlite"),
+    **{
+        product + driver: "mysql+asyncmy"
+        for product in ("mysql", "mariadb")
+        for driver in ("", "+pymysql", "+mysqldb")
+    },
+}
+_SQLITE_BUSY_S: Final = 30
+_MYSQL_RECYCLE_S: Final = 3_600
+"""MySQL closes a connection that has been idle for 8 hours."""
+
+
+def engine_or_url(database: object) -> AsyncEngine | URL:
+    """Return an asyncio engine as it is, and a URL with an asyncio driver.
+
+    Raises:
+        ConfigError: it is neither.
+    """
+    if isinstance(database, AsyncEngine):
+        return database
+    if not isinstance(database, str | URL):
+        # An engine's URL alone would lose its connect_args and listeners, such as a search_path.
+        raise ConfigError(
+            f"SqlStore needs a URL or an AsyncEngine, and got {type(database).__name__}",
+            "pass the database's URL, such as SqlStore(engine.url), or an engine from "
+            "create_async_engine; a handler that is a plain function still gets a sync Connection",
+        )
+    url = sqlalchemy_url(database, "the URL of the read model")
+    return url.set(drivername=_ASYNC_DRIVERS.get(url.drivername, url.drivername))
+
+
+def new_engine(url: URL) -> AsyncEngine:
+    """Return an engine with time-outs; raise `SetupError` if the URL has no asyncio driver."""
+    options: dict[str, Any] = {}
+    if url.get_backend_name() == "sqlite":
+        options = {"connect_args": {"timeout": _SQLITE_BUSY_S}}
+    elif url.get_backend_name() in ("mysql", "mariadb"):
+        # As on PostgreSQL. The gap locks of REPEATABLE READ make workers deadlock.
+        options = {"isolation_level": "READ COMMITTED", "pool_recycle": _MYSQL_RECYCLE_S}
+    require_extra(url)
+    try:
+        engine = create_async_engine(url, **options)
+    except (InvalidRequestError, ArgumentError, ImportError) as e:
+        raise SetupError(
+            f"no asyncio driver for {url.drivername}: {e}",
+            f"install it, or begin the URL with {url.get_backend_name()}:// for the default driver",
+            code="extra-missing",
+        ) from e
+    limit_waits(engine.sync_engine)
+    return engine

@@ -1,0 +1,353 @@
+"""The tags, failures and dead letters of a `SqlStore`.
+
+Locks are taken in one order, so that the store's transactions do not deadlock: the projection's row
+of tags, then rows of offsets, then dead letters. A batch or a retry holds one row of offsets, and a
+reset takes all of them before it changes anything.
+"""
+
+import json
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from types import MappingProxyType
+from typing import Any, Final
+
+from sqlalchemy import Row, Select, delete, func, insert, select, update
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from bridge.core.projection.offsets import EntityKey, IncomingEvent, PartitionKey
+from bridge.envelope.inbound import Event
+from bridge.projections.stores.base import ClaimLostError
+from bridge.projections.stores.control import (
+    DeadLetter,
+    PartitionFailure,
+    PartitionStart,
+    SkippedEvent,
+    TagTopics,
+    WaitingEntity,
+    entity_of,
+)
+from bridge.projections.stores.database import ReadModelDatabase
+from bridge.projections.stores.errors import translate_errors
+from bridge.projections.stores.tables import matching
+
+__all__ = ["SqlControl", "lock_projection"]
+
+_LOCK_WAIT_S: Final = 2
+"""How long a worker waits for a reset before it reports that the database is busy."""
+
+_RESET_WAIT_S: Final = 600
+"""How long a reset waits for a batch. It keeps its locks meanwhile, so workers cannot starve it."""
+
+
+class SqlControl:
+    """Implements `StoreControl`."""
+
+    def __init__(self, database: ReadModelDatabase) -> None:
+        self._database = database
+        self._tables = database.tables
+        self._upsert = database.dialect.upsert
+
+    async def register(self, projection: str, topics: TagTopics) -> TagTopics:
+        async with self._database.transaction("reading the tags") as connection:
+            stored = await self._topics(connection, projection)
+        if stored == {tag: list(names) for tag, names in topics.items()}:
+            return topics
+        async with self._database.locking("storing the tags", _LOCK_WAIT_S) as connection:
+            await lock_projection(self._database, connection, projection)
+            stored = await self._topics(connection, projection)
+            is_changed = stored is not None and stored.keys() != topics.keys()
+            if stored and is_changed and await self._topics_with_offsets(connection, projection):
+                return stored
+            await self._store_topics(connection, projection, topics)
+        return topics
+
+    def reset(
+        self, projection: str, topics: TagTopics, starts: Mapping[tuple[str, int], PartitionStart]
+    ) -> AbstractAsyncContextManager[AsyncConnection]:
+        tables = self._tables
+
+        async def prepare(connection: AsyncConnection) -> None:
+            await lock_projection(self._database, connection, projection)
+            await self._restart_offsets(connection, projection, starts)
+            await self._store_topics(connection, projection, topics)
+            for table in (tables.heads, tables.late, tables.dead_letters, tables.failures):
+                await connection.execute(delete(table).where(table.c.projection == projection))
+
+        return self._database.guarded("resetting the projection", prepare, _RESET_WAIT_S)
+
+    async def report(self, failure: PartitionFailure) -> None:
+        event = failure.event
+        values = {
+            "record_offset": failure.offset,
+            "next_offset": failure.next_offset,
+            "source": event and event.key.source,
+            "entity": event and event.key.entity,
+            "sequence_nr": event and event.sequence_nr,
+            "late": event and event.late,
+            "error": _storable(failure.error),
+            "at_ms": failure.at_ms,
+        }
+        statement = self._upsert(self._tables.failures, list(values))
+        async with self._database.locking("storing a failure", _LOCK_WAIT_S) as connection:
+            await connection.execute(statement, failure.key._asdict() | values)
+
+    async def failures(self, projection: str) -> Sequence[PartitionFailure]:
+        table = self._tables.failures
+        wanted = select(table).where(table.c.projection == projection)
+        failures = map(_failure, await self._rows("reading the failures", wanted))
+        return sorted(failures, key=lambda failure: failure.key)
+
+    async def add_dead_letters(
+        self, tx: AsyncConnection, projection: str, letters: Sequence[DeadLetter]
+    ) -> bool:
+        table = self._tables.dead_letters
+        firsts = {entity_of(letter.event): letter for letter in reversed(letters)}
+        with translate_errors("storing dead letters"):
+            for entity in (entity for entity, first in firsts.items() if not first.error):
+                # The lock holds off a retry that has locked a partition of another topic.
+                last = self._letters(projection, entity, table.c.id).order_by(table.c.id.desc())
+                if await tx.scalar(last.limit(1).with_for_update(read=True)) is None:
+                    return False
+            if letters:
+                await tx.execute(insert(table), [_letter_row(projection, one) for one in letters])
+        return True
+
+    async def waiting(self, projection: str) -> Sequence[WaitingEntity]:
+        table = self._tables.dead_letters
+        queues = (
+            select(func.min(table.c.id).label("first_id"), func.count().label("events"))
+            .where(table.c.projection == projection)
+            .group_by(table.c.source, table.c.entity)
+            .subquery()
+        )
+        wanted = select(table, queues.c.events).join(queues, table.c.id == queues.c.first_id)
+        rows = await self._rows("reading the dead letters", wanted)
+        entities = (WaitingEntity(_letter(row), row.events) for row in rows)
+        return sorted(entities, key=lambda entity: entity.first.id)
+
+    async def first_dead_letter(self, projection: str, entity: EntityKey) -> DeadLetter | None:
+        table = self._tables.dead_letters
+        first = self._letters(projection, entity, table).order_by(table.c.id).limit(1)
+        return next(map(_letter, await self._rows("reading a dead letter", first)), None)
+
+    @asynccontextmanager
+    async def take(self, projection: str, letter: DeadLetter) -> AsyncIterator[AsyncConnection]:
+        table, offsets = self._tables.dead_letters, self._tables.offsets
+        queue = self._letters(
+            projection, entity_of(letter.event), table.c.id, table.c.topic, table.c.partition
+        ).limit(1)
+        # In a transaction of its own, or the handler's snapshot could be older than the lock.
+        found = await self._rows("reading a dead letter", queue.order_by(table.c.id.desc()))
+        if not found:
+            raise ClaimLostError
+        partition = PartitionKey(projection, found[0].topic, found[0].partition)
+        lock = update(offsets).where(*matching(offsets, **partition._asdict()))
+
+        async def prepare(connection: AsyncConnection) -> None:
+            await connection.execute(lock.values(epoch=offsets.c.epoch))
+            deleted = await connection.execute(delete(table).where(table.c.id == letter.id))
+            if deleted.rowcount != 1:
+                raise ClaimLostError
+            if await connection.scalar(queue.where(table.c.id < letter.id)) is not None:
+                raise ClaimLostError
+
+        async with self._database.guarded("taking a dead letter", prepare) as connection:
+            yield connection
+
+    async def set_error(self, projection: str, letter: DeadLetter, error: str) -> None:
+        table = self._tables.dead_letters
+        change = update(table).where(*matching(table, projection=projection, id=letter.id))
+        async with self._database.locking("storing a failure", _LOCK_WAIT_S) as connection:
+            await connection.execute(change.values(error=_storable(error)))
+
+    async def add_skipped(
+        self, tx: AsyncConnection, projection: str, skipped: SkippedEvent
+    ) -> None:
+        row = {
+            "projection": projection,
+            "topic": skipped.topic,
+            "partition": skipped.partition,
+            "record_offset": skipped.offset,
+            "entity": None if skipped.persistence_id is None else skipped.persistence_id.encode(),
+            "sequence_nr": skipped.sequence_nr,
+            "action": skipped.action,
+            "operator": _storable(skipped.by),
+            "note": _storable(skipped.note),
+            "at_ms": skipped.at_ms,
+        }
+        with translate_errors("storing an audit record"):
+            await tx.execute(insert(self._tables.skipped), row)
+
+    async def skipped(self, projection: str) -> Sequence[SkippedEvent]:
+        table = self._tables.skipped
+        wanted = select(table).where(table.c.projection == projection).order_by(table.c.id)
+        return [_skipped(row) for row in await self._rows("reading the audit records", wanted)]
+
+    async def has_applied(
+        self,
+        projection: str,
+        persistence_id: str,
+        sequence_nr: int,
+        *,
+        tags: Collection[str] | None = None,
+        source: str | None = None,
+    ) -> bool:
+        entity, letters = persistence_id.encode(), self._tables.dead_letters
+        async with self._database.transaction("reading the last sequence number") as connection:
+            if tags:
+                stored = await self._topics(connection, projection) or {}
+                topics: Collection[str] = {topic for tag in tags for topic in stored.get(tag, ())}
+            else:
+                topics = await self._topics_with_offsets(connection, projection)
+            for topic in topics:
+                heads = await self._heads(connection, projection, topic, source, entity)
+                for key in (key for key, head in heads.items() if head >= sequence_nr):
+                    due = self._letters(projection, key, letters.c.id).limit(1)
+                    due = due.where(letters.c.sequence_nr <= sequence_nr)
+                    if await connection.scalar(due) is None:
+                        return True
+        return False
+
+    async def _heads(
+        self,
+        connection: AsyncConnection,
+        projection: str,
+        topic: str,
+        source: str | None,
+        entity: bytes,
+    ) -> dict[EntityKey, int]:
+        """Return an entity's heads. The key has the source first, so skip from one to the next."""
+        heads = self._tables.heads
+        in_topic = matching(heads, projection=projection, topic=topic)
+        first_source = select(heads.c.source).where(*in_topic).order_by(heads.c.source).limit(1)
+        found: dict[EntityKey, int] = {}
+        current = await connection.scalar(first_source) if source is None else source
+        while current is not None:
+            is_entity = matching(heads, source=current, entity=entity)
+            head = select(heads.c.sequence_nr).where(*in_topic, *is_entity).scalar_subquery()
+            after = first_source.where(heads.c.source > current).scalar_subquery()
+            number, following = (await connection.execute(select(head, after))).one()
+            if number is not None:
+                found[EntityKey(current, entity)] = number
+            current = following if source is None else None
+        return found
+
+    async def _restart_offsets(
+        self,
+        connection: AsyncConnection,
+        projection: str,
+        starts: Mapping[tuple[str, int], PartitionStart],
+    ) -> None:
+        offsets = self._tables.offsets
+        is_own = offsets.c.projection == projection
+        await connection.execute(update(offsets).where(is_own).values(epoch=offsets.c.epoch + 1))
+        # Rows are updated in place: a claim that waits for one must find it afterwards.
+        for row in (await connection.execute(select(offsets).where(is_own))).all():
+            if (row.topic, row.partition) not in starts:
+                is_row = matching(offsets, topic=row.topic, partition=row.partition)
+                await connection.execute(delete(offsets).where(is_own, *is_row))
+        restart = self._upsert(offsets, ["next_offset", "topic_id", "leader_epoch"])
+        for partition, (topic_id, offset) in starts.items():
+            start = {"epoch": 1, "next_offset": offset, "topic_id": topic_id, "leader_epoch": None}
+            await connection.execute(
+                restart, PartitionKey(projection, *partition)._asdict() | start
+            )
+
+    async def _topics(self, connection: AsyncConnection, projection: str) -> TagTopics | None:
+        tags = self._tables.tags
+        found = await connection.scalar(
+            select(tags.c.topics).where(tags.c.projection == projection)
+        )
+        return None if found is None else dict(json.loads(found))
+
+    async def _store_topics(
+        self, connection: AsyncConnection, projection: str, topics: TagTopics
+    ) -> None:
+        tags, value = self._tables.tags, json.dumps({t: list(names) for t, names in topics.items()})
+        await connection.execute(
+            update(tags).where(tags.c.projection == projection).values(topics=value)
+        )
+
+    async def _topics_with_offsets(self, connection: AsyncConnection, projection: str) -> set[str]:
+        offsets = self._tables.offsets
+        wanted = select(offsets.c.topic).where(offsets.c.projection == projection).distinct()
+        return set(await connection.scalars(wanted))
+
+    def _letters(self, projection: str, entity: EntityKey, *columns: Any) -> Select[Any]:
+        table = self._tables.dead_letters
+        return select(*columns).where(*matching(table, projection=projection, **entity._asdict()))
+
+    async def _rows(self, doing: str, query: Select[Any]) -> Sequence[Row[Any]]:
+        async with self._database.transaction(doing) as connection:
+            return (await connection.execute(query)).all()
+
+
+async def lock_projection(
+    database: ReadModelDatabase, connection: AsyncConnection, projection: str
+) -> None:
+    """Lock a projection's row of tags, which is created without tags if it is missing."""
+    database.dialect.check_key(projection=projection)
+    lock = database.dialect.upsert(database.tables.tags, ["projection"])
+    await connection.execute(lock, {"projection": projection})
+
+
+def _storable(message: str) -> str:
+    """Escape the characters that a text column rejects."""
+    return message.replace("\0", r"\x00").encode(errors="backslashreplace").decode()
+
+
+def _failure(row: Row[Any]) -> PartitionFailure:
+    event = None
+    if row.entity is not None:
+        entity = EntityKey(row.source, row.entity)
+        event = IncomingEvent(entity, row.sequence_nr, row.late, row.record_offset)
+    key = PartitionKey(row.projection, row.topic, row.partition)
+    return PartitionFailure(key, row.record_offset, row.next_offset, event, row.error, row.at_ms)
+
+
+def _letter_row(projection: str, letter: DeadLetter) -> dict[str, object]:
+    event = letter.event
+    attributes = {
+        "type": event.type,
+        "content_type": event.content_type,
+        "tags": event.tags,
+        "timestamp_ms": event.timestamp_ms,
+        "metadata": dict(event.metadata),
+        "journal": event.journal,
+        "late": event.late,
+    }
+    return {
+        "projection": projection,
+        "topic": event.topic,
+        "partition": event.partition,
+        "record_offset": event.offset,
+        **entity_of(event)._asdict(),
+        "sequence_nr": event.sequence_nr,
+        "attributes": json.dumps(attributes),
+        "payload": event.payload,
+        "error": letter.error and _storable(letter.error),
+        "at_ms": letter.at_ms,
+    }
+
+
+def _letter(row: Row[Any]) -> DeadLetter:
+    attributes = json.loads(row.attributes)
+    attributes["tags"] = tuple(attributes["tags"])
+    attributes["metadata"] = MappingProxyType(attributes["metadata"])
+    event = Event(
+        persistence_id=row.entity.decode(),
+        sequence_nr=row.sequence_nr,
+        payload=row.payload,
+        source=row.source,
+        topic=row.topic,
+        partition=row.partition,
+        offset=row.record_offset,
+        **attributes,
+    )
+    return DeadLetter(event, row.error, row.at_ms, row.id)
+
+
+def _skipped(row: Row[Any]) -> SkippedEvent:
+    place = (row.topic, row.partition, row.record_offset)
+    event = (None if row.entity is None else row.entity.decode(), row.sequence_nr)
+    return SkippedEvent(row.action, *place, *event, row.operator, row.note, row.at_ms)
