@@ -64,14 +64,19 @@ class _Compiler:
     def _default(self, schema: Any, value: Any) -> object:
         """Return the datum of a default: it is of a union's first branch, and bytes are Latin-1."""
         if isinstance(schema, list):
-            if (value is None) != (schema[0] == "null"):
-                raise ValueError("the default of a union must be of its first branch")
-            return _branch_name(schema[0]), self._default(schema[0], value)
+            try:
+                return _branch_name(schema[0]), self._default(schema[0], value)
+            except (ValueError, TypeError, AttributeError):
+                raise ValueError("the default of a union must be of its first branch") from None
         if isinstance(schema, str):
             schema = self._schemas.get(schema, {"type": schema})
         match schema["type"]:
             case "bytes" | "fixed":
+                if len(value) != schema.get("size", len(value)):
+                    raise ValueError(f"the default of {schema['name']} has another size")
                 return str.encode(value, "latin-1")
+            case "float" | "double":
+                return float(value)
             case "array":
                 return [self._default(schema["items"], item) for item in value]
             case "map":
@@ -82,7 +87,7 @@ class _Compiler:
                     for f in schema["fields"]
                 }
             case _:
-                return value
+                return scalar_converter({**schema, "logicalType": None})(value)
 
 
 def _branch_name(schema: Any) -> str:
