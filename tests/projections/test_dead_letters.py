@@ -1,6 +1,8 @@
 """Batch handlers and dead letters, on an applier without a broker."""
 
 import asyncio
+import sqlite3
+from contextlib import closing
 
 import pytest
 from sqlalchemy import text
@@ -40,7 +42,8 @@ class Model:
 
     def __init__(self, folder, kind, **options):
         self.bad, self.calls, self.outside = {"a2"}, [], []
-        self.store = SqlStore(f"sqlite:///{folder / 'model.db'}")
+        self.file = folder / "model.db"
+        self.store = SqlStore(f"sqlite:///{self.file}")
         batch, self.transactional = "batch" in kind, "at_least_once" not in kind
         function = self._batch if batch else self._one
         self.projection = Projection(
@@ -76,18 +79,17 @@ class Model:
         async def work():
             async with opened(self.store):
                 await require_same_tags(self.projection, self.subscription.topics_by_tag)
-                await self.sql("CREATE TABLE IF NOT EXISTS applied (name text)")
+                self.sql("CREATE TABLE IF NOT EXISTS applied (name text)")
                 await play(Repairs(self.projection, "ada@desk"))
 
         asyncio.run(work())
 
-    async def sql(self, statement):
-        async with self.store._engine.begin() as connection:
-            result = await connection.execute(text(statement))
-            return list(result.scalars()) if result.returns_rows else None
+    def sql(self, statement):
+        with closing(sqlite3.connect(self.file)) as connection, connection:
+            return [name for (name,) in connection.execute(statement)]
 
-    async def applied(self):
-        return await self.sql("SELECT name FROM applied") if self.transactional else self.outside
+    def applied(self):
+        return self.sql("SELECT name FROM applied") if self.transactional else self.outside
 
     async def feed(self, names):
         """Apply the records from the stored offset on, claiming again as a worker does."""
@@ -119,7 +121,7 @@ def test_an_entity_waits_in_order_while_others_go_on(tmp_path, kind):
 
     async def play(repairs):
         await model.feed([*_EVENTS, "a3"])  # with a duplicate
-        assert await model.applied() == ["a1", "b1", "b2", "b3", "b4"]
+        assert model.applied() == ["a1", "b1", "b2", "b3", "b4"]
         ((first, count),) = await repairs.control.waiting("totals")
         assert (first.event.sequence_nr, count) == (2, 3)
         assert first.error.startswith("ValueError at test_dead_letters.py:")
@@ -135,7 +137,7 @@ def test_an_entity_waits_in_order_while_others_go_on(tmp_path, kind):
         assert await repairs.retry(_entity("a")) == (3, None)
         assert await repairs.retry(_entity("a")) == (0, None)
         await model.feed([*_EVENTS, "a3", "a5", "a6"])
-        assert [n for n in await model.applied() if "a" in n] == [f"a{n}" for n in range(1, 7)]
+        assert [n for n in model.applied() if "a" in n] == [f"a{n}" for n in range(1, 7)]
 
     model.run(play)
 
@@ -149,12 +151,12 @@ def test_by_default_it_stops_at_the_event_and_skip_passes_only_that(tmp_path, ki
         assert await repairs.blocking_failures() == []
         with pytest.raises(OperatorError, match=r"(?s)'b'/3 .*bridge projection skip"):
             await model.feed(_EVENTS)
-        assert await model.applied() == _EVENTS[:5]
+        assert model.applied() == _EVENTS[:5]
         (failure,) = await repairs.blocking_failures()
         assert await repairs.skip(failure, "refunded")
         assert not await repairs.skip(failure, "again")
         await model.feed([*_EVENTS, "b3"])
-        assert await model.applied() == [name for name in _EVENTS if name != "b3"]
+        assert model.applied() == [name for name in _EVENTS if name != "b3"]
         (audit,) = await repairs.control.skipped("totals")
         assert (audit.persistence_id, audit.sequence_nr, audit.offset) == ("b", 3, 5)
         assert (audit.by, audit.note) == ("ada@desk", "refunded")
@@ -179,7 +181,7 @@ def test_a_record_that_is_no_event_is_no_dead_letter_but_can_be_skipped(tmp_path
             await model.feed(["a1", "b1", None, "b2"])
         assert await repairs.skip(*await repairs.blocking_failures(), "")
         await model.feed(["a1", "b1", None, "b2"])
-        assert await model.applied() == ["a1", "b1", "b2"]
+        assert model.applied() == ["a1", "b1", "b2"]
 
     model.run(play)
 
@@ -190,12 +192,12 @@ def test_dead_letters_still_hold_their_entity_after_a_change_to_stop(tmp_path):
 
     async def play(repairs):
         await after.feed(["a1", "a2", "a3", "b1"])
-        assert await after.applied() == ["a1", "b1"]
+        assert after.applied() == ["a1", "b1"]
         ((first, _),) = await repairs.control.waiting("totals")
         assert await repairs.discard(first, "")
         assert not await repairs.discard(first, "")
         await repairs.retry(_entity("a"))
-        assert await after.applied() == ["a1", "b1", "a3"]
+        assert after.applied() == ["a1", "b1", "a3"]
 
     after.run(play)
 
@@ -208,7 +210,7 @@ def test_two_retries_at_once_apply_each_event_once(tmp_path):
         model.bad = set()
         results = await asyncio.gather(*(repairs.retry(_entity("a")) for _ in range(2)))
         assert sum(result.applied for result in results) == 3
-        assert [name for name in await model.applied() if "a" in name] == ["a1", "a2", "a3", "a4"]
+        assert [name for name in model.applied() if "a" in name] == ["a1", "a2", "a3", "a4"]
 
     model.run(play)
 
@@ -229,11 +231,11 @@ def test_a_reset_rebuilds_and_forgets_failures(tmp_path, on_reset):
         await model.feed(_EVENTS)
         (failure,) = await repairs.control.failures("totals")
         await repairs.reset({"orders": [_TOPIC]}, {_KEY[1:]: PartitionStart("id", 0)})
-        assert (await model.applied(), list(await repairs.control.waiting("totals"))) == ([], [])
+        assert (model.applied(), list(await repairs.control.waiting("totals"))) == ([], [])
         assert not await repairs.skip(failure, "")
         model.bad = set()
         await model.feed(_EVENTS)
-        assert await model.applied() == _EVENTS
+        assert model.applied() == _EVENTS
 
     model.run(play)
 
@@ -250,7 +252,7 @@ def test_a_failing_on_reset_changes_nothing(tmp_path):
         with pytest.raises(OperatorError, match=r"on_reset failed: .* at test_dead_letters.py:\d+"):
             await repairs.reset({"orders": [_TOPIC]}, {_KEY[1:]: PartitionStart("id", 0)})
         await model.feed(["b1", "b2"])
-        assert await model.applied() == ["b1", "b2"]
+        assert model.applied() == ["b1", "b2"]
 
     model.run(play)
 
@@ -268,7 +270,7 @@ def test_a_slow_batch_ends_between_two_events(tmp_path, monkeypatch, kind):
         await model.applier.apply(claim, [_record(*one) for one in enumerate(_EVENTS)])
         assert model.outside == ["a1", "b1", "a2"]
         stored = (await model.store.stored("totals"))[_KEY[1:]].next_offset
-        assert stored == len(await model.applied()) == (0 if model.transactional else 3)
+        assert stored == len(model.applied()) == (0 if model.transactional else 3)
 
     model.run(play)
 
