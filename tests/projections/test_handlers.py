@@ -6,11 +6,10 @@ import sys
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
-from pathlib import Path
 from typing import Any
 
 import pytest
-from sqlalchemy import Connection, NullPool, create_engine, text
+from sqlalchemy import Connection, NullPool, text
 from sqlalchemy.exc import DBAPIError, IntegrityError
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
@@ -20,7 +19,7 @@ from bridge.core.model.backoff import Backoff
 from bridge.core.model.rows import JournalRow
 from bridge.core.projection.offsets import PartitionKey
 from bridge.envelope.inbound import InboundRecord
-from bridge.envelope.records import RowEncoder, TopicFacts
+from bridge.envelope.records import RowEncoder, TopicFacts, mark_late
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.kafka.factory import topic_names
 from bridge.projections import Event, MemoryStore, Projection, SqlStore
@@ -28,6 +27,16 @@ from bridge.projections.applier import Applier
 from bridge.projections.assemble import subscription_of
 from bridge.projections.running import run_in_background
 from bridge.projections.stores.base import ClaimLostError
+from tests.projections.stores.databases import (
+    DATABASES,
+    POSTGRES,
+    SERVERS,
+    async_url,
+    is_connected,
+    session_id,
+    sync_engine,
+    url_of,
+)
 from tests.services import PostgresServer
 from tests.services.pgbouncer import PgBouncer, session_states
 
@@ -55,7 +64,8 @@ class Model:
 
     def __init__(self, url: str) -> None:
         self.url = url
-        self._engine = create_engine(url.replace("sql:", "sql+psycopg:"), poolclass=NullPool)
+        self.on_mysql = url.startswith(("mysql", "mariadb"))
+        self._engine = sync_engine(url)
         self.run("CREATE TABLE applied (n integer)")
         self.run("CREATE TABLE taken (n integer PRIMARY KEY)")
         self.run("INSERT INTO taken VALUES (1)")
@@ -69,7 +79,7 @@ class Model:
         return sorted(self.run("SELECT n FROM applied"))
 
     def assert_stops_at_the_bad_event(self, handler: Any, why: str = "", **options: Any) -> None:
-        with pytest.raises(OperatorError, match=rf"event 'anna'/{BAD} .*{why}"):
+        with pytest.raises(OperatorError, match=rf"event 'anna'/{BAD} .*({why})"):
             project(handler, SqlStore(self.url, **options))
         assert self.applied() == ALL[: BAD - 1]
         assert self.run("SELECT next_offset FROM bridge_projection_offsets") == [BAD - 1]
@@ -77,26 +87,21 @@ class Model:
         assert self.applied() == ALL
 
 
-@pytest.fixture
-def sqlite_url(tmp_path: Path) -> str:
-    return f"sqlite:///{tmp_path / 'model.db'}"
-
-
-@pytest.fixture(params=["sqlite_url", "database_url"])
+@pytest.fixture(params=DATABASES)
 def model(request: pytest.FixtureRequest) -> Model:
-    return Model(request.getfixturevalue(request.param))
+    return Model(url_of(request, request.param))
 
 
-def _record(number: int, partition: int) -> InboundRecord:
+def new_record(number: int, partition: int, *, late: bool = False) -> InboundRecord:
     row = JournalRow(("anna", "bert")[partition], number, b"{}", ("orders",), 1, None, None, (), ())
     facts = {TOPIC: TopicFacts(TOPIC, "id", 1, 1_000_000, -1, 2**63 - 1, 2**63 - 1, False)}
     [encoded] = RowEncoder(topic_names(CONFIG, "orders"), "/shop/orders").encode([row], facts, 0)
-    [record] = encoded.records
+    [record] = (mark_late(encoded) if late else encoded).records
     headers = [(name, value.encode()) for name, value in record.headers]
     return InboundRecord(TOPIC, partition, number - 1, record.key, record.value, headers)
 
 
-def _applier(projection: Projection) -> Applier:
+def new_applier(projection: Projection) -> Applier:
     async def go_on(_: float) -> bool:
         return False
 
@@ -105,17 +110,17 @@ def _applier(projection: Projection) -> Applier:
 
 def project(handler: Any, store: Any, partitions: int = 1, **options: Any) -> None:
     """Apply ten events of each partition as a worker does, claiming again after a lost claim."""
-    projection = Projection("totals", ["orders"], handler, store, attempts=2, **options)
+    projection = Projection("totals", ["orders"], handler, store, **{"attempts": 2, **options})
 
     async def work() -> None:
-        applier = _applier(projection)
+        applier = new_applier(projection)
         await store.open()
         try:
             for _ in range(20):
                 moved = []
                 for partition in range(partitions):
                     claim = await store.claim(PartitionKey("totals", TOPIC, partition), "id", 0)
-                    records = [_record(n, partition) for n in ALL[claim.next_offset :]]
+                    records = [new_record(n, partition) for n in ALL[claim.next_offset :]]
                     moved.append(await applier.apply(claim, records))
                 if all(moved):
                     return
@@ -255,7 +260,8 @@ def test_generators_are_refused() -> None:
 
 
 async def _on_driver(tx: AsyncConnection, method: str) -> None:
-    await getattr((await tx.get_raw_connection()).driver_connection, method)()
+    driver: Any = (await tx.get_raw_connection()).driver_connection
+    await (driver.execute(method) if tx.dialect.driver == "asyncpg" else getattr(driver, method)())
 
 
 async def _rolls_back_and_writes(tx: AsyncConnection) -> None:
@@ -284,7 +290,13 @@ def test_ending_the_transaction_fails_the_event(model: Model, ending: str) -> No
             await ENDINGS[ending](tx)
 
     for mistake in (ENDINGS[ending], hides_it):
-        model.assert_stops_at_the_bad_event(then(mistake), "committed, rolled back or closed")
+        if not (model.on_mysql and ending.startswith("driver")):
+            model.assert_stops_at_the_bad_event(then(mistake), "committed, rolled back or closed")
+        elif mistake is hides_it:  # the server refuses it, unseen by SQLAlchemy
+            project(then(mistake), SqlStore(model.url))
+            assert model.applied() == ALL
+        else:
+            model.assert_stops_at_the_bad_event(then(mistake), "1399|XAE07")
         for table in ("applied", "bridge_projection_offsets", "bridge_projection_heads"):
             model.run(f"DELETE FROM {table}")
 
@@ -298,6 +310,20 @@ def test_a_plain_handler_cannot_roll_back_through_a_session(model: Model) -> Non
     model.assert_stops_at_the_bad_event(handler, "rolled back")
 
 
+@pytest.mark.parametrize("model", SERVERS[2:], indirect=True)
+@pytest.mark.parametrize(
+    "statement",
+    ["TRUNCATE taken", "CREATE TABLE more (n int)", "BEGIN", "LOCK TABLES taken WRITE"],
+)
+def test_an_implicit_commit_fails_the_event(model: Model, statement: str) -> None:
+    async def hides_it(tx: AsyncConnection) -> None:
+        with suppress(DBAPIError):
+            await tx.exec_driver_sql(statement)
+
+    model.assert_stops_at_the_bad_event(then(hides_it), "TRUNCATE, LOCK TABLES and DDL")
+
+
+@pytest.mark.parametrize("model", ["sqlite", *POSTGRES], indirect=True)
 def test_a_swallowed_statement_that_ends_the_transaction_is_named(model: Model) -> None:
     insert = "INSERT OR ROLLBACK" if model.url.startswith("sqlite") else "INSERT"
 
@@ -360,26 +386,17 @@ def test_exiting_stops_the_projection_with_an_error(delivery: str) -> None:
         )
 
 
-@pytest.mark.parametrize("error", [None, ValueError])
-def test_losing_the_connection_at_one_event_is_no_endless_outage(
-    database_url: str, error: type[Exception] | None
-) -> None:
-    model = Model(database_url)
-
+@pytest.mark.parametrize("model", SERVERS, indirect=True)
+@pytest.mark.parametrize("afterwards", ["returns", "writes"])
+def test_idling_at_one_event_is_no_endless_outage(model: Model, afterwards: str) -> None:
     async def idle_too_long(tx: AsyncConnection) -> None:
-        pid = await tx.scalar(text("SELECT pg_backend_pid()"))
-        while model.run(
-            f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = {pid}"
-        ):
-            await asyncio.sleep(0.01)
-        if error is not None:
-            raise error
+        session = await session_id(tx)
+        while is_connected(model.url, session):
+            await asyncio.sleep(0.05)
+        if afterwards == "writes":
+            await tx.execute(INSERT, {"n": 99})
 
-    async def handler(event: Event, tx: AsyncConnection) -> None:
-        if event.sequence_nr <= BAD:  # later ones do not notice
-            await then(idle_too_long)(event, tx)
-
-    model.assert_stops_at_the_bad_event(handler)
+    model.assert_stops_at_the_bad_event(then(idle_too_long), "max_idle_s", max_idle_s=0.5)
 
 
 @pytest.mark.parametrize("state", ["23514", "42501", "53200", "08006"])
@@ -397,14 +414,16 @@ def test_a_deferred_trigger_is_blamed_on_its_event(database_url: str, state: str
 
 
 def test_an_autocommit_engine_is_refused(model: Model) -> None:
-    url = model.url.replace("sqlite:", "sqlite+aiosqlite:").replace("sql:", "sql+psycopg:")
+    url = async_url(model.url)
     ordinary = create_async_engine(url, poolclass=NullPool)
-    switch = {"isolation_level": None} if "sqlite" in url else {"autocommit": True}
-    for engine in (
+    switch = {"isolation_level": None} if "sqlite" in url.drivername else {"autocommit": True}
+    engines = [
         create_async_engine(url, poolclass=NullPool, isolation_level="AUTOCOMMIT"),
-        create_async_engine(url, poolclass=NullPool, connect_args=switch),
         ordinary.execution_options(isolation_level="AUTOCOMMIT"),
-    ):
+    ]
+    if "asyncpg" not in url.drivername:  # it has no such option
+        engines.append(create_async_engine(url, poolclass=NullPool, connect_args=switch))
+    for engine in engines:
         with pytest.raises(ConfigError, match="commits each statement"):
             project(apply, SqlStore(engine))
 
@@ -420,8 +439,8 @@ def test_reading_offsets_does_not_end_a_batch_on_a_shared_connection() -> None:
     async def work() -> None:
         await store.open()
         claim = await store.claim(PartitionKey("totals", TOPIC, 0), "id", 0)
-        applier = _applier(Projection("totals", ["orders"], handler, store, attempts=1))
-        await applier.apply(claim, [_record(n, 0) for n in ALL])
+        applier = new_applier(Projection("totals", ["orders"], handler, store, attempts=1))
+        await applier.apply(claim, [new_record(n, 0) for n in ALL])
         [stored] = await asyncio.gather(*reads)
         assert stored[TOPIC, 0].next_offset >= BAD
         await store.close()

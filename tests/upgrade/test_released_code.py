@@ -9,7 +9,6 @@ import sys
 import threading
 from contextlib import contextmanager
 from itertools import count
-from pathlib import Path
 
 import pytest
 import sqlalchemy
@@ -20,7 +19,6 @@ from tests.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
-_RELEASE = "e5c4f27"
 _EVENTS = """CREATE TABLE events (persistence_id varchar(255) NOT NULL, sequence_nr bigint NOT NULL,
   payload text, tags text, timestamp bigint NOT NULL, PRIMARY KEY (persistence_id, sequence_nr))"""
 _DRIVERS = {
@@ -28,18 +26,6 @@ _DRIVERS = {
     "mysql": "mysql+pymysql",
     "mariadb": "mysql+pymysql",
 }
-
-
-@pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    """A folder in which `python -m bridge` is the released code."""
-    folder = tmp_path_factory.mktemp("released")
-    command = ["git", "archive", _RELEASE, "bridge", "schemas"]
-    archive = subprocess.run(
-        command, cwd=Path(__file__).parents[2], capture_output=True, check=True
-    )
-    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
-    return folder
 
 
 @pytest.fixture

@@ -1,8 +1,14 @@
 """The connections and transactions of a `SqlStore`."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from contextlib import (
+    AbstractAsyncContextManager,
+    AsyncExitStack,
+    asynccontextmanager,
+    contextmanager,
+    nullcontext,
+)
 from typing import Any, Final
 
 from sqlalchemy import URL, Connection, StaticPool, event
@@ -65,7 +71,7 @@ class ReadModelDatabase:
         if self._is_pooled is not None:
             return
         server = self._engine.url.render_as_string()
-        with translate_errors("opening the read model", reached=was_reached(server)):
+        with translate_errors("opening the read model", reached=was_reached(server)), _options():
             async with self._connection() as connection:
                 mark_reached(server)
                 if await _autocommits(connection):
@@ -146,6 +152,18 @@ class ReadModelDatabase:
 def guard_of(tx: AsyncConnection) -> TransactionGuard:
     """Return the guard of a transaction that `ReadModelDatabase.guarded` has opened."""
     return _guards[tx.sync_connection]
+
+
+@contextmanager
+def _options() -> Iterator[None]:
+    """Translate the error of a driver that is given an unknown option in the URL."""
+    try:
+        yield
+    except TypeError as e:
+        raise ConfigError(
+            f"the driver of the read model does not take an option: {e}",
+            "correct the URL's query parameters; they differ between drivers",
+        ) from e
 
 
 def _note_error(context: ExceptionContext) -> None:
