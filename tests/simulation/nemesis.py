@@ -12,6 +12,7 @@ from tests.simulation.plan import Plan, RandomStreams
 from tests.simulation.processes import ProcessSlots, SimProcess
 from tests.simulation.projections import ProjectionProcess
 from tests.simulation.relays import RelayProcess, Relays
+from tests.simulation.repairing import RepairProcess
 from tests.simulation.scheduler import Scheduler
 
 __all__ = ["FaultTargets", "Nemesis"]
@@ -32,6 +33,9 @@ _STEPS_BETWEEN = {
 }
 """Mean number of steps between two faults of a kind."""
 
+_AT_PROJECTIONS = ("crash", "zombie", "stop", "rebalance", "cut_off")
+_RARER_AT_PROJECTIONS = 10
+
 _TRANSACTION_MS = 15_000.0
 
 
@@ -51,6 +55,7 @@ class FaultTargets:
     relays: Relays
     relay_slots: ProcessSlots[RelayProcess]
     projection_slots: ProcessSlots[ProjectionProcess]
+    repair_slots: ProcessSlots[RepairProcess]
 
 
 class Nemesis:
@@ -63,6 +68,7 @@ class Nemesis:
         self._streams = streams
         self._targets = targets
         self._counts = counts
+        self._at_projections = False
         self._next = {name: self._gap(name) for name in _STEPS_BETWEEN if name in plan.faults}
         self._broker_up_ms = 0.0
         self._led_again_ms: dict[tuple[str, int], float] = {}
@@ -91,6 +97,12 @@ class Nemesis:
             del self._led_again_ms[place]
             self._targets.broker.lead(*place, led=True)
 
+    def turn_to_projections(self) -> None:
+        """End the current faults; from now on inject fewer, and spare servers and relays."""
+        self.end()
+        self._at_projections = True
+        self._next = {name: step for name, step in self._next.items() if name in _AT_PROJECTIONS}
+
     def end(self) -> None:
         """End all faults."""
         self._broker_up_ms = self._deposed_until_ms = 0.0
@@ -100,10 +112,16 @@ class Nemesis:
             process.frozen_until_ms = process.cut_off_until_ms = 0.0
 
     def _gap(self, fault: str) -> float:
-        return self._streams.of(fault).expovariate(1 / _STEPS_BETWEEN[fault])
+        mean = _STEPS_BETWEEN[fault] * (_RARER_AT_PROJECTIONS if self._at_projections else 1)
+        return self._streams.of(fault).expovariate(1 / mean)
 
     def _alive(self) -> list[SimProcess]:
-        return [*self._targets.relay_slots.alive(), *self._targets.projection_slots.alive()]
+        targets = self._targets
+        return [
+            *(() if self._at_projections else targets.relay_slots.alive()),
+            *targets.projection_slots.alive(),
+            *targets.repair_slots.alive(),
+        ]
 
     def _do(self, fault: str) -> bool:
         targets, rng = self._targets, self._streams.of(fault)
@@ -119,7 +137,7 @@ class Nemesis:
                 self._depose_leader(rng)
                 return False  # counted when it responds
             case "rebalance":
-                for group in targets.groups:
+                for group in targets.groups[1:] if self._at_projections else targets.groups:
                     group.mix()
             case "restore":
                 return self._back_up_or_restore()

@@ -34,7 +34,7 @@ from bridge.kafka.memory.broker import (
 )
 from tests.simulation.cluster import SimBroker, SimDatabase
 from tests.simulation.oracle import number_of
-from tests.simulation.plan import Plan, RandomStreams
+from tests.simulation.plan import PROJECTION_FAULTS, Plan, RandomStreams
 from tests.simulation.scheduler import Process, Scheduler
 from tests.simulation.writers import STORE_BEGAN_MS
 
@@ -49,6 +49,8 @@ _CHANCE = {
     "duplicate_response": 0.15,
     "slow": 0.006,
     "stale_leader": 0.7,
+    "handler_error": 0.1,
+    "reset": 0.025,
 }
 """How often a call is hit by a fault that is switched on."""
 
@@ -69,6 +71,11 @@ class NetworkModel:
         self._travel = streams.of("travel")
         self.scheduler = scheduler
         self.calm = False
+        self._spared: frozenset[str] = frozenset()
+
+    def turn_to_projections(self) -> None:
+        """From now on hit only the calls to the read model, and the handlers."""
+        self._spared = frozenset(_CHANCE) - PROJECTION_FAULTS
 
     def reach(self, process: Process, request: Callable[[], T]) -> T:
         """Send a request to a broker; raise BrokerError for a network fault."""
@@ -80,9 +87,9 @@ class NetworkModel:
             raise BrokerError("_TIMED_OUT")
         return answer
 
-    def hits(self, fault: str) -> bool:
+    def hits(self, fault: str, *, at_read_model: bool = False) -> bool:
         """Whether the fault happens now."""
-        if self.calm or fault not in self._faults:
+        if self.calm or fault not in self._faults or (fault in self._spared and not at_read_model):
             return False
         hit = self._streams.of(fault).random() < _CHANCE[fault]
         self._counts[fault] += hit
@@ -94,13 +101,17 @@ class NetworkModel:
         self._counts[f"{fault}_{way}"] += 1
         return way
 
+    def draw(self, concern: str, values: Sequence[T]) -> T:
+        """Return one of the values, from the random stream of a concern."""
+        return self._streams.of(concern).choice(values)
+
     def travel(self, legs: int = 1) -> None:
         """Sleep for the latency of `legs` messages, so that others can run."""
         self.scheduler.sleep(self.delay_ms() * legs)
 
-    def delay_ms(self) -> float:
+    def delay_ms(self, *, at_read_model: bool = False) -> float:
         """How long a message is under way."""
-        if self.hits("slow"):
+        if self.hits("slow", at_read_model=at_read_model):
             return self._streams.of("slow").choice((30.0, 400.0, 3_000.0, 17_000.0))
         return self._travel.choice((0.0, 0.0, 0.2, 0.2, 1.0, 4.0))
 

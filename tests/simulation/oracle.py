@@ -14,11 +14,11 @@ from bridge.core.model.positions import (
 )
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
-from bridge.core.projection.offsets import IncomingEvent
 from bridge.envelope.headers import LATE_HEADER
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
 from bridge.journals.memory.database import StoredRow
+from tests.simulation.read_model_oracle import ReadModelOracle, Rows
 
 __all__ = ["POISONED", "SUBSCRIBED", "ExpectedRow", "InvariantError", "Oracle", "topic_of"]
 
@@ -72,7 +72,7 @@ class Oracle:
         failure: the first violated guarantee.
         pending: committed rows that are not in all their topics yet.
         parked: the committed parked state.
-        unapplied: published events that the read model still lacks.
+        read_model: the ground truth of the projection.
     """
 
     def __init__(
@@ -87,7 +87,7 @@ class Oracle:
         self.pending: dict[int, StoredRow] = {}
         self.rows: dict[int, ExpectedRow] = {}
         self.parked = ParkedLedger()
-        self.unapplied: set[tuple[str, int]] = set()
+        self.read_model = ReadModelOracle(counts, self.require)
         self._places: dict[int, tuple[int, int]] = {}
         self._seen: set[tuple[str, str, int]] = set()
         self._owed: set[tuple[str, int]] = set()
@@ -96,8 +96,6 @@ class Oracle:
         self._offsets: dict[tuple[str, int], int] = {}
         self._awaited: dict[tuple[int, str], dict[int, int]] = defaultdict(dict)
         self._cursors: dict[int, Cursor] = {}
-        self._applied: set[tuple[str, int]] = set()
-        self._applied_to: dict[tuple[str, int], int] = {}
 
     @property
     def last_number(self) -> int:
@@ -183,8 +181,8 @@ class Oracle:
         if self._ordered:
             self._check_causes(row, topic, partition, where)
         row.published.add(topic)
-        if topic in _SUBSCRIBED_TOPICS and row.key not in self._applied:
-            self.unapplied.add(row.key)
+        if topic == _taken_from(row):
+            self.read_model.publish(topic, *row.key)
         if row.topics == row.published:
             self.pending.pop(row.number, None)
             self._counts["rows_published"] += 1
@@ -237,18 +235,19 @@ class Oracle:
 
     # --- the read model ---------------------------------------------------------------------
 
-    def apply(self, place: tuple[str, int], events: Iterable[IncomingEvent]) -> None:
-        """A projection has committed the effects of events from one partition."""
-        for event in events:
-            key = (event.key.entity.decode(), event.sequence_nr)
-            where = f"event {key} of {place}"
-            self.require(key not in self._applied, f"{where} was applied twice")
-            after = event.offset > self._applied_to.get(place, -1)
-            self.require(after, f"{where} was applied after a later offset")
-            self._applied.add(key)
-            self.unapplied.discard(key)
-            self._applied_to[place] = event.offset
-            self._counts["events_applied"] += 1
+    def fold(self) -> Rows:
+        """Return the read model that the journal's durable rows call for, in sequence order."""
+        numbers = defaultdict(set)
+        for row in self.rows.values():
+            if row.durable and (topic := _taken_from(row)):
+                numbers[topic, row.key[0]].add(row.key[1])
+        return {key: tuple(sorted(found)) for key, found in numbers.items()}
+
+    def require_fold(self, rows: Rows) -> None:
+        """Check the final read model. After inversions, the topics' order is the right one."""
+        if self._inversions:
+            rows = {key: tuple(sorted(numbers)) for key, numbers in rows.items()}
+        self.require(rows == self.fold(), f"the read model is {rows}, not {self.fold()}")
 
     @property
     def cursors(self) -> Collection[Cursor]:
@@ -261,6 +260,11 @@ class Oracle:
             error = InvariantError(otherwise)
             self.failure = self.failure or error
             raise error
+
+
+def _taken_from(row: ExpectedRow) -> str | None:
+    """Return the topic of a row's first subscribed tag; the writers sort those tags."""
+    return min(row.topics & _SUBSCRIBED_TOPICS, default=None)
 
 
 def number_of(row: JournalRow) -> int:

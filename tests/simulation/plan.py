@@ -1,10 +1,10 @@
 """The plan that fully determines a simulation run, and its random streams."""
 
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 
-__all__ = ["BY_HEADS", "FAULTS", "Plan", "RandomStreams"]
+__all__ = ["BY_HEADS", "FAULTS", "PROJECTION_FAULTS", "Plan", "RandomStreams"]
 
 FAULTS = (
     "crash",
@@ -30,13 +30,21 @@ FAULTS = (
     "lost_marks",
     "prepared",
     "stale_leader",
+    "handler_error",
+    "bad_event",
+    "reset",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
+
+PROJECTION_FAULTS = frozenset({"handler_error", "bad_event", "reset"})
+"""Faults that need a store with `control`. Without any, the store is one of version 0.1.0."""
 
 _RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4}
 """Faults that change the guarantees or the course of a run, with their share of the plans."""
 
-_APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"}
+_APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"} | {
+    name: f"with_{name}" for name in PROJECTION_FAULTS
+}
 """Faults of four plans in ten, each drawn from a stream of its own: the others stay as they are."""
 
 BY_HEADS = ("watermark", "change_stream")
@@ -57,6 +65,7 @@ class Plan:
         projections: processes that build the read model together.
         ordering: ``snapshot``, ``gaps``, ``wal``, ``binlog``, ``watermark``, ``change_stream``,
             ``counter``, or ``generic`` (by id, without a transaction horizon).
+        handler: the projection's kind of handler, ``event`` or ``batch``.
     """
 
     seed: int
@@ -68,6 +77,7 @@ class Plan:
     shards: int = 0
     projections: int = 0
     ordering: str = "snapshot"
+    handler: str = "event"
 
     @classmethod
     def of_seed(cls, seed: int) -> "Plan":
@@ -95,7 +105,12 @@ class Plan:
             shards=rng.choice((0, 1, 2, 2, 3, 4)),
             projections=projections,
             ordering=ordering,
+            handler=Random(f"{seed}:handler").choice(("event", "batch")),
         )
+
+    def with_plain_projection(self) -> "Plan":
+        """Return the plan with a per-event handler that never fails, and without resets."""
+        return replace(self, faults=self.faults - PROJECTION_FAULTS, handler="event")
 
     @classmethod
     def of_environment(cls, seed: int) -> "Plan":
@@ -115,6 +130,7 @@ class Plan:
             int(env.get("SHARDS") or plan.shards),
             int(env.get("PROJECTIONS") or plan.projections),
             env.get("ORDERING") or plan.ordering,
+            env.get("HANDLER") or plan.handler,
         )
 
     @property
@@ -124,7 +140,8 @@ class Plan:
         return (
             f"make simulate SEED={self.seed} STEPS={self.steps} RELAYS={self.relays} "
             f"WRITERS={self.writers} ENTITIES={self.entities} SHARDS={self.shards} "
-            f"PROJECTIONS={self.projections} ORDERING={self.ordering} FAULTS={faults}"
+            f"PROJECTIONS={self.projections} ORDERING={self.ordering} HANDLER={self.handler} "
+            f"FAULTS={faults}"
         )
 
 

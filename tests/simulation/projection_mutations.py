@@ -1,10 +1,18 @@
 """Deliberate faults of projections."""
 
-from contextlib import AbstractContextManager
-from unittest.mock import patch
+from collections.abc import AsyncIterator
+from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
+from dataclasses import replace
+from typing import Any
+from unittest.mock import AsyncMock, patch
 
+from bridge.core.projection.offsets import PartitionOwnership
 from bridge.envelope.subscription import Subscription
+from bridge.projections.applier import Applier
+from bridge.projections.stores.base import ClaimLostError
+from bridge.projections.stores.control import DeadLetter, entity_of
 from bridge.projections.stores.memory import MemoryStore
+from bridge.projections.stores.memory_control import MemoryControl
 from tests.simulation.mutation import Mutation
 
 __all__ = ["PROJECTION_MUTATIONS"]
@@ -25,9 +33,91 @@ def _taken_from_each_topic() -> AbstractContextManager[object]:
     return patch.object(Subscription, "takes", lambda subscription, event: True)  # noqa: ARG005
 
 
+def _no_waiting_after_dead_letter() -> AbstractContextManager[object]:
+    return patch.object(MemoryControl, "is_waiting", lambda *_: False)
+
+
+def _dead_letter_taken_twice() -> AbstractContextManager[object]:
+    def is_first(control: MemoryControl, projection: str, letter: DeadLetter) -> bool:
+        return control.is_waiting(projection, entity_of(letter.event))
+
+    return patch.object(MemoryControl, "_is_first", is_first)
+
+
+def _dead_letters_dropped() -> AbstractContextManager[object]:
+    return patch.object(Applier, "_add_dead_letters", AsyncMock())
+
+
+def _reset_keeps_dedupe_state() -> AbstractContextManager[object]:
+    restart = MemoryStore.restart
+
+    def keeping(store: MemoryStore, *arguments: Any) -> None:
+        heads = store._heads
+        restart(store, *arguments)
+        store._heads = heads
+
+    return patch.object(MemoryStore, "restart", keeping)
+
+
+def _reset_keeps_dead_letters() -> AbstractContextManager[object]:
+    reset = MemoryControl.reset
+
+    @asynccontextmanager
+    async def keeping(control: MemoryControl, *arguments: Any) -> AsyncIterator[Any]:
+        async with reset(control, *arguments) as tx:
+            yield tx
+            letters = control._letters
+        control._letters = letters
+
+    return patch.object(MemoryControl, "reset", keeping)
+
+
+def _reset_does_not_fence() -> AbstractContextManager[object]:
+    """Let a claim outlive a reset: the epoch stays, and it alone is compared."""
+    restart = MemoryStore.restart
+
+    def keeping(store: MemoryStore, *arguments: Any) -> None:
+        before = store._offsets
+        restart(store, *arguments)
+        for key in store._offsets.keys() & before.keys():
+            store._offsets[key] = replace(store._offsets[key], epoch=before[key].epoch)
+
+    def require(store: MemoryStore, claim: PartitionOwnership) -> None:
+        store.require_no_reset(claim.key.projection)
+        if claim.key not in store._offsets or store._offsets[claim.key].epoch != claim.epoch:
+            raise ClaimLostError
+
+    return patch.multiple(MemoryStore, restart=keeping, _require=require)
+
+
+def _commits_during_reset() -> AbstractContextManager[object]:
+    return patch.object(MemoryStore, "resetting", lambda *_: nullcontext())
+
+
+def _world(*faults: str, handler: str = "event") -> dict[str, object]:
+    return _WORKERS | {"faults": frozenset(faults), "steps": 4_000, "handler": handler}
+
+
 PROJECTION_MUTATIONS = (
     Mutation("no-fence-between-workers", 100, _no_fence_between_workers, world=_WORKERS),
     Mutation(
         "event-taken-from-each-of-its-topics", 100, _taken_from_each_topic, world={"projections": 2}
     ),
+    Mutation(
+        "no-waiting-after-a-dead-letter",
+        20,
+        _no_waiting_after_dead_letter,
+        world=_world("bad_event", handler="batch"),
+    ),
+    Mutation("dead-letter-taken-twice", 50, _dead_letter_taken_twice, world=_world("bad_event")),
+    Mutation("dead-letters-dropped", 20, _dead_letters_dropped, world=_world("bad_event")),
+    Mutation("reset-keeps-dedupe-state", 20, _reset_keeps_dedupe_state, world=_world("reset")),
+    Mutation(
+        "reset-keeps-dead-letters",
+        50,
+        _reset_keeps_dead_letters,
+        world=_world("reset", "bad_event"),
+    ),
+    Mutation("reset-does-not-fence", 20, _reset_does_not_fence, world=_world("reset")),
+    Mutation("commits-during-a-reset", 100, _commits_during_reset, world=_world("reset")),
 )

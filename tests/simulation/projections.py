@@ -1,21 +1,27 @@
 """Processes that run a projection of the product on the servers of a world."""
 
+from collections import Counter
+
 from bridge.envelope.subscription import Subscription
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import BridgeError
 from bridge.projections import Projection
 from bridge.projections.claimer import PartitionClaimer
+from bridge.projections.repairs import Repairs
 from bridge.projections.stores.memory import MemoryStore
 from bridge.projections.worker import Worker
 from tests.simulation.cluster import SimBroker
 from tests.simulation.consuming import SimConsumer, SimLogs, SimTopics
 from tests.simulation.coordinator import Coordinator
 from tests.simulation.event_loop import SimLoop, run_coroutine
+from tests.simulation.handlers import Handlers
 from tests.simulation.network import BrokerLink, NetworkModel
-from tests.simulation.oracle import SUBSCRIBED, Oracle, topic_of
+from tests.simulation.oracle import SUBSCRIBED, topic_of
+from tests.simulation.plan import PROJECTION_FAULTS, Plan
 from tests.simulation.processes import SimProcess
-from tests.simulation.read_model import StoreLink
-from tests.simulation.scheduler import Scheduler
+from tests.simulation.read_model import PROJECTION, ControlledStoreLink, StoreLink
+from tests.simulation.read_model_oracle import ReadModelOracle
+from tests.simulation.repairing import RepairProcess
 
 __all__ = ["ProjectionProcess", "Projections"]
 
@@ -46,29 +52,39 @@ class ProjectionProcess(SimProcess):
 
 
 class Projections:
-    """Starts the workers of one projection, which share the partitions of its topics.
+    """Starts the workers of one projection, and the operators who repair it.
 
     Args:
         partitions: the partition count of each topic.
+
+    Attributes:
+        store: the read model's database.
     """
 
     def __init__(
         self,
-        scheduler: Scheduler,
+        plan: Plan,
+        handlers: Handlers,
         broker: SimBroker,
         group: Coordinator,
-        oracle: Oracle,
+        oracle: ReadModelOracle,
         network: NetworkModel,
         partitions: int,
+        counts: Counter[str],
     ) -> None:
-        self._scheduler = scheduler
+        self._plan = plan
+        self._handlers = handlers
+        self._scheduler = network.scheduler
         self._broker = broker
         self._group = group
         self._oracle = oracle
         self._network = network
         self._places = places(partitions)
-        self._store = MemoryStore()
+        self._counts = counts
+        self.store = MemoryStore()
         self._started = 0
+        names = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
+        self._subscription = Subscription(SUBSCRIBED, {"orders": names})
 
     def start(self) -> ProjectionProcess:
         """A new process, with nothing of an earlier one."""
@@ -81,17 +97,41 @@ class Projections:
         process.fiber = self._scheduler.spawn(process, main)
         return process
 
+    def start_operator(self) -> RepairProcess:
+        """Start a process that retries dead letters and resets the projection."""
+        self._started += 1
+        process = RepairProcess(f"operator-{self._started}", self._network, self._counts)
+
+        def main() -> None:
+            repairs = Repairs(self._projection(process), process.name)
+            topics = SimTopics(BrokerLink(self._broker, self._network, process))
+            process.run(SimLoop(self._scheduler, process), repairs, self._subscription, topics)
+
+        process.fiber = self._scheduler.spawn(process, main)
+        return process
+
+    def _projection(self, process: SimProcess) -> Projection:
+        faults, in_batches = self._plan.faults, self._plan.handler == "batch"
+        link = ControlledStoreLink if faults & PROJECTION_FAULTS else StoreLink
+        return Projection(
+            PROJECTION,
+            tags=SUBSCRIBED,
+            handler=None if in_batches else self._handlers.apply,
+            batch_handler=self._handlers.apply_batch if in_batches else None,
+            store=link(self.store, self._oracle, self._network, process),
+            attempts=2 if "bad_event" in faults else 5,
+            batch_max_records=7,
+            on_error="dead_letter" if "bad_event" in faults else "stop",
+            on_reset=self._handlers.clear,
+        )
+
     def _worker(self, process: ProjectionProcess) -> Worker:
         link = BrokerLink(self._broker, self._network, process)
-        store = StoreLink(self._store, self._oracle, self._network, process)
-        projection = Projection(
-            "totals", tags=SUBSCRIBED, handler=store.apply, store=store, batch_max_records=7
-        )
-        names = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
+        projection = self._projection(process)
         topics, logs = SimTopics(link), SimLogs(link, self._broker)
         return Worker(
             projection,
-            Subscription(SUBSCRIBED, {"orders": names}),
+            self._subscription,
             SimConsumer(self._group, self._places, link, process.name),
             topics,
             PartitionClaimer(projection, topics, logs),

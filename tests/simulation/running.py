@@ -49,6 +49,10 @@ _SHOWN = (
     ("rows_published", "rows published"),
     ("late_marked", "records marked late"),
     ("events_applied", "events applied to read models"),
+    ("handler_error", "random failures of handlers"),
+    ("bad_event", "failures of bad events"),
+    ("dead_letters_retried", "dead letters applied by a retry"),
+    ("reset", "resets of a projection"),
 )
 
 

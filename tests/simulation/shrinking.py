@@ -39,5 +39,7 @@ def _candidates(plan: Plan) -> Iterator[Plan]:
         yield replace(plan, entities=plan.entities - 1)
     if plan.shards > 0:
         yield replace(plan, shards=plan.shards - 1)
+    if plan.handler != "event":
+        yield replace(plan, handler="event")
     if plan.projections > 0:
         yield replace(plan, projections=plan.projections - 1)

@@ -17,22 +17,28 @@ from tests.simulation.shrinking import shrink
 from tests.simulation.silence import silenced
 from tests.simulation.world import Result, run_plan
 
+
+def _plain(seed: int) -> Plan:
+    return Plan.of_seed(seed).with_plain_projection()
+
+
 _ONCE_FAILED = {
     "a relay without a cursor drove out the witness of its successor": Plan(
         95, 121, frozenset({"takeover", "lost_answer"}), relays=1, writers=2, entities=4
     ),
-    "an overtaken relay took its successor's parked entities for a lost cursor": Plan.of_seed(2911),
+    "an overtaken relay took its successor's parked entities for a lost cursor": _plain(2911),
     "a long backlog was taken for a projection that stands still": pytest.param(
-        Plan.of_seed(3808), marks=pytest.mark.slow
+        _plain(3808), marks=pytest.mark.slow
     ),
-    "a heartbeat made the simulated member forget to join again": Plan.of_seed(4435),
-    "the first heads were left open where no cursor named their topic": Plan.of_seed(3805),
-    "a slow beginner took its predecessor's new witness for a restore": Plan.of_seed(4099),
-    "a fenced relay took a deposed leader's empty partition for a lost cursor": Plan.of_seed(2332),
+    "a heartbeat made the simulated member forget to join again": _plain(4435),
+    "the first heads were left open where no cursor named their topic": _plain(3805),
+    "a slow beginner took its predecessor's new witness for a restore": _plain(4099),
+    "a fenced relay took a deposed leader's empty partition for a lost cursor": _plain(2332),
 }
 """Worlds that found a fault, by the fault."""
 
 _FIRST_SEEDS = {
+    "commits-during-a-reset": 38,
     "cursor-kept-across-producers": 96,
     "cursor-read-up-to-stable-offset": 12,
     "ids-given-up-without-second-read": 413,
@@ -41,6 +47,7 @@ _FIRST_SEEDS = {
     "missing-ids-not-in-cursor": 13,
     "no-fence-between-workers": 15,
     "read-ahead-kept-when-starting-over": 15,
+    "reset-keeps-dead-letters": 2,
     "stale-cursor-believed": 81,
     "stale-heads-believed": 45,
     "unknown-outcome-is-committed": 15,

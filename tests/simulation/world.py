@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from bridge.errors import OperatorError
 from tests.simulation.cluster import CountingDatabase, SimBroker, SimDatabase
 from tests.simulation.coordinator import Coordinator
+from tests.simulation.handlers import Handlers
 from tests.simulation.nemesis import FaultTargets, Nemesis
 from tests.simulation.network import NetworkModel
 from tests.simulation.oracle import InvariantError, Oracle
-from tests.simulation.plan import BY_HEADS, Plan, RandomStreams
+from tests.simulation.plan import BY_HEADS, PROJECTION_FAULTS, Plan, RandomStreams
 from tests.simulation.processes import ProcessSlots, SimProcess
 from tests.simulation.projections import Projections, places
 from tests.simulation.relays import PARTITIONS, Relays
@@ -84,12 +85,24 @@ class World:
             self.counts,
         )
         projections = Projections(
-            self._scheduler, self._broker, self._groups[1], self.oracle, self._network, partitions
+            plan,
+            Handlers(plan, streams, self._network, self.counts),
+            self._broker,
+            self._groups[1],
+            self.oracle.read_model,
+            self._network,
+            partitions,
+            self.counts,
         )
+        self._read_model = projections.store
         self._operator = Operator(self._broker, self.oracle, shards, partitions, self.counts)
         self._relay_slots = ProcessSlots(plan.relays, self._relays.start, streams.of("starts"))
         self._projection_slots = ProcessSlots(
             plan.projections, projections.start, streams.of("projection_starts")
+        )
+        operators = plan.projections if plan.faults & {"bad_event", "reset"} else 0
+        self._repair_slots = ProcessSlots(
+            operators, projections.start_operator, streams.of("operator_starts")
         )
         field = FaultTargets(
             self._scheduler,
@@ -100,16 +113,17 @@ class World:
             self._relays,
             self._relay_slots,
             self._projection_slots,
+            self._repair_slots,
         )
         self._nemesis = Nemesis(plan, streams, field, self.counts)
         self._scheduler.spawn(Process("clock"), self._tick)
 
     def run(self) -> None:
         """Inject faults for the planned steps, then run without; raises InvariantError."""
-        while self._steps < self._plan.steps:
-            self._nemesis.inject(self._steps)
-            self._keep_alive()
-            self._step()
+        plan = self._plan
+        self._run_with_faults(plan.steps)
+        if plan.projections and plan.faults & PROJECTION_FAULTS and not self.oracle.restored:
+            self._run_projection_faults()
         self._network.calm = True
         self._writers.stopping = True
         self._nemesis.end()
@@ -121,6 +135,25 @@ class World:
     def close(self) -> None:
         """End all fibers that are left."""
         self._scheduler.close()
+
+    def _run_with_faults(self, steps: int, relays: int | None = None) -> None:
+        for _ in range(steps):
+            self._nemesis.inject(self._steps)
+            self._keep_alive(relays)
+            self._step()
+
+    def _run_projection_faults(self) -> None:
+        """Aim all faults at the projections, which otherwise rarely get as far as a handler."""
+        self._writers.stopping = True
+        self._nemesis.turn_to_projections()
+        self._network.turn_to_projections()
+        limit = self._steps + _QUIET_STEPS
+        while (self.oracle.pending or not self._writers.done) and self._steps < limit:
+            self._operator.release(self._scheduler.now_ms)
+            self._run_with_faults(1, relays=1)
+        for relay in self._relay_slots.alive():
+            relay.stop(self._scheduler.now_ms)
+        self._run_with_faults(self._plan.steps, relays=0)
 
     def _advance(self, ms: float) -> None:
         self._broker.advance(ms)
@@ -137,6 +170,7 @@ class World:
         now_ms = self._scheduler.now_ms
         self._relay_slots.keep(now_ms, relays)
         self._projection_slots.keep(now_ms)
+        self._repair_slots.keep(now_ms)
 
     # --- one step ---------------------------------------------------------------------------
 
@@ -184,16 +218,16 @@ class World:
 
     def _expect_everything(self) -> None:
         limit = self._steps + _QUIET_STEPS
-        oracle, applies = self.oracle, self._plan.projections > 0
+        oracle, model = self.oracle, self.oracle.read_model
         left = (0, 0)
-        while oracle.pending or not self._writers.done or (applies and oracle.unapplied):
-            before, left = left, (len(oracle.pending), len(oracle.unapplied))
+        while oracle.pending or not self._writers.done or self._is_projecting():
+            before, left = left, (len(oracle.pending), len(model.unapplied))
             if left < before:
                 limit = self._steps + _QUIET_STEPS
             if self._steps >= limit:
                 missing = sorted(oracle.rows[number].key for number in oracle.pending)
                 raise InvariantError(
-                    f"never published: {missing}, never applied: {sorted(oracle.unapplied)}"
+                    f"never published: {missing}, never applied: {sorted(model.unapplied)}"
                 )
             self._operator.release(self._scheduler.now_ms)
             self._keep_alive(relays=1)
@@ -202,6 +236,12 @@ class World:
         while self._scheduler.now_ms < settled_ms:
             self._keep_alive(relays=1)
             self._step()
+        if self._plan.projections:
+            oracle.require_fold(self._read_model.rows)
+
+    def _is_projecting(self) -> bool:
+        resetting = any(process.resetting for process in self._repair_slots.alive())
+        return resetting or bool(self._plan.projections and self.oracle.read_model.unapplied)
 
     def _expect_refusal(self) -> None:
         limit = self._steps + _QUIET_STEPS

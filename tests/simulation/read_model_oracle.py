@@ -1,0 +1,59 @@
+"""The ground truth of the read model, against which it is checked after every commit."""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Mapping
+
+from bridge.core.projection.offsets import IncomingEvent
+
+__all__ = ["ReadModelOracle", "Rows"]
+
+Rows = Mapping[tuple[str, str], tuple[int, ...]]
+"""The read model: the sequence numbers in the order applied, by topic and entity."""
+
+
+class ReadModelOracle:
+    """Knows which events the read model must get, and in which order.
+
+    Args:
+        require: reports a violated invariant.
+
+    Attributes:
+        unapplied: published events that the read model still lacks.
+    """
+
+    def __init__(self, counts: Counter[str], require: Callable[[bool, str], None]) -> None:
+        self._counts = counts
+        self._require = require
+        self.unapplied: set[tuple[str, int]] = set()
+        self._published: dict[tuple[str, str], tuple[int, ...]] = defaultdict(tuple)
+        self._passed: dict[tuple[str, int], int] = {}
+
+    def publish(self, topic: str, entity: str, number: int) -> None:
+        """Record an event in the topic that the projection takes it from."""
+        self._published[topic, entity] += (number,)
+        self.unapplied.add((entity, number))
+
+    def advance(self, place: tuple[str, int], events: Iterable[IncomingEvent]) -> None:
+        """Check that a partition's offset passes each event once, and in order."""
+        for event in events:
+            after = event.offset > self._passed.get(place, -1)
+            self._require(after, f"offset {event.offset} of {place} was passed after a later one")
+            self._passed[place] = event.offset
+
+    def commit(self, rows: Rows) -> None:
+        """Check that each entity has got the first of its events, once each and in order."""
+        lacking: set[tuple[str, int]] = set()
+        for key in [*self._published, *rows.keys() - self._published.keys()]:
+            applied, published = rows.get(key, ()), self._published.get(key, ())
+            if applied != published[: len(applied)]:
+                self._require(False, f"{key} has applied {applied} of {published}")
+            lacking.update((key[1], number) for number in published[len(applied) :])
+        self._require(lacking <= self.unapplied, "a commit has undone applied events")
+        self._counts["events_applied"] += len(self.unapplied - lacking)
+        self.unapplied = lacking
+
+    def reset(self, rows: Rows) -> None:
+        """Check that a reset has emptied the read model, and expect every event again."""
+        self._require(not rows, f"{rows} has survived a reset")
+        self._passed.clear()
+        self.unapplied = {(key[1], n) for key, numbers in self._published.items() for n in numbers}
