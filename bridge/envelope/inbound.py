@@ -4,6 +4,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -18,6 +19,22 @@ _MS = timedelta(milliseconds=1)
 _OWN_PREFIXES = ("ce_", "bridge_")
 _REQUIRED = ("ce_source", "ce_type", "ce_tags", "ce_sequence")
 _WITHOUT_REGISTRY = PayloadDecoder()
+_NO_METADATA: Mapping[str, str] = MappingProxyType({})
+_NOT_METADATA = frozenset(
+    {
+        *_REQUIRED,
+        "ce_specversion",
+        "ce_id",
+        "ce_subject",
+        "ce_time",
+        "ce_partitionkey",
+        "content-type",
+    }
+)
+"""The headers of most records, which then need no search for metadata."""
+
+_MAX_CACHED_TAGS = 1_000
+_MAX_CACHED_LENGTH = 1_000
 
 
 class MalformedRecordError(ValueError):
@@ -96,22 +113,23 @@ def decode(
         formatted = FORMAT_HEADER in headers
         if record.key is None or (record.value is None and not formatted):
             raise MalformedRecordError("it has no key or no value")
-        missing = [name for name in _REQUIRED if name not in headers]
-        if missing:
-            raise MalformedRecordError(f"it has no header {missing[0]}")
+        for name in _REQUIRED:
+            if name not in headers:
+                raise MalformedRecordError(f"it has no header {name}")
         if formatted:
             persistence_id = headers["ce_subject"]
             payload, content_type = _payload(record.value, headers, decoder)
         else:
             persistence_id = record.key.decode()
             payload, content_type = record.value or b"", headers.get("content-type")
+        tags = headers["ce_tags"]
         return Event(
             persistence_id=persistence_id,
             sequence_nr=int(headers["ce_sequence"]),
             payload=payload,
             type=headers["ce_type"],
             content_type=content_type,
-            tags=_tags(headers["ce_tags"]),
+            tags=_cached_tags(tags) if len(tags) <= _MAX_CACHED_LENGTH else _tags(tags),
             timestamp_ms=_timestamp_ms(headers),
             metadata=_metadata(headers),
             journal=journal,
@@ -143,6 +161,9 @@ def _tags(text: str) -> tuple[str, ...]:
     return tuple(tags)
 
 
+_cached_tags = lru_cache(_MAX_CACHED_TAGS)(_tags)
+
+
 def _timestamp_ms(headers: Mapping[str, str]) -> int:
     """Read ``ce_time``, or its substitute for years that RFC 3339 cannot express."""
     text = headers.get("ce_time")
@@ -152,6 +173,8 @@ def _timestamp_ms(headers: Mapping[str, str]) -> int:
 
 
 def _metadata(headers: Mapping[str, str]) -> Mapping[str, str]:
+    if _NOT_METADATA.issuperset(headers):
+        return _NO_METADATA
     unreserved = {
         name: value
         for name, value in headers.items()

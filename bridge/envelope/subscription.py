@@ -11,7 +11,7 @@ __all__ = ["Subscription"]
 
 class _Route(NamedTuple):
     journal: str
-    names: TopicNames
+    tags: frozenset[str]
 
 
 class Subscription:
@@ -27,12 +27,13 @@ class Subscription:
         self.without_topic: list[str] = []
         self.topics_by_tag: dict[str, list[str]] = {tag: [] for tag in sorted(self._tags)}
         for journal, names in journals.items():
-            for tag in sorted(self._tags):
-                topic = names.of_tag(tag)
+            topics = {tag: names.of_tag(tag) for tag in sorted(self._tags)}
+            for tag, topic in topics.items():
                 if topic is None or names.other_owner(topic):
                     self.without_topic.append(tag)
                 else:
-                    self._routes[topic] = _Route(journal, names)
+                    sharing = (other for other in topics if topics[other] == topic)
+                    self._routes[topic] = _Route(journal, frozenset(sharing))
                     self.topics_by_tag[tag].append(topic)
 
     @property
@@ -50,6 +51,7 @@ class Subscription:
         An event with several subscribed tags is in all their topics; this deduplicates it without
         state.
         """
-        names = self._routes[event.topic].names
-        first = next((tag for tag in event.tags if tag in self._tags), None)
-        return first is not None and names.of_tag(first) == event.topic
+        for tag in event.tags:
+            if tag in self._tags:
+                return tag in self._routes[event.topic].tags
+        return False

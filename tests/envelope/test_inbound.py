@@ -58,6 +58,14 @@ def test_an_event_comes_back_as_it_was_stored() -> None:
     assert "{}" not in repr(event)
 
 
+def test_an_event_without_metadata_and_with_many_tags() -> None:
+    tags = tuple(f"tag-{number}" for number in range(200))
+    record = _records(tags)[0]
+    headers = [header for header in record.headers if header[0] != "trace"]
+    event = decode(record._replace(headers=headers), "orders")
+    assert (event.tags, event.metadata) == (tags, {})
+
+
 def test_late_and_far_events() -> None:
     [record] = _records(timestamp_ms=FAR_MS, late=True)
     event = decode(record, "orders")
