@@ -4,13 +4,22 @@ import asyncio
 import concurrent.futures
 import inspect
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
+
 from bridge.envelope.inbound import Event
+from bridge.projections.signatures import is_async, is_generator, is_kind
 from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
 
-__all__ = ["HandlerCaller", "RepeatBatchError", "is_generator"]
+__all__ = [
+    "HandlerCaller",
+    "RepeatBatchError",
+    "call_on_thread",
+    "call_with",
+    "finish",
+    "is_generator",
+]
 
 _Handler = Callable[..., Any]
 
@@ -25,16 +34,16 @@ class HandlerCaller:
     def __init__(self, handler: _Handler, store: OffsetStore[Any]) -> None:
         self._handler = handler
         self._store = store
-        self._is_async = _is_kind(handler, inspect.iscoroutinefunction)
-        self._wraps_async = _is_kind(inspect.unwrap(handler), inspect.iscoroutinefunction)
+        self._is_async = is_kind(handler, inspect.iscoroutinefunction)
+        self._wraps_async = is_async(handler)
         self._returned_awaitable = False
 
     async def without_transaction(self, event: Event) -> None:
         """Apply an event for ``at_least_once``."""
         if self._is_async:
-            await _finish(self._handler(event))
+            await finish(self._handler(event))
         else:  # A blocking handler must not stop the consumer's heartbeats.
-            await _finish(await asyncio.to_thread(self._on_thread, event))
+            await finish(await asyncio.to_thread(call_on_thread, self._handler, event))
 
     async def in_transaction(self, event: Event, tx: Any) -> None:
         """Apply an event for ``exactly_once``.
@@ -42,8 +51,8 @@ class HandlerCaller:
         Raises:
             RepeatBatchError: once, when a plain function turns out to return an awaitable.
         """
-        if self._is_async or self._wraps_async:
-            await _finish(self._handler(event, tx))
+        if self._wraps_async:
+            await finish(self._handler(event, tx))
             return
         results: list[object] = []
 
@@ -58,24 +67,15 @@ class HandlerCaller:
                 results.append(self._call_plain(event, plain))
 
         await self._store.call_plain(tx, call)
-        await _finish(results[0])
+        await finish(results[0])
 
     def _call_plain(self, event: Event, plain: Any) -> object:
         result = self._handler(event, plain)
         if not inspect.isawaitable(result):
             return result
-        if inspect.iscoroutine(result):
-            result.close()
-        elif asyncio.isfuture(result):
-            result.cancel()
+        _abandon(result)
         self._returned_awaitable = True
         raise RepeatBatchError
-
-    def _on_thread(self, event: Event) -> object:
-        try:
-            return self._handler(event)
-        except StopIteration as e:  # a future cannot carry it, and would never complete
-            raise RuntimeError("the handler raised StopIteration") from e
 
 
 class _ConnectionProxy:
@@ -95,7 +95,7 @@ class _ConnectionProxy:
         return type(self.bridge_target)
 
 
-async def _finish(result: object) -> None:
+async def finish(result: object) -> None:
     """Await a handler's result, and the result of that, until nothing is left to do."""
     while result is not None:
         if isinstance(result, concurrent.futures.Future):
@@ -108,13 +108,31 @@ async def _finish(result: object) -> None:
             return
 
 
-def _is_kind(handler: _Handler, test: Callable[[object], bool]) -> bool:
-    while isinstance(handler, partial):
-        handler = handler.func
-    return test(handler) or test(type(handler).__call__)
+async def call_with(tx: Any, call: Callable[[Any], object], *, plain: bool) -> None:
+    """Run `call` to its end with a transaction; with its synchronous form if `plain`."""
+    if not plain or not isinstance(tx, AsyncConnection | AsyncSession):
+        await finish(call(tx))
+        return
+    result = await tx.run_sync(call)
+    if inspect.isawaitable(result):
+        _abandon(result)
+        raise HandlerMisuseError(
+            "a plain function got a synchronous transaction, but returned an awaitable; write it "
+            "as `async def`"
+        )
+    await finish(result)
 
 
-def is_generator(handler: _Handler) -> bool:
-    """Return whether a handler contains `yield`, so that calling it runs nothing."""
-    kinds = (inspect.isgeneratorfunction, inspect.isasyncgenfunction)
-    return any(_is_kind(handler, kind) for kind in kinds)
+def call_on_thread(function: _Handler, *arguments: object) -> object:
+    """Call a function whose outcome a future will carry."""
+    try:
+        return function(*arguments)
+    except StopIteration as e:  # a future cannot carry it, and would never complete
+        raise RuntimeError("the handler raised StopIteration") from e
+
+
+def _abandon(awaitable: object) -> None:
+    if inspect.iscoroutine(awaitable):
+        awaitable.close()
+    elif asyncio.isfuture(awaitable):
+        awaitable.cancel()

@@ -1,0 +1,75 @@
+"""Inspect a user's function: its annotations, its kind, and where it is defined."""
+
+import inspect
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Any, Final, get_args, get_origin
+
+from sqlalchemy import Connection
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
+from sqlalchemy.orm import Session
+
+from bridge.envelope.inbound import Event
+
+__all__ = ["defined_at", "is_async", "is_generator", "is_kind", "name_of", "resolved"]
+
+_Function = Callable[..., Any]
+
+_FOR_TYPE_CHECKING: Final = {
+    kind.__name__: kind for kind in (AsyncConnection, AsyncSession, Connection, Event, Session)
+}
+"""Names that are understood even if they are imported only under ``if TYPE_CHECKING``."""
+
+
+def is_kind(function: _Function, test: Callable[[object], bool]) -> bool:
+    """Apply a test of `inspect` to a function, a `partial` or a callable object."""
+    while isinstance(function, partial):
+        function = function.func
+    return test(function) or test(type(function).__call__)
+
+
+def is_async(function: _Function) -> bool:
+    """Return whether a function, or the one that it decorates, is `async def`."""
+    return any(
+        is_kind(one, inspect.iscoroutinefunction) for one in (function, inspect.unwrap(function))
+    )
+
+
+def is_generator(function: _Function) -> bool:
+    """Return whether a function contains `yield`, so that calling it runs nothing."""
+    kinds = (inspect.isgeneratorfunction, inspect.isasyncgenfunction)
+    return any(is_kind(function, kind) for kind in kinds)
+
+
+def resolved(annotation: object, function: _Function, scope: Mapping[str, Any]) -> object:
+    """Return an annotation of a function as an object, without `Annotated`.
+
+    Args:
+        scope: the local names where the function was defined.
+
+    Raises:
+        Exception: the annotation is a string, and evaluating it raised this.
+    """
+    names = {**_FOR_TYPE_CHECKING, **getattr(_innermost(function), "__globals__", {}), **scope}
+    for _ in range(2):  # `from __future__ import annotations` quotes a quoted annotation again
+        if isinstance(annotation, str):
+            annotation = eval(annotation, names)  # as `typing.get_type_hints` does
+    return get_args(annotation)[0] if get_origin(annotation) is Annotated else annotation
+
+
+def name_of(function: _Function) -> str:
+    """Return a function's name, file and line, for a message."""
+    return f"{getattr(_innermost(function), '__name__', 'a function')} at {defined_at(function)}"
+
+
+def defined_at(function: _Function) -> str:
+    """Return ``file:line`` of a function's definition."""
+    code = getattr(_innermost(function), "__code__", None)
+    return f"{Path(code.co_filename).name}:{code.co_firstlineno}" if code else "an unknown line"
+
+
+def _innermost(function: _Function) -> object:
+    while isinstance(function := inspect.unwrap(function), partial):
+        function = function.func
+    return function if inspect.isroutine(function) else inspect.unwrap(type(function).__call__)
