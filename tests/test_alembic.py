@@ -1,0 +1,125 @@
+"""With the filters, Alembic's autogenerate sees the application's objects and none of bridge's."""
+
+import asyncio
+import re
+from pathlib import Path
+
+import pytest
+from alembic.autogenerate import compare_metadata
+from alembic.migration import MigrationContext
+from sqlalchemy import (
+    BigInteger,
+    Column,
+    Integer,
+    MetaData,
+    NullPool,
+    String,
+    Table,
+    Text,
+    create_engine,
+    make_url,
+)
+
+from bridge.alembic import include_name, include_object
+from bridge.projections import SqlStore
+from bridge.projections.stores.base import opened
+from bridge.testing import create_journal
+from tests.docs.pages import sections
+from tests.ops.shop import Shop
+
+FILTERS = {"include_name": include_name, "include_object": include_object}
+_DRIVERS = {"postgresql": "postgresql+psycopg", "mysql": "mysql+pymysql", "sqlite": "sqlite"}
+
+
+@pytest.fixture
+def sqlite_url(tmp_path):
+    return f"sqlite:///{tmp_path}/shop.db"
+
+
+def _engine(url):
+    parsed = make_url(url)
+    driver = _DRIVERS[parsed.get_backend_name().replace("mariadb", "mysql")]
+    return create_engine(parsed.set(drivername=driver), poolclass=NullPool)
+
+
+def _changes(engine, models, **filters):
+    """Return what autogenerate proposes, as operations and names."""
+    with engine.connect() as connection:
+        found = compare_metadata(MigrationContext.configure(connection, opts=filters), models)
+    return {(change[0], change[-1].name) for change in found}
+
+
+def _existing_journal(engine):
+    models = MetaData()
+    Table(
+        "events",
+        models,
+        Column("persistence_id", String(255), primary_key=True),
+        Column("sequence_nr", BigInteger, primary_key=True, autoincrement=False),
+        Column("payload", Text, nullable=False),
+        Column("tags", Text),
+        Column("timestamp", BigInteger, nullable=False),
+    )
+    models.create_all(engine)
+    return models
+
+
+async def _create_store_tables(url):
+    async with opened(SqlStore(url)):
+        pass
+
+
+@pytest.mark.parametrize("server", ["sqlite_url", "database_url", "mysql_url"])
+def test_only_the_applications_tables_are_compared(server, request):
+    url = request.getfixturevalue(server)
+    engine, old, new = _engine(url), MetaData(), MetaData()
+    create_journal(url)
+    asyncio.run(_create_store_tables(url))
+    Table("bridge_tolls", old, Column("id", Integer))
+    Table("bridge_projection_plans", old, Column("id", Integer))
+    old.create_all(engine)
+    Table("bridge_tolls", new, Column("id", Integer), Column("bridge_name", Text))
+    Table("bridge_events_archive", new, Column("id", Integer))
+    expected = {
+        ("add_column", "bridge_name"),
+        ("add_table", "bridge_events_archive"),
+        ("remove_table", "bridge_projection_plans"),
+    }
+    assert _changes(engine, new, **FILTERS) == expected
+    Table("bridge_events", new, Column("persistence_id", Text))  # mapped for reading
+    assert _changes(engine, new, **FILTERS) == expected
+
+
+@pytest.mark.filterwarnings("ignore:Did not recognize type 'xid8'")
+@pytest.mark.parametrize(
+    ("server", "install", "endangered"),
+    [
+        ("sqlite_url", "outbox", ("remove_table", "bridge_outbox")),
+        ("mysql_url", "outbox", ("remove_table", "bridge_purged")),
+        ("database_url", "outbox", ("remove_index", "bridge_outbox_position")),
+        ("database_url", "columns", ("remove_column", "bridge_txid")),
+    ],
+)
+def test_what_init_adds_to_an_existing_journal_is_kept(
+    server, install, endangered, request, tmp_path, capsys
+):
+    url = request.getfixturevalue(server)
+    engine = _engine(url)
+    models = _existing_journal(engine)
+    shop = Shop(tmp_path, "shop", url, "127.0.0.1:1", capsys)
+    shop.configure({"layout": "actor-ts", "install": install})
+    assert shop.bridge("init").code == 0
+    assert endangered in _changes(engine, models)
+    assert _changes(engine, models, **FILTERS) == set()
+
+
+def test_every_documented_table_is_filtered():
+    page = (Path(__file__).parents[1] / "docs/reference/tables.md").read_text(encoding="utf-8")
+    tables = [name for name in sections(page, 2) if re.fullmatch(r"bridge_\w+", name)]
+    assert len(tables) > 10
+    assert [name for name in tables if include_name(name, "table", {})] == []
+
+
+def test_the_index_on_a_partition_is_filtered():
+    assert not include_name("bridge_columns_position_16402", "index", {})
+    assert include_name("bridge_columns_position_mine", "index", {})
