@@ -28,7 +28,7 @@ LAYERS: tuple[frozenset[str], ...] = (
     frozenset({"config", "writer"}),
     frozenset({"journals", "kafka"}),
     frozenset({"relay", "projections"}),
-    frozenset({"ops"}),
+    frozenset({"alembic", "ops", "testing"}),
     frozenset({"demo", "service"}),
     frozenset({"cli"}),
     frozenset({"__main__"}),
@@ -51,6 +51,8 @@ ENTRY_MODULES = (
     "bridge.kafka.memory.adapters",
     "bridge.kafka.memory.open_transactions",
     "bridge.projections",
+    "bridge.alembic",
+    "bridge.testing",
 )
 """What users run or import, tests of their own included: every other module has to be reached from
 here."""

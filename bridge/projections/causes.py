@@ -7,6 +7,7 @@ from pathlib import Path
 
 import bridge
 from bridge.envelope.inbound import MalformedRecordError
+from bridge.projections.sessions import flush_location
 from bridge.projections.stores.base import HandlerMisuseError
 
 __all__ = ["cause_of"]
@@ -20,7 +21,7 @@ def cause_of(error: BaseException) -> str:
     """Return an error's type, the line of the user's code that caused it, and its SQLSTATE."""
     if isinstance(error, HandlerMisuseError | MalformedRecordError):
         return str(error)
-    line, code = _users_line(error), next(_database_codes(error), None)
+    line, code = flush_location(error) or _users_line(error), next(_database_codes(error), None)
     return type(error).__name__ + (f" at {line}" if line else "") + (f" ({code})" if code else "")
 
 

@@ -6,6 +6,7 @@ from typing import Any
 
 from bridge.envelope.inbound import Event
 from bridge.projections.handlers import HandlerCaller, RepeatBatchError
+from bridge.projections.sessions import is_failed_flush, with_session
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import GuardedStore
 
@@ -46,9 +47,13 @@ class Deliverer:
         store = projection.store
         self._in_batches = projection.batch_handler is not None
         self._in_transaction = on_reset is not None or projection.delivery == "exactly_once"
-        self._caller = HandlerCaller(
-            _as_handler(on_reset) if on_reset else projection.function, store
-        )
+        if on_reset:
+            function = _as_handler(with_session(on_reset, 0))
+        elif self._in_transaction:
+            function = with_session(projection.function, 1)
+        else:
+            function = projection.function
+        self._caller = HandlerCaller(function, store)
         self._guarded = store if isinstance(store, GuardedStore) else None
 
     async def deliver(
@@ -82,8 +87,8 @@ class Deliverer:
                 return
             try:
                 await self._caller.in_transaction(argument, tx)
-            except Exception:
-                if self._guarded is not None:
+            except Exception as e:
+                if self._guarded is not None and not is_failed_flush(e):
                     await self._guarded.after_handler(tx, failed=True)
                 raise
             if self._guarded is not None:

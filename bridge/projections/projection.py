@@ -27,7 +27,8 @@ class Projection(ProjectionSpec):
         handler: applies one event. For ``exactly_once`` it is `async def handler(event, tx)`, or a
             plain function, which gets a synchronous connection. For ``at_least_once`` it is
             `handler(event)`, async or plain; a plain function runs on a thread. If it returns an
-            awaitable, that is awaited.
+            awaitable, that is awaited. A `tx` that is annotated with `AsyncSession` or `Session` is
+            an ORM session. A `Dispatcher` calls one function for each event type.
         store: the read model's database.
         delivery: with ``exactly_once``, the handler's changes and the offset commit in one
             transaction of `store`. With ``at_least_once``, the offset is stored afterwards, so a

@@ -7,8 +7,11 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final, Literal, cast
 
 from bridge.errors import ConfigError
-from bridge.projections.handlers import is_generator
+from bridge.projections.dispatch import Dispatcher
+from bridge.projections.sessions import session_class_of
+from bridge.projections.signatures import is_generator
 from bridge.projections.stores.base import OffsetStore
+from bridge.projections.stores.memory import MemoryStore
 
 __all__ = ["ProjectionSpec"]
 
@@ -56,6 +59,8 @@ class ProjectionSpec:
             raise ConfigError(f"{where}: no store", "give store=SqlStore(…)")
         if (self.handler is None) == (self.batch_handler is None):
             raise ConfigError(f"{where}: give either handler or batch_handler")
+        if isinstance(self.batch_handler, Dispatcher):
+            raise ConfigError(f"{where}: a Dispatcher takes one event", "give it as handler")
         first = "event" if self.batch_handler is None else "events"
         arguments = (first, "tx") if self.delivery == "exactly_once" else (first,)
         _require_callable(
@@ -63,6 +68,12 @@ class ProjectionSpec:
         )
         if self.on_reset is not None:
             _require_callable(where, "on_reset", self.on_reset, ("tx",), "its purpose")
+        sessions = [
+            self.delivery == "exactly_once" and session_class_of(self.function, 1),
+            self.on_reset and session_class_of(self.on_reset, 0),
+        ]
+        if any(sessions) and isinstance(self.store, MemoryStore):
+            raise ConfigError(f"{where}: a MemoryStore has no ORM session", "use a SqlStore")
 
     @property
     def function(self) -> Callable[..., Any]:
