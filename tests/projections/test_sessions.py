@@ -14,17 +14,13 @@ from bridge.errors import ConfigError, OperatorError
 from bridge.projections import Dispatcher, MemoryStore, Projection, SqlStore
 from bridge.testing import ProjectionTester, make_events
 from bridge.writer import Event
+from tests.projections.stores.databases import DATABASES, url_of
 from tests.projections.test_handlers import ALL, BAD, Model, project
 
 
-@pytest.fixture
-def sqlite_url(tmp_path):
-    return f"sqlite:///{tmp_path}/model.db"
-
-
-@pytest.fixture(params=["sqlite_url", "database_url"])
+@pytest.fixture(params=DATABASES)
 def model(request):
-    return Model(request.getfixturevalue(request.param))
+    return Model(url_of(request, request.param))
 
 
 class Base(DeclarativeBase):
@@ -97,6 +93,24 @@ def test_a_failed_flush_of_a_batch_is_attributed_to_its_event(model):
     with pytest.raises(OperatorError, match=rf"'anna'/{BAD} .*{_at(adds_a_batch)}"):
         project(None, SqlStore(model.url), batch_handler=adds_a_batch)
     assert model.applied() == ALL[: BAD - 1]
+
+
+def test_a_deadlock_in_the_flush_uses_no_attempt(database_url):
+    model = Model(database_url)
+    model.run("CREATE SEQUENCE tries")
+    model.run("""
+        CREATE FUNCTION deadlock() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+          IF nextval('tries') <= 3 THEN RAISE deadlock_detected; END IF;
+          RETURN NEW;
+        END $$;
+        CREATE TRIGGER deadlock BEFORE INSERT ON applied FOR EACH ROW EXECUTE FUNCTION deadlock()
+    """)
+
+    async def handler(event, tx: AsyncSession):
+        tx.add(Applied(n=event.sequence_nr))
+
+    project(handler, SqlStore(model.url))  # which allows two attempts
+    assert model.applied() == ALL
 
 
 def _rolls_back(tx):

@@ -4,9 +4,13 @@ import re
 from pathlib import Path
 
 import pytest
-from sqlalchemy import create_engine, text
+from alembic.autogenerate import compare_metadata
+from alembic.config import Config
+from alembic.runtime.environment import EnvironmentContext
+from sqlalchemy import MetaData, create_engine, text
 
 from bridge.writer import Event, SequenceConflictError, append
+from tests.docs.pages import code_blocks, sections
 from tests.services import MysqlServer
 from tests.writer.journal import WriterJournal
 
@@ -37,6 +41,31 @@ def test_the_example_runs(journal: WriterJournal, capsys: pytest.CaptureFixture[
     ]
     assert names["last"] == 2
     assert capsys.readouterr().out == "order-1: 2 events, not 1\n"
+
+
+def _block(title: str) -> str:
+    (block,) = code_blocks(sections(GUIDE.read_text(encoding="utf-8"), 2)[title], "python")
+    return block
+
+
+def test_the_examples_of_models_reading_and_tests_run(
+    lite_journal: WriterJournal, capsys: pytest.CaptureFixture[str]
+) -> None:
+    names = {"engine": lite_journal.engine, "Event": Event, "append": append}
+    names |= {"create_engine": create_engine, "__name__": __name__}
+    for title in ("Models and UUIDs", "Reading an entity", "A journal for tests"):
+        exec(_block(title), names)
+    names["test_engine"].dispose()
+    assert capsys.readouterr().out == "1 OrderPlaced total=Decimal('19.90')\n1\n1\n"
+
+
+def test_the_example_for_alembic_hides_the_journal(lite_journal: WriterJournal) -> None:
+    context, models = EnvironmentContext(Config(), None), MetaData()
+    with lite_journal.engine.connect() as connection:
+        names = {"context": context, "connection": connection, "target_metadata": models}
+        exec(_block("Alembic"), names)
+        changes = compare_metadata(context.get_context(), models)
+    assert [(change, table.name) for change, table in changes] == [("remove_table", "orders")]
 
 
 def test_the_privileges_listed_for_mysql_are_enough(
