@@ -31,6 +31,7 @@ packages:
 	PATH="$$PATH:/usr/sbin" command -v pgbouncer >/dev/null || set -- "$$@" pgbouncer; \
 	command -v java >/dev/null || set -- "$$@" default-jre-headless; \
 	command -v mvn >/dev/null || set -- "$$@" maven; \
+	command -v curl >/dev/null || set -- "$$@" curl; \
 	command -v chromium >/dev/null || set -- "$$@" chromium; \
 	[ $$# = 0 ] || { $(INSTALL); }
 
