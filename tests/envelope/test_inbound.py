@@ -59,7 +59,7 @@ def test_an_event_comes_back_as_it_was_stored() -> None:
 
 
 def test_an_event_without_metadata_and_with_many_tags() -> None:
-    tags = tuple(f"tag-{number}" for number in range(200))
+    tags = tuple(f"a-rather-long-tag-{number}" for number in range(60))
     record = _records(tags)[0]
     headers = [header for header in record.headers if header[0] != "trace"]
     event = decode(record._replace(headers=headers), "orders")

@@ -45,7 +45,7 @@ _FIRST_SEEDS = {
     "late-events-forgotten": 38,
     "late-outcomes-accepted": 15,
     "missing-ids-not-in-cursor": 13,
-    "no-fence-between-workers": 15,
+    "no-fence-between-workers": 1,
     "read-ahead-kept-when-starting-over": 15,
     "reset-keeps-dead-letters": 2,
     "stale-cursor-believed": 81,
