@@ -119,6 +119,8 @@ def test_an_async_test_shares_its_engine_in_memory():
 
 
 def test_mistakes_are_named():
+    with pytest.raises(ConfigError, match=r"Base\.metadata"):
+        ProjectionTester(count, Counted)
     with pytest.raises(ConfigError, match="not open"):
         ProjectionTester(count).apply([])
     with pytest.raises(ConfigError, match="in memory"):

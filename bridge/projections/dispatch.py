@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, Literal, TypeVar, overload
 
 from sqlalchemy import Connection
@@ -55,8 +56,8 @@ class Dispatcher:
         The function is async or plain, and takes any of these parameters, in any order:
 
         - the payload, annotated with a pydantic model or a dataclass;
-        - `event`, or any name annotated with `Event`;
-        - `tx`, or any name annotated with a session or connection of SQLAlchemy.
+        - the event, annotated with `Event`, or named `event` without an annotation;
+        - the transaction, annotated with a session or connection of SQLAlchemy, or named `tx`.
 
         Raises:
             ConfigError: a parameter is none of these, or a type has a function already.
@@ -110,6 +111,7 @@ class _Route:
         self._plain = not is_async(function)
         self._session: SessionClass | None = None
         self._roles: dict[str, _Role] = {}
+        self._defaults: dict[str, object] = {}
         if is_generator(function):
             raise ConfigError(
                 f"{self.name} is a generator, whose body would never run", "remove its `yield`"
@@ -126,7 +128,7 @@ class _Route:
         def call(tx: object = None) -> object:
             values = {"payload": payload, "event": event, "tx": tx}
             arguments = {name: values[role] for name, role in self._roles.items()}
-            bound = inspect.BoundArguments(self._signature, arguments)
+            bound = inspect.BoundArguments(self._signature, self._defaults | arguments)
             return self._function(*bound.args, **bound.kwargs)
 
         if not self._takes_tx:
@@ -154,8 +156,10 @@ class _Route:
                 ) from e
             kind = None
         role = _role(parameter.name, kind)
-        if optional and role in (None, "payload"):
-            return  # it keeps its default
+        is_bound = isinstance(self._function, partial) and parameter.name in self._function.keywords
+        if is_bound or (optional and role in (None, "payload")):
+            self._defaults[parameter.name] = parameter.default
+            return
         if kind is WriterEvent:
             raise ConfigError(
                 f"{where} is a bridge.writer.Event", "import Event from bridge.projections"
@@ -163,7 +167,8 @@ class _Route:
         if role is None:
             raise ConfigError(
                 f"{where} is not a payload, an event or a transaction",
-                "annotate it with one pydantic model or dataclass, or name it `event` or `tx`",
+                "annotate it with one pydantic model or dataclass, with Event, or with a session "
+                "or connection of SQLAlchemy",
             )
         if role in self._roles.values():
             raise ConfigError(f"{where} is the second to take the {role}", "remove one of them")

@@ -4,7 +4,8 @@ import inspect
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any, Final, get_args, get_origin
+from types import NoneType, UnionType
+from typing import Annotated, Any, Final, Union, get_args, get_origin
 
 from sqlalchemy import Connection
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
@@ -43,7 +44,7 @@ def is_generator(function: _Function) -> bool:
 
 
 def resolved(annotation: object, function: _Function, scope: Mapping[str, Any]) -> object:
-    """Return an annotation of a function as an object, without `Annotated`.
+    """Return an annotation of a function as an object, without `Annotated` and `| None`.
 
     Args:
         scope: the local names where the function was defined.
@@ -55,7 +56,9 @@ def resolved(annotation: object, function: _Function, scope: Mapping[str, Any]) 
     for _ in range(2):  # `from __future__ import annotations` quotes a quoted annotation again
         if isinstance(annotation, str):
             annotation = eval(annotation, names)  # as `typing.get_type_hints` does
-    return get_args(annotation)[0] if get_origin(annotation) is Annotated else annotation
+    origin, arguments = get_origin(annotation), get_args(annotation)
+    is_optional = origin in (Union, UnionType) and arguments[1:] == (NoneType,)
+    return arguments[0] if origin is Annotated or is_optional else annotation
 
 
 def name_of(function: _Function) -> str:

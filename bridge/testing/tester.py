@@ -50,6 +50,10 @@ class AsyncProjectionTester:
     def __init__(
         self, projection: _Tested, tables: _Tables = (), *, database: _Database = None
     ) -> None:
+        if not isinstance(tables, MetaData | Sequence):
+            raise ConfigError(
+                f"tables is {type(tables).__name__}", "pass Base.metadata, or SQL statements"
+            )
         self._tested = projection
         self._tables = [tables] if isinstance(tables, str) else tables
         self._database = database

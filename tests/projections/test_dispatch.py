@@ -122,6 +122,18 @@ def test_each_kind_of_function_gets_its_parameters():
     assert without_tx == [Local(3)]
 
 
+def test_defaults_and_bound_arguments_are_kept():
+    handler, calls = Dispatcher(), []
+
+    def paid(_: Paid, unit="EUR", tx: Session | None = None, /, *, audit: Session):
+        calls.append((unit, type(tx).__name__, audit))
+
+    handler.on(functools.partial(paid, audit="the application's"))
+    with ProjectionTester(handler) as tester:
+        tester.apply(make_events("o-1", Paid(Decimal(1))))
+    assert calls == [("EUR", "Session", "the application's")]
+
+
 def test_without_a_transaction_a_plain_function_runs_on_a_thread():
     handler, threads = Dispatcher(), []
 
