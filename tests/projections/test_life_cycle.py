@@ -116,7 +116,7 @@ def test_an_idle_worker_follows_a_reset_and_mirrors_its_offsets(run, shop, model
     group["group.id"] = f"{shop.config.app}--projection--totals"
 
     def operate():
-        (partition,) = run("status", "stops", "--json").json["partitions"]
+        (partition,) = run("status", "goes_on", "--json").json["partitions"]
         assert (partition["lag"], partition["owner"][:7]) == (0, "bridge-")
         with closing(Consumer(group)) as consumer:
             place = [TopicPartition(shop.topic("orders"), 0)]
