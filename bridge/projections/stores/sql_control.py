@@ -8,6 +8,7 @@ reset takes all of them before it changes anything.
 import json
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from functools import partial
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -27,6 +28,7 @@ from bridge.projections.stores.control import (
     entity_of,
 )
 from bridge.projections.stores.database import ReadModelDatabase
+from bridge.projections.stores.dialects.base import HEAD, WAITING
 from bridge.projections.stores.errors import translate_errors
 from bridge.projections.stores.tables import matching
 
@@ -192,7 +194,6 @@ class SqlControl:
         tags: Collection[str] | None = None,
         source: str | None = None,
     ) -> bool:
-        entity, letters = persistence_id.encode(), self._tables.dead_letters
         async with self._database.transaction("reading the last sequence number") as connection:
             if tags:
                 stored = await self._topics(connection, projection) or {}
@@ -200,37 +201,28 @@ class SqlControl:
             else:
                 topics = await self._topics_with_offsets(connection, projection)
             for topic in topics:
-                heads = await self._heads(connection, projection, topic, source, entity)
-                for key in (key for key, head in heads.items() if head >= sequence_nr):
-                    due = self._letters(projection, key, letters.c.id).limit(1)
-                    due = due.where(letters.c.sequence_nr <= sequence_nr)
-                    if await connection.scalar(due) is None:
+                # The source comes before the entity in the key, so skip from one to the next.
+                key = PartitionKey(projection, topic, 0)
+                next_source = partial(self._database.dialect.next_source, connection, *key[:2])
+                current = await next_source(None) if source is None else source
+                while current is not None:
+                    entity = EntityKey(current, persistence_id.encode())
+                    if await self._has_reached(connection, key, entity, sequence_nr):
                         return True
+                    current = await next_source(current) if source is None else None
         return False
 
-    async def _heads(
-        self,
-        connection: AsyncConnection,
-        projection: str,
-        topic: str,
-        source: str | None,
-        entity: bytes,
-    ) -> dict[EntityKey, int]:
-        """Return an entity's heads. The key has the source first, so skip from one to the next."""
-        heads = self._tables.heads
-        in_topic = matching(heads, projection=projection, topic=topic)
-        first_source = select(heads.c.source).where(*in_topic).order_by(heads.c.source).limit(1)
-        found: dict[EntityKey, int] = {}
-        current = await connection.scalar(first_source) if source is None else source
-        while current is not None:
-            is_entity = matching(heads, source=current, entity=entity)
-            head = select(heads.c.sequence_nr).where(*in_topic, *is_entity).scalar_subquery()
-            after = first_source.where(heads.c.source > current).scalar_subquery()
-            number, following = (await connection.execute(select(head, after))).one()
-            if number is not None:
-                found[EntityKey(current, entity)] = number
-            current = following if source is None else None
-        return found
+    async def _has_reached(
+        self, connection: AsyncConnection, key: PartitionKey, entity: EntityKey, sequence_nr: int
+    ) -> bool:
+        rows = await self._database.dialect.look_up(connection, key, entity.source, [entity.entity])
+        found = {kind: number for kind, _, number in rows}
+        if HEAD not in found or found[HEAD] < sequence_nr:
+            return False
+        letters = self._tables.dead_letters
+        due = self._letters(key.projection, entity, letters.c.id)
+        due = due.where(letters.c.sequence_nr <= sequence_nr).limit(1)
+        return WAITING not in found or await connection.scalar(due) is None
 
     async def _restart_offsets(
         self,

@@ -44,6 +44,7 @@ def async_url(url: str) -> URL:
     """Return the URL with an asyncio driver."""
     parsed = make_url(url)
     backend = parsed.get_backend_name()
+    parsed = parsed.difference_update_query(["ssl_disabled"])
     return parsed if "asyncpg" in url else parsed.set(drivername=f"{backend}+{_ASYNC[backend]}")
 
 

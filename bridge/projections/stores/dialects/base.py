@@ -4,11 +4,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from typing import Any, ClassVar, Final, TypeVar
 
-from sqlalchemy import Dialect, Executable, Table
+from sqlalchemy import Dialect, Executable, Table, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey
-from bridge.projections.stores.tables import ProjectionTables
+from bridge.projections.stores.tables import ProjectionTables, matching
 from bridge.projections.stores.transaction_guard import TransactionGuard
 
 __all__ = ["DEDUPE_COLUMNS", "HEAD", "LATE", "WAITING", "StoreDialect", "chunks"]
@@ -84,6 +84,17 @@ class StoreDialect(ABC):
         events: Sequence[IncomingEvent],
     ) -> None:
         """Upsert events of one source into a dedupe table. No two have the same primary key."""
+
+    async def next_source(
+        self, connection: AsyncConnection, projection: str, topic: str, after: str | None
+    ) -> str | None:
+        """Return the first source with heads in a topic, or the next one, by an index look-up."""
+        heads = self._tables.heads
+        sources = select(heads.c.source).where(*matching(heads, projection=projection, topic=topic))
+        if after is not None:
+            sources = sources.where(heads.c.source > after)
+        source: str | None = await connection.scalar(sources.order_by(heads.c.source).limit(1))
+        return source
 
     def _look_up_sql(self, projection: str, topic: str, source: str, ids: str) -> str:
         """Return the query of `look_up`, given an SQL expression for each value."""

@@ -3,7 +3,7 @@
 Arrays are sent as literals in strings: a driver takes far longer to adapt a list item by item.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from sqlalchemy import Dialect, Executable, Table, TextClause, text
@@ -28,6 +28,8 @@ _DECLARE: Final = (
 )
 
 _IDS: Final = "CAST(CAST(:ids AS text) AS bytea[])"
+_SOURCE: Final = {"projection": ":projection", "topic": ":topic", "source": ":source"}
+_ENTITY: Final = _SOURCE | {"entity": "wanted.id"}
 _PSYCOPG_IDLE, _PSYCOPG_IN_ERROR = 0, 3
 
 
@@ -108,13 +110,24 @@ class PostgresStoreDialect(StoreDialect):
         }
         await connection.execute(self._remember[table], key._asdict() | values)
 
+    async def next_source(
+        self, connection: AsyncConnection, projection: str, topic: str, after: str | None
+    ) -> str | None:
+        seek = _seek(self._names[self._tables.heads], _SOURCE, ">=" if after is None else ">")
+        query = text(f"SELECT source FROM {seek} WHERE (projection, topic) = (:projection, :topic)")
+        values = {"projection": projection, "topic": topic, "source": after or ""}
+        source: str | None = await connection.scalar(query, values)
+        return source
+
     def _look_up_query(self, *, waiting: bool) -> TextClause:
         tables, names = self._tables, self._names
         entity = "projection = :projection AND source = :source AND entity = wanted.id"
+        matches = f"WHERE {entity} AND topic = :topic"
+        heads, late = (_seek(names[t], _ENTITY, ">=") for t in (tables.heads, tables.late))
         found = [
-            f"(SELECT {kind} AS kind, sequence_nr FROM {names[table]} "
-            f"WHERE {entity} AND topic = :topic ORDER BY sequence_nr)"
-            for kind, table in ((HEAD, tables.heads), (LATE, tables.late))
+            f"(SELECT {HEAD} AS kind, sequence_nr FROM {heads} {matches})",
+            f"(SELECT {LATE}, sequence_nr FROM {names[tables.late]} {matches} "
+            f"AND EXISTS (SELECT FROM {late} {matches}) ORDER BY sequence_nr)",
         ]
         if waiting:
             letters = names[tables.dead_letters]
@@ -134,6 +147,17 @@ class PostgresStoreDialect(StoreDialect):
             f"ON CONFLICT ({', '.join(table.primary_key.columns.keys())}) DO UPDATE SET "
             + ", ".join(f"{column} = excluded.{column}" for column in replaced)
         )
+
+
+def _seek(table: str, key: Mapping[str, str], operator: str) -> str:
+    """Return a subquery for the first row at or after a prefix of the primary key.
+
+    Statistics know nothing of a projection that is new or was reset. Given equalities, the planner
+    then finds the index for expiry just as good, and reads all entities for each one it wants.
+    """
+    columns, values = ", ".join(key), ", ".join(key.values())
+    rows = f"SELECT * FROM {table} WHERE ({columns}) {operator} ({values})"
+    return f"({rows} ORDER BY {columns} LIMIT 1) AS nearest"
 
 
 def _bytea_array(items: Iterable[bytes]) -> str:
