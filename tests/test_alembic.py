@@ -12,12 +12,9 @@ from sqlalchemy import (
     Column,
     Integer,
     MetaData,
-    NullPool,
     String,
     Table,
     Text,
-    create_engine,
-    make_url,
 )
 
 from bridge.alembic import include_name, include_object
@@ -26,20 +23,13 @@ from bridge.projections.stores.base import opened
 from bridge.testing import create_journal
 from tests.docs.pages import sections
 from tests.ops.shop import Shop
+from tests.projections.stores.databases import sync_engine, url_of
 
 FILTERS = {"include_name": include_name, "include_object": include_object}
-_DRIVERS = {"postgresql": "postgresql+psycopg", "mysql": "mysql+pymysql", "sqlite": "sqlite"}
 
 
-@pytest.fixture
-def sqlite_url(tmp_path):
-    return f"sqlite:///{tmp_path}/shop.db"
-
-
-def _engine(url):
-    parsed = make_url(url)
-    driver = _DRIVERS[parsed.get_backend_name().replace("mariadb", "mysql")]
-    return create_engine(parsed.set(drivername=driver), poolclass=NullPool)
+def _on_server(*values):
+    return pytest.param(*values, marks=pytest.mark.servers)
 
 
 def _changes(engine, models, **filters):
@@ -69,10 +59,10 @@ async def _create_store_tables(url):
         pass
 
 
-@pytest.mark.parametrize("server", ["sqlite_url", "database_url", "mysql_url"])
+@pytest.mark.parametrize("server", ["sqlite", _on_server("psycopg"), _on_server("mariadb")])
 def test_only_the_applications_tables_are_compared(server, request):
-    url = request.getfixturevalue(server)
-    engine, old, new = _engine(url), MetaData(), MetaData()
+    url = url_of(request, server)
+    engine, old, new = sync_engine(url), MetaData(), MetaData()
     create_journal(url)
     asyncio.run(_create_store_tables(url))
     Table("bridge_tolls", old, Column("id", Integer))
@@ -94,17 +84,17 @@ def test_only_the_applications_tables_are_compared(server, request):
 @pytest.mark.parametrize(
     ("server", "install", "endangered"),
     [
-        ("sqlite_url", "outbox", ("remove_table", "bridge_outbox")),
-        ("mysql_url", "outbox", ("remove_table", "bridge_purged")),
-        ("database_url", "outbox", ("remove_index", "bridge_outbox_position")),
-        ("database_url", "columns", ("remove_column", "bridge_txid")),
+        ("sqlite", "outbox", ("remove_table", "bridge_outbox")),
+        _on_server("mariadb", "outbox", ("remove_table", "bridge_purged")),
+        _on_server("psycopg", "outbox", ("remove_index", "bridge_outbox_position")),
+        _on_server("psycopg", "columns", ("remove_column", "bridge_txid")),
     ],
 )
 def test_what_init_adds_to_an_existing_journal_is_kept(
     server, install, endangered, request, tmp_path, capsys
 ):
-    url = request.getfixturevalue(server)
-    engine = _engine(url)
+    url = url_of(request, server)
+    engine = sync_engine(url)
     models = _existing_journal(engine)
     shop = Shop(tmp_path, "shop", url, "127.0.0.1:1", capsys)
     shop.configure({"layout": "actor-ts", "install": install})

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from uuid import UUID
 
 import pytest
-from sqlalchemy import NullPool, create_engine, make_url, text
+from sqlalchemy import NullPool, create_engine, text
 from sqlalchemy.ext.asyncio import create_async_engine
 
 from bridge import writer
@@ -15,11 +15,15 @@ from bridge.journals.registry import open_installer
 from bridge.projections import MemoryStore, Projection
 from bridge.projections.stores.base import HandlerMisuseError
 from bridge.testing import AsyncProjectionTester, ProjectionTester, create_journal, make_events
+from tests.projections.stores.databases import sync_engine, url_of
 
 TABLE = "CREATE TABLE counts (n INTEGER)"
 INSERT = text("INSERT INTO counts VALUES (:n)")
 COUNTS = "SELECT n FROM counts ORDER BY n"
-_DRIVERS = {"postgresql": "postgresql+psycopg", "mysql": "mysql+pymysql", "sqlite": "sqlite"}
+
+
+def _on_server(*values):
+    return pytest.param(*values, marks=pytest.mark.servers)
 
 
 @dataclass
@@ -35,16 +39,9 @@ async def count(event, tx):
     await tx.execute(INSERT, {"n": 12 // event.json()["n"]})
 
 
-@pytest.fixture
-def sqlite_url(tmp_path):
-    return f"sqlite:///{tmp_path}/test.db"
-
-
-@pytest.fixture(params=["sqlite_url", "database_url", "mysql_url"])
+@pytest.fixture(params=["sqlite", _on_server("psycopg"), _on_server("mariadb")])
 def engine(request):
-    url = make_url(request.getfixturevalue(request.param))
-    driver = _DRIVERS[url.get_backend_name().replace("mariadb", "mysql")]
-    return create_engine(url.set(drivername=driver), poolclass=NullPool)
+    return sync_engine(url_of(request, request.param))
 
 
 def test_events_are_numbered_and_encoded_as_the_writer_does():
@@ -136,7 +133,12 @@ def test_mistakes_are_named():
 
 @pytest.mark.parametrize(
     ("engine", "by_counter"),
-    [("sqlite_url", False), ("database_url", False), ("database_url", True), ("mysql_url", False)],
+    [
+        ("sqlite", False),
+        _on_server("psycopg", False),
+        _on_server("psycopg", True),
+        _on_server("mariadb", False),
+    ],
     indirect=["engine"],
 )
 def test_a_created_journal_takes_appends_and_is_that_of_init(engine, by_counter):
@@ -168,9 +170,7 @@ def test_a_journal_is_created_by_url_in_a_new_file(tmp_path):
 
 
 def test_a_journal_is_created_in_a_schema(database_url):
-    engine = create_engine(
-        make_url(database_url).set(drivername="postgresql+psycopg"), poolclass=NullPool
-    )
+    engine = sync_engine(database_url)
     with engine.begin() as connection:
         connection.execute(text("CREATE SCHEMA log"))
     with engine.begin() as connection:

@@ -126,9 +126,9 @@ async def call_in_session(
         flushing = True
         await tx.run_sync(lambda _: _flush(plain))
     except Exception as e:
-        setattr(e, _FAILED_FLUSH, flushing or not plain.is_active)
+        vars(e)[_FAILED_FLUSH] = flushing or not plain.is_active  # its class may be frozen
         if flushing:
-            setattr(e, _FLUSH_LOCATION, defined_at(function))
+            vars(e)[_FLUSH_LOCATION] = defined_at(function)
         raise
     finally:
         await tx.run_sync(lambda _: plain.close())
