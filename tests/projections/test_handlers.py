@@ -122,7 +122,7 @@ def project(handler: Any, store: Any, partitions: int = 1, **options: Any) -> No
                     claim = await store.claim(PartitionKey("totals", TOPIC, partition), "id", 0)
                     records = [new_record(n, partition) for n in ALL[claim.next_offset :]]
                     moved.append(await applier.apply(claim, records))
-                if all(moved):
+                if all(claim and claim.next_offset == len(ALL) for claim in moved):
                     return
             pytest.fail("the projection loops")
         finally:
@@ -275,7 +275,9 @@ ENDINGS: dict[str, Mistake] = {
     "rollback": lambda tx: tx.rollback(),
     "close": lambda tx: tx.close(),
     "raw commit": lambda tx: tx.exec_driver_sql("COMMIT"),
-    "raw end": lambda tx: tx.execute(text("/* done */ end")),
+    "raw end": lambda tx: tx.execute(
+        text("/* done */ " + ("commit work" if tx.dialect.name == "mysql" else "end"))
+    ),
     "raw rollback": lambda tx: tx.exec_driver_sql("ROLLBACK"),
     "driver commit": lambda tx: _on_driver(tx, "commit"),
     "driver rollback": lambda tx: _on_driver(tx, "rollback"),

@@ -7,7 +7,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import Self
 
 import structlog
-from sqlalchemy import URL, Connection, bindparam, delete, func, select, update
+from sqlalchemy import URL, Connection, bindparam, delete, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from bridge.core.projection.offsets import (
@@ -224,9 +224,10 @@ class SqlStore:
         self, connection: AsyncConnection, key: PartitionKey, next_offset: int
     ) -> None:
         for table in (self._tables.heads, self._tables.late):
-            last = select(func.max(table.c.seen_offset)).where(*matching(table, **key._asdict()))
-            seen = await connection.scalar(last)
-            if seen is not None and seen >= next_offset:
+            offset = table.c.seen_offset
+            beyond = select(offset).where(*matching(table, **key._asdict()), offset >= next_offset)
+            seen = await connection.scalar(beyond.order_by(offset.desc()).limit(1))
+            if seen is not None:
                 raise OperatorError(
                     f"projection {key.projection}: partition {key.partition} of topic {key.topic} "
                     f"has the stored offset {next_offset}, but its record at offset {seen} was "
