@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 import sys
-from contextlib import closing
+from contextlib import closing, nullcontext
 
 import psycopg
 import pytest
@@ -13,8 +13,9 @@ from structlog.testing import capture_logs
 
 from bridge.core.model.backoff import Backoff
 from bridge.core.model.murmur2 import partition_of
-from bridge.errors import OperatorError
-from bridge.projections import Projection, SqlStore
+from bridge.errors import OperatorError, UnavailableError
+from bridge.projections import MemoryStore, Projection, SqlStore
+from bridge.projections.stores.base import BusyError
 from tests.hostile.relays import Bridge
 from tests.projections.shop import Shop, catch_up, numbers, soon
 from tests.waiting import wait_until
@@ -214,3 +215,24 @@ def test_a_backlog_does_not_starve_another_partition(kafka, app, tmp_path, model
     runs = [len(list(run)) for _, run in itertools.groupby(one.entity for one in model.applied())]
     assert sum(runs) == 600
     assert len(runs) > 10
+
+
+@pytest.mark.parametrize("error", [BusyError, UnavailableError])
+def test_at_the_start_a_busy_database_is_awaited_without_a_limit(shop, monkeypatch, error):
+    class Store(MemoryStore):
+        failures = 2
+
+        async def open(self):
+            self.failures -= 1
+            if self.failures >= 0:
+                raise error("not now")
+
+    def apply(event, tx):
+        tx[event.sequence_nr] = True
+
+    shop.publish(numbers("anna", 1, 1))
+    catch_up(Projection("patient", ["orders"], apply, store := Store(), attempts=1), shop.config)
+    assert store.rows == {1: True}
+    monkeypatch.setattr("bridge.projections.worker._START_LIMIT_S", 0)
+    with nullcontext() if error is BusyError else pytest.raises(UnavailableError):
+        catch_up(Projection("later", ["orders"], apply, Store()), shop.config)
