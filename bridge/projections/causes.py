@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import bridge
+from bridge.drivers.engines import MYSQL_PACKAGES
 from bridge.envelope.inbound import MalformedRecordError
 from bridge.projections.sessions import flush_location
 from bridge.projections.stores.base import HandlerMisuseError
@@ -36,6 +37,7 @@ def _users_line(error: BaseException) -> str | None:
         for file, package, line in frames
         if not file.startswith(_NEVER_THE_USERS)
         and package not in ("sqlalchemy", "greenlet")
+        and not file.endswith(".pyx")  # a compiled driver's path does not show that it is installed
         and (_is_installed(file) or not file.startswith(_STANDARD_LIBRARY))
     ]
     own = [frame for frame in outside if not _is_installed(frame[0])]
@@ -53,10 +55,10 @@ def _database_codes(error: BaseException) -> Iterator[str]:
     cause: object = error
     while isinstance(cause, BaseException) and cause not in seen:
         seen.append(cause)
-        if state := getattr(cause, "sqlstate", None):
+        if type(cause).__module__.partition(".")[0] in MYSQL_PACKAGES:
+            yield from (f"error {number}" for number in cause.args[:1] if isinstance(number, int))
+        elif state := getattr(cause, "sqlstate", None):
             yield f"SQLSTATE {state}"
         elif name := getattr(cause, "sqlite_errorname", None):
             yield str(name)
-        elif "mysql" in type(cause).__module__.lower() or "asyncmy" in type(cause).__module__:
-            yield from (f"error {number}" for number in cause.args[:1] if isinstance(number, int))
         cause = getattr(cause, "orig", None) or cause.__cause__
