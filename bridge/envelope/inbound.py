@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from types import MappingProxyType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from bridge.envelope.formats.base import Payload
 from bridge.envelope.formats.decoder import PayloadDecoder
@@ -104,6 +104,10 @@ class Event:
             return None
 
 
+_MutableEvent: Any = type("_MutableEvent", (), {"__slots__": Event.__slots__})
+"""Filled and then turned into an `Event`, whose frozen constructor takes a third of `decode`."""
+
+
 def decode(
     record: InboundRecord, journal: str, decoder: PayloadDecoder = _WITHOUT_REGISTRY
 ) -> Event:
@@ -123,28 +127,27 @@ def decode(
             persistence_id = record.key.decode()
             payload, content_type = record.value or b"", headers.get("content-type")
         tags = headers["ce_tags"]
-        return Event(
-            persistence_id=persistence_id,
-            sequence_nr=int(headers["ce_sequence"]),
-            payload=payload,
-            type=headers["ce_type"],
-            content_type=content_type,
-            tags=_cached_tags(tags) if len(tags) <= _MAX_CACHED_LENGTH else _tags(tags),
-            timestamp_ms=_timestamp_ms(headers),
-            metadata=_metadata(headers),
-            journal=journal,
-            source=headers["ce_source"],
-            late=LATE_HEADER[0] in headers,
-            topic=record.topic,
-            partition=record.partition,
-            offset=record.offset,
-        )
+        event = _MutableEvent()
+        event.persistence_id = persistence_id
+        event.sequence_nr = int(headers["ce_sequence"])
+        event.payload = payload
+        event.type = headers["ce_type"]
+        event.content_type = content_type
+        event.tags = _cached_tags(tags) if len(tags) <= _MAX_CACHED_LENGTH else _tags(tags)
+        event.timestamp_ms = _timestamp_ms(headers)
+        event.metadata = _metadata(headers)
+        event.journal = journal
+        event.source = headers["ce_source"]
+        event.late = LATE_HEADER[0] in headers
+        event.topic, event.partition, event.offset = record[:3]
+        event.__class__ = Event
     except UnicodeDecodeError as e:
         raise MalformedRecordError("its key or a header is not UTF-8") from e
     except (KeyError, ValueError) as e:
         if isinstance(e, MalformedRecordError):
             raise
         raise MalformedRecordError("ce_sequence, ce_subject, ce_time or ce_tags is invalid") from e
+    return cast("Event", event)
 
 
 def _payload(value: bytes | None, headers: Mapping[str, str], decoder: PayloadDecoder) -> Payload:
