@@ -12,7 +12,7 @@ __all__ = ["connect", "connection_error"]
 
 _REFUSALS: Final[Mapping[Refusal, frozenset[int]]] = {
     # Also: host not allowed, password expired, account locked, unusable authentication plugin.
-    "database-login": frozenset({1045, 1130, 1251, 1698, 1820, 1862, 2059, 2061, 3118, 4151}),
+    "database-login": frozenset({1045, 1130, 1251, 1524, 1698, 1820, 1862, 2059, 2061, 3118, 4151}),
     "database-unknown": frozenset({1049}),
     # 1401 is MySQL's response to XA RECOVER without the privilege.
     "database-privilege": frozenset({1142, 1143, 1227, 1370, 1401, 1419}),

@@ -298,7 +298,7 @@ def test_ending_the_transaction_fails_the_event(model: Model, ending: str) -> No
             project(then(mistake), SqlStore(model.url))
             assert model.applied() == ALL
         else:
-            model.assert_stops_at_the_bad_event(then(mistake), "1399|XAE07")
+            model.assert_stops_at_the_bad_event(then(mistake), "error 1399")
         for table in ("applied", "bridge_projection_offsets", "bridge_projection_heads"):
             model.run(f"DELETE FROM {table}")
 
@@ -334,6 +334,14 @@ def test_a_swallowed_statement_that_ends_the_transaction_is_named(model: Model) 
             await tx.execute(text(f"{insert} INTO taken VALUES (1)"))
 
     model.assert_stops_at_the_bad_event(then(swallow), "begin_nested")
+
+
+def test_a_rejected_statement_names_the_handlers_line_and_the_error_code(model: Model) -> None:
+    async def violate(tx: AsyncConnection) -> None:
+        await tx.execute(text("INSERT INTO taken VALUES (1)"))
+
+    code = "SQLSTATE 23505|error 1062|SQLITE_CONSTRAINT_PRIMARYKEY"
+    model.assert_stops_at_the_bad_event(then(violate), rf"at test_handlers.py:\d+ \(({code})\)")
 
 
 def test_the_isolation_level_cannot_be_changed(model: Model) -> None:
