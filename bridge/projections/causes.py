@@ -15,6 +15,7 @@ __all__ = ["cause_of"]
 
 _NEVER_THE_USERS = (f"{Path(bridge.__file__).parent}/", "<")
 _STANDARD_LIBRARY = f"{sysconfig.get_path('stdlib')}/"
+_DATABASE_LIBRARIES = ("aiosqlite", "asyncmy", "asyncpg", "greenlet", "psycopg", "sqlalchemy")
 _INSTALLED = ("site-packages", "dist-packages")
 
 
@@ -36,7 +37,7 @@ def _users_line(error: BaseException) -> str | None:
         (file, package, line)
         for file, package, line in frames
         if not file.startswith(_NEVER_THE_USERS)
-        and package not in ("sqlalchemy", "greenlet")
+        and package not in _DATABASE_LIBRARIES
         and not file.endswith(".pyx")  # a compiled driver's path does not show that it is installed
         and (_is_installed(file) or not file.startswith(_STANDARD_LIBRARY))
     ]
