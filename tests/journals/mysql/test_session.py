@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.errors import ConfigError, SetupError, UnavailableError
-from bridge.journals.mysql.db.session import BusyError, connect
+from bridge.journals.mysql.db.session import LockWaitError, connect
 from tests.services import MysqlServer
 from tests.services.mysql import database_of
 
@@ -40,7 +40,7 @@ def test_a_lock_timeout_leaves_the_session_usable(mysql_url: str) -> None:
         other.rows("SET SESSION innodb_lock_wait_timeout = 1")
         with one.transaction():
             one.rows("UPDATE numbers SET n = 2")
-            with pytest.raises(BusyError, match="other"):
+            with pytest.raises(LockWaitError, match="other"):
                 other.rows("UPDATE numbers SET n = 3")
         other.rows("UPDATE numbers SET n = 4")
         assert one.value("SELECT n FROM numbers") == 4

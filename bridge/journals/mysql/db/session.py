@@ -16,7 +16,7 @@ from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.redact import redact
 
-__all__ = ["LENIENT_MODE", "BusyError", "MysqlSession", "connect", "connect_options"]
+__all__ = ["LENIENT_MODE", "LockWaitError", "MysqlSession", "connect", "connect_options"]
 
 Rows = Sequence[tuple[Any, ...]]
 
@@ -40,7 +40,7 @@ _BUSY = frozenset({1205, 1213, 1317, 1969, 3024})
 _WRONG_OFFSET = 1220  # no event starts at this offset of a binlog file
 
 
-class BusyError(UnavailableError):
+class LockWaitError(UnavailableError):
     """A statement timed out on a lock, or was interrupted; the session remains usable."""
 
 
@@ -194,7 +194,7 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
         return found
     if code in _BUSY:
         hint = "another transaction holds a lock: end it if this persists"
-        return BusyError(what, hint, code="database-unavailable")
+        return LockWaitError(what, hint, code="database-unavailable")
     if code in _UNKNOWN_TABLE_OR_COLUMN:
         return SetupError(
             what, "run `bridge init`, or correct database, table and layout", code="journal-unfit"

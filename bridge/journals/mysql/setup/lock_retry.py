@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.blockers import blockers
-from bridge.journals.mysql.db.session import BusyError, MysqlSession
+from bridge.journals.mysql.db.session import LockWaitError, MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.setup.ddl import MysqlStep
 from bridge.journals.shared.lock_retry import LockRetry
@@ -84,7 +84,7 @@ def _limited(session: MysqlSession, limit: str, seconds: str) -> Iterator[None]:
 def _done(session: MysqlSession, text: str) -> bool:
     try:
         session.rows(text)
-    except BusyError:
+    except LockWaitError:
         return False
     return True
 
