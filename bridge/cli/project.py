@@ -41,12 +41,14 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
     stop.listen()
     from bridge.logs import bind_process
     from bridge.projections.loader import load_projection
+    from bridge.relay.process.gc_tuning import tune_gc
 
     with logged_end():
         config = state.config
         bind_process(journal=",".join(config.journals))
         projection = load_projection(target)
         bind_process(projection=projection.name)
+        tune_gc()
         asyncio.run(_run(projection, config, stop, until_caught_up=until_caught_up))
 
 

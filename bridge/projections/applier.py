@@ -40,6 +40,10 @@ RETRY_PAUSE = Backoff(first_ms=100, max_ms=5_000)
 TURN_S = 1.0
 """After this time a partition gives way to the others, and a stop no longer waits for a batch."""
 
+_BATCHES_PER_FETCH = 4
+_LARGE_BATCH = 100
+"""While batches are this large and fast, several share a fetch and its requests to brokers."""
+
 
 @dataclass(frozen=True, slots=True)
 class _Failure:
@@ -92,6 +96,7 @@ class Applier:
 
     Attributes:
         error: why the last batch has to wait for the database; None if it need not.
+        fetch_records: how many records to fetch next.
     """
 
     def __init__(
@@ -106,6 +111,7 @@ class Applier:
     ) -> None:
         self.error: BridgeError | None = None
         self._observer = observer or WorkerObserver()
+        self.fetch_records = projection.batch_max_records
         self._projection = projection
         self._store = projection.store
         self._batches = BatchBuilder(
@@ -191,6 +197,10 @@ class Applier:
             progress = await self._at_least_once(claim, chunk, batch, must_stop)
         took_s = _now_s() - started_s
         self._sizer.took(len(chunk), took_s)
+        if len(chunk) >= _LARGE_BATCH:
+            size = self._projection.batch_max_records
+            fit_in_turn = took_s * size * _BATCHES_PER_FETCH < TURN_S * len(chunk)
+            self.fetch_records = size * (_BATCHES_PER_FETCH if fit_in_turn else 1)
         if progress.applied:
             self._committed(progress, batch, chunk, took_s)
         if (failure := progress.failure) is None:

@@ -1,4 +1,4 @@
-"""Garbage collector settings for a process that only runs a relay."""
+"""Garbage collector settings for a process that only runs a relay or a projection."""
 
 import gc
 
