@@ -6,18 +6,20 @@ from typing import Any, NamedTuple
 
 import structlog
 
-from bridge.core.projection.offsets import AppliedEvents, IncomingEvent, PartitionKey
+from bridge.core.projection.offsets import AppliedEvents, EntityKey, IncomingEvent, PartitionKey
 from bridge.envelope.cut_over import is_connector_record
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import Event, InboundRecord, MalformedRecordError, decode
 from bridge.envelope.subscription import Subscription
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.stores.control import entity_of
 
 __all__ = ["BatchBuilder", "BatchItem", "EventBatch", "log_fields"]
 
 _log = structlog.get_logger("bridge.projection")
+
+_new = tuple.__new__
+"""Makes a named tuple twice as fast as its own constructor; this runs for every event."""
 
 
 class BatchItem(NamedTuple):
@@ -116,8 +118,9 @@ class BatchBuilder:
                     _log.warning("connector_records_skipped", **log_fields(key, record))
                 continue
             if takes(event):
-                seen = IncomingEvent(entity_of(event), event.sequence_nr, event.late, event.offset)
-                items.append(BatchItem(place, event, seen))
+                entity = _new(EntityKey, (event.source, event.persistence_id.encode()))
+                seen = _new(IncomingEvent, (entity, event.sequence_nr, event.late, event.offset))
+                items.append(_new(BatchItem, (place, event, seen)))
         return items, None
 
 
