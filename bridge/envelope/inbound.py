@@ -37,6 +37,9 @@ _MAX_CACHED_TAGS = 1_000
 _MAX_CACHED_LENGTH = 1_000
 
 
+_Headers = Mapping[str, bytes | None]
+
+
 class MalformedRecordError(ValueError):
     """The record was not written by a relay: a header is missing or invalid."""
 
@@ -113,7 +116,7 @@ def decode(
 ) -> Event:
     """Return a record's event. Raises MalformedRecordError, which never quotes the payload."""
     try:
-        headers = {name: (value or b"").decode() for name, value in record.headers}
+        headers = dict(record.headers)  # values are decoded only as far as they are needed
         formatted = FORMAT_HEADER in headers
         if record.key is None or (record.value is None and not formatted):
             raise MalformedRecordError("it has no key or no value")
@@ -121,23 +124,24 @@ def decode(
             if name not in headers:
                 raise MalformedRecordError(f"it has no header {name}")
         if formatted:
-            persistence_id = headers["ce_subject"]
-            payload, content_type = _payload(record.value, headers, decoder)
+            persistence_id = _text(headers["ce_subject"])
+            payload, content_type = _payload(record.value, _decoded(headers), decoder)
         else:
             persistence_id = record.key.decode()
-            payload, content_type = record.value or b"", headers.get("content-type")
-        tags = headers["ce_tags"]
+            payload, media_type = record.value or b"", headers.get("content-type")
+            content_type = None if media_type is None else media_type.decode()
+        tags = headers["ce_tags"] or b""
         event = _MutableEvent()
         event.persistence_id = persistence_id
-        event.sequence_nr = int(headers["ce_sequence"])
+        event.sequence_nr = int(headers["ce_sequence"] or b"")
         event.payload = payload
-        event.type = headers["ce_type"]
+        event.type = _text(headers["ce_type"])
         event.content_type = content_type
         event.tags = _cached_tags(tags) if len(tags) <= _MAX_CACHED_LENGTH else _tags(tags)
         event.timestamp_ms = _timestamp_ms(headers)
         event.metadata = _metadata(headers)
         event.journal = journal
-        event.source = headers["ce_source"]
+        event.source = _text(headers["ce_source"])
         event.late = LATE_HEADER[0] in headers
         event.topic, event.partition, event.offset = record[:3]
         event.__class__ = Event
@@ -157,8 +161,16 @@ def _payload(value: bytes | None, headers: Mapping[str, str], decoder: PayloadDe
         raise MalformedRecordError(str(e)) from e
 
 
-def _tags(text: str) -> tuple[str, ...]:
-    tags = json.loads(text)
+def _text(value: bytes | None) -> str:
+    return value.decode() if value else ""
+
+
+def _decoded(headers: _Headers) -> dict[str, str]:
+    return {name: _text(value) for name, value in headers.items()}
+
+
+def _tags(value: bytes) -> tuple[str, ...]:
+    tags = json.loads(value.decode())
     if not isinstance(tags, list) or not all(isinstance(tag, str) for tag in tags):
         raise MalformedRecordError("ce_tags is not a JSON array of strings")
     return tuple(tags)
@@ -167,19 +179,19 @@ def _tags(text: str) -> tuple[str, ...]:
 _cached_tags = lru_cache(_MAX_CACHED_TAGS)(_tags)
 
 
-def _timestamp_ms(headers: Mapping[str, str]) -> int:
+def _timestamp_ms(headers: _Headers) -> int:
     """Read ``ce_time``, or its substitute for years that RFC 3339 cannot express."""
     text = headers.get("ce_time")
     if text is None:
-        return int(headers["bridge_timestamp_ms"])
-    return (datetime.fromisoformat(text) - _EPOCH) // _MS
+        return int(headers["bridge_timestamp_ms"] or b"")
+    return (datetime.fromisoformat(text.decode()) - _EPOCH) // _MS
 
 
-def _metadata(headers: Mapping[str, str]) -> Mapping[str, str]:
+def _metadata(headers: _Headers) -> Mapping[str, str]:
     if _NOT_METADATA.issuperset(headers):
         return _NO_METADATA
     unreserved = {
-        name: value
+        name: _text(value)
         for name, value in headers.items()
         if name != "content-type" and not name.startswith(_OWN_PREFIXES)
     }

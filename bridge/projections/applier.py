@@ -17,7 +17,7 @@ from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import InboundRecord, MalformedRecordError
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
-from bridge.projections.batches import BatchBuilder, BatchItem, EventBatch, log_fields
+from bridge.projections.batches import BatchBuilder, BatchItem, EventBatch, index_of, log_fields
 from bridge.projections.causes import cause_of
 from bridge.projections.delivery import BatchInterruptedError, Deliverer, HandlerFailedError
 from bridge.projections.handlers import RepeatBatchError
@@ -140,16 +140,22 @@ class Applier:
         await self._batches.load_schemas(records)
         retries, turn_ends_s = self._retries[claim.key], _now_s() + TURN_S
         rest, alone = list(records), 0
+        # One look-up serves all batches, as long as each commits whole.
+        ahead: EventBatch | None = await self._build(claim.key, rest)
         while rest:
             if await self._pause(0):
                 return None
             chunk, alone = rest[: alone or self._batch_size(retries, rest)], 0
+            events = ahead or await self._build(claim.key, chunk)
+            batch = events.between(chunk[0].offset, chunk[-1].offset + 1)
             try:
-                progress = await self._apply_batch(claim, chunk)
+                progress = await self._apply_batch(claim, chunk, batch)
             except ClaimLostError:
                 _log.warning("claim_lost", **log_fields(claim.key, chunk[0]))
                 return None
             claim, rest, failure = progress.claim, rest[progress.applied :], progress.failure
+            if progress.applied < len(chunk):
+                ahead = None
             if failure is not None:
                 alone = await self._recover(claim, chunk, progress.applied, failure)
                 if failure.gone and (failure.index or 0) <= progress.applied:
@@ -176,17 +182,19 @@ class Applier:
 
     # --- one batch ---------------------------------------------------------------------------
 
+    async def _build(self, key: PartitionKey, records: Sequence[InboundRecord]) -> EventBatch:
+        given_up = self._retries[key].given_up
+        return await self._batches.build(key, records, given_up and given_up[0])
+
     async def _apply_batch(
-        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord]
+        self, claim: PartitionOwnership, chunk: Sequence[InboundRecord], batch: EventBatch
     ) -> _Progress:
         """Apply a batch, or the part of it before the first failure."""
-        started_s, retries = _now_s(), self._retries[claim.key]
-        batch = await self._batches.build(
-            claim.key, chunk, retries.given_up and retries.given_up[0]
-        )
+        started_s = _now_s()
         if batch.malformed is not None:
             self._observer.failed()
-            return _Progress(claim, 0, _Failure(*batch.malformed))
+            offset, problem = batch.malformed
+            return _Progress(claim, 0, _Failure(index_of(chunk, offset), problem))
 
         def must_stop() -> bool:
             return self._is_releasing() and _now_s() > started_s + TURN_S
@@ -202,12 +210,13 @@ class Applier:
             fit_in_turn = took_s * size * _BATCHES_PER_FETCH < TURN_S * len(chunk)
             self.fetch_records = size * (_BATCHES_PER_FETCH if fit_in_turn else 1)
         if progress.applied:
-            self._committed(progress, batch, chunk, took_s)
+            self._committed(progress.claim, batch.between(0, progress.claim.next_offset), took_s)
         if (failure := progress.failure) is None:
             return progress
         self._observer.failed()
         index = 0 if len(chunk) == 1 else failure.index
-        event = next((item.seen for item in batch.due if item.place == index), None)
+        failed = None if index is None else chunk[index].offset
+        event = next((item.seen for item in batch.due if item.seen.offset == failed), None)
         return replace(progress, failure=replace(failure, index=index, event=event))
 
     async def _exactly_once(
@@ -220,11 +229,11 @@ class Applier:
         """Commit the handler's changes, the dead letters and the offset in one transaction."""
         to = chunk[-1].offset + 1
         try:
-            async with self._store.advance(claim, to, _seen(batch, len(chunk))) as tx:
+            async with self._store.advance(claim, to, batch.seen) as tx:
                 await self._add_dead_letters(tx, claim.key, batch.waiting)
                 await self._deliverer.deliver([item.event for item in batch.due], tx, must_stop)
         except HandlerFailedError as e:
-            index = None if e.index is None else batch.due[e.index].place
+            index = None if e.index is None else _record_index(chunk, batch, e.index)
             return _Progress(claim, 0, _Failure(index, e.error, self._store.is_gone(e.error)))
         except (RepeatBatchError, BatchInterruptedError):
             return _Progress(claim)
@@ -249,17 +258,17 @@ class Applier:
         try:
             await self._deliverer.deliver([item.event for item in batch.due], None, must_stop)
         except BatchInterruptedError as e:
-            applied = batch.due[e.index].place
+            applied = _record_index(chunk, batch, e.index)
         except HandlerFailedError as e:
-            applied = 0 if e.index is None else batch.due[e.index].place
+            applied = 0 if e.index is None else _record_index(chunk, batch, e.index)
             failure = _Failure(None if e.index is None else applied, e.error)
         if applied == 0:
             return _Progress(claim, 0, failure)
         to = chunk[applied - 1].offset + 1
+        done = batch.between(0, to)
         try:
-            async with self._store.advance(claim, to, _seen(batch, applied)) as tx:
-                waiting = [item for item in batch.waiting if item.place < applied]
-                await self._add_dead_letters(tx, claim.key, waiting)
+            async with self._store.advance(claim, to, done.seen) as tx:
+                await self._add_dead_letters(tx, claim.key, done.waiting)
         except RepeatBatchError:
             return _Progress(claim)
         return _Progress(replace(claim, next_offset=to), applied, failure)
@@ -276,17 +285,14 @@ class Applier:
         if not await control.add_dead_letters(tx, key.projection, letters):
             raise RepeatBatchError
 
-    def _committed(
-        self, progress: _Progress, batch: EventBatch, chunk: Sequence[InboundRecord], took_s: float
-    ) -> None:
-        key, applied = progress.claim.key, progress.applied
-        retries = self._retries[key]
+    def _committed(self, claim: PartitionOwnership, done: EventBatch, took_s: float) -> None:
+        retries = self._retries[claim.key]
         self.error, retries.busy = None, 0
-        self._observer.committed([i.event for i in batch.due if i.place < applied], took_s)
-        if waiting := [item for item in batch.waiting if item.place < applied]:
-            first = chunk[waiting[0].place]
-            _log.warning("dead_lettered", number=len(waiting), **log_fields(key, first))
-        if retries.given_up and retries.given_up[0] < progress.claim.next_offset:
+        self._observer.committed([item.event for item in done.due], took_s)
+        if done.waiting:
+            first = claim.key._asdict() | {"offset": done.waiting[0].seen.offset}
+            _log.warning("dead_lettered", number=len(done.waiting), **first)
+        if retries.given_up and retries.given_up[0] < claim.next_offset:
             retries.given_up = None
 
     # --- failures ----------------------------------------------------------------------------
@@ -364,10 +370,9 @@ class Applier:
         )
 
 
-def _seen(batch: EventBatch, records: int) -> list[IncomingEvent]:
-    """Return the new events among the first `records`, in order."""
-    items = sorted([*batch.due, *batch.waiting]) if batch.waiting else batch.due
-    return [item.seen for item in items if item.place < records]
+def _record_index(chunk: Sequence[InboundRecord], batch: EventBatch, due: int) -> int:
+    """Return the index of the record of the batch's `due`th event."""
+    return index_of(chunk, batch.due[due].seen.offset)
 
 
 def _name(record: InboundRecord) -> str:

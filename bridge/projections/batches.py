@@ -1,7 +1,9 @@
 """Turn fetched records into a batch: decoded, deduplicated, and without the events that wait."""
 
 import asyncio
+from bisect import bisect_left
 from collections.abc import Callable, Sequence
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 import structlog
@@ -14,7 +16,7 @@ from bridge.envelope.subscription import Subscription
 from bridge.projections.observer import WorkerObserver
 from bridge.projections.spec import ProjectionSpec
 
-__all__ = ["BatchBuilder", "BatchItem", "EventBatch", "log_fields"]
+__all__ = ["BatchBuilder", "BatchItem", "EventBatch", "index_of", "log_fields"]
 
 _log = structlog.get_logger("bridge.projection")
 
@@ -26,11 +28,9 @@ class BatchItem(NamedTuple):
     """A new event.
 
     Attributes:
-        place: the index of its record.
         seen: its entry in the dedupe tables.
     """
 
-    place: int
     event: Event
     seen: IncomingEvent
 
@@ -41,12 +41,32 @@ class EventBatch(NamedTuple):
     Attributes:
         due: those for the handler.
         waiting: those that become dead letters.
-        malformed: the index of the first record that is not an event, and why. It ends the batch.
+        malformed: the offset of the first record that is not an event, and why. It ends the batch.
     """
 
     due: list[BatchItem]
     waiting: list[BatchItem]
     malformed: tuple[int, MalformedRecordError] | None
+
+    def between(self, first: int, end: int) -> "EventBatch":
+        """Return the part from offset `first` up to, and without, `end`."""
+
+        def part(items: list[BatchItem]) -> list[BatchItem]:
+            return items[
+                bisect_left(items, first, key=_offset) : bisect_left(items, end, key=_offset)
+            ]
+
+        malformed = self.malformed if self.malformed and self.malformed[0] < end else None
+        return EventBatch(part(self.due), part(self.waiting), malformed)
+
+    @property
+    def seen(self) -> list[IncomingEvent]:
+        """The dedupe entries of all its events, in order."""
+        items = sorted([*self.due, *self.waiting], key=_offset) if self.waiting else self.due
+        return [item.seen for item in items]
+
+
+_offset = attrgetter("seen.offset")
 
 
 class BatchBuilder:
@@ -90,7 +110,7 @@ class BatchBuilder:
         batch, waiting = EventBatch([], [], malformed), set(known.waiting)
         for item in items:
             if not known.is_new(item.seen):
-                self._before_drop(records[item.place])
+                self._before_drop(records[index_of(records, item.seen.offset)])
             elif item.seen.offset == given_up or (waiting and item.seen.key in waiting):
                 waiting.add(item.seen.key)
                 batch.waiting.append(item)
@@ -106,12 +126,12 @@ class BatchBuilder:
     ) -> tuple[list[BatchItem], tuple[int, MalformedRecordError] | None]:
         items: list[BatchItem] = []
         journal, takes = self._subscription.journal_of(key.topic), self._subscription.takes
-        for place, record in enumerate(records):
+        for record in records:
             try:
                 event = decode(record, journal, self._decoder)
             except MalformedRecordError as e:
                 if not is_connector_record(dict(record.headers)):
-                    return items, (place, e)
+                    return items, (record.offset, e)
                 # It lacks the type and sequence number of an event.
                 if key not in self._with_connector_records:
                     self._with_connector_records.add(key)
@@ -120,8 +140,13 @@ class BatchBuilder:
             if takes(event):
                 entity = _new(EntityKey, (event.source, event.persistence_id.encode()))
                 seen = _new(IncomingEvent, (entity, event.sequence_nr, event.late, event.offset))
-                items.append(_new(BatchItem, (place, event, seen)))
+                items.append(_new(BatchItem, (event, seen)))
         return items, None
+
+
+def index_of(records: Sequence[InboundRecord], offset: int) -> int:
+    """Return the index of the record with this offset."""
+    return bisect_left(records, offset, key=attrgetter("offset"))
 
 
 def log_fields(key: PartitionKey, record: InboundRecord) -> dict[str, Any]:
