@@ -7,6 +7,8 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
+import pytest
+
 from tests.hostile.relays import Ended
 
 __all__ = ["PROGRESS", "environment", "interrupt", "run_demo", "start_demo", "without_warnings"]
@@ -17,7 +19,7 @@ PROGRESS = " s  appended "
 
 def environment(folder: Path) -> Mapping[str, str]:
     """A process environment in which temporary files go to `folder`."""
-    return {**os.environ, "TMPDIR": str(folder)}
+    return {**os.environ, "TMPDIR": str(folder), "PYTHONFAULTHANDLER": "1"}
 
 
 def start_demo(folder: Path, *arguments: str) -> "subprocess.Popen[str]":
@@ -45,7 +47,11 @@ def run_demo(folder: Path, *arguments: str) -> Ended:
 def interrupt(process: "subprocess.Popen[str]", number: signal.Signals) -> None:
     """Send the signal, and require that the demo prints only progress and the interruption."""
     process.send_signal(number)
-    _, err = process.communicate(timeout=60)
+    try:
+        _, err = process.communicate(timeout=60)
+    except subprocess.TimeoutExpired:
+        process.send_signal(signal.SIGABRT)  # it prints the stack of every thread
+        pytest.fail(f"the demo did not stop:\n{process.communicate()[1]}")
     said = [line for line in without_warnings(err) if PROGRESS not in line]
     assert (process.returncode, said) == (130, ["", "bridge: interrupted"])
 

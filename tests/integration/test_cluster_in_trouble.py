@@ -13,7 +13,7 @@ from bridge.kafka.client.settings import KafkaSettings
 from tests.contracts.missing_markers import OutageContract
 from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator
-from tests.integration.conftest import IMPATIENT, StageFactory
+from tests.integration.conftest import IMPATIENT, LONG_SESSIONS, StageFactory
 from tests.integration.load import Load
 from tests.integration.outage import RealOutage
 from tests.integration.quotas import lift_limit, limit_producers
@@ -95,9 +95,11 @@ def test_a_broker_whose_disk_is_full_fails_over_to_the_others(
 
 
 def test_too_few_replicas_block_the_relay_until_they_are_back(
-    trio: Stage, cluster: KafkaBroker, administrator: Administrator
+    make_stage: StageFactory, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
     """One broker is down, and the topic requires all three in sync."""
+    # The killed broker may coordinate the relay's group, so its session must outlast the election.
+    trio = make_stage(servers=cluster.bootstrap_servers, more=LONG_SESSIONS)
     first, held = rows("a", 5), rows("a", 300, start=6)
     with trio.relay() as relay:
         trio.append(first)

@@ -120,7 +120,8 @@ def test_a_different_shard_count_in_the_configuration_is_refused(make_stage: Sta
 def test_resharding_is_refused_while_relays_run(make_stage: StageFactory) -> None:
     stage = _stage(make_stage, 1)
     with stage.relay() as relay:
-        _wait_for_words(relay, "attached")
+        stage.append(_backlog("a", 1))
+        stage.wait_for(stage.stored())  # so there is a cursor to reshard
         with Relay(stage.bridge, "cursors", "reshard", "--shards", "2") as reshard:
             assert reshard.wait(60) == _FENCED
         relay.check_alive()
