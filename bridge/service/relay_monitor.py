@@ -113,7 +113,9 @@ class RelayMonitor:
             **self.health().as_json(),
             "last_error": last_error
             and {**(error_json(last_error[0]) or {}), "at_ms": last_error[1]},
-            "relays": None if members is None else [asdict(member) for member in members],
+            "relays": None
+            if members is None
+            else [{"owner": one.owner, "shards": list(one.shards)} for one in members],
             "shards": [
                 _shard_json(shard, led.get(shard), lags.get(shard)) for shard in self._shards
             ],

@@ -80,7 +80,9 @@ def test_a_frozen_relay_comes_back_stands_by_and_takes_over_again(stage: Stage) 
             _wait_for_words(second, "leads")
             stage.wait_for(stage.stored())
             first.resume()
-            _wait_for_words(first, "gave_up")
+            # It learns of the takeover from the group or by being fenced, whichever comes first.
+            ends = ("gave_up", "gave_way", "no longer assigned")
+            wait_until(lambda: any(end in first.printed() for end in ends), 30, "its shard to end")
             stage.append(rows("more", 100))
             stage.wait_for(stage.stored())
             assert second.terminate() == 0
