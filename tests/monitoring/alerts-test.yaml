@@ -77,6 +77,7 @@ tests:
   - name: dead letters of a projection, which every worker reports
     interval: 1m
     input_series:
+      - {series: 'bridge_leader{job="journal-bridge", journal="orders", shard="0"}', values: 1x60}
       - {series: 'bridge_projection_dead_letters{job="journal-bridge", instance="a", projection="some"}', values: 3x60}
       - {series: 'bridge_projection_dead_letters{job="journal-bridge", instance="b", projection="some"}', values: 3x60}
       - {series: 'bridge_projection_dead_letters{job="journal-bridge", instance="a", projection="none"}', values: 0x60}
