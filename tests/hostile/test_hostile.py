@@ -10,9 +10,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from confluent_kafka.schema_registry import SchemaRegistryClient
-from confluent_kafka.schema_registry.avro import AvroDeserializer
-from confluent_kafka.serialization import MessageField, SerializationContext
 
 from tests.hostile.consumer import TopicReader
 from tests.hostile.mysql import MYSQL_ACTOR_TS, MYSQL_BINLOG, MYSQL_BRIDGE
@@ -193,12 +190,10 @@ def test_every_event_arrives_once_and_in_order_as_avro_while_the_registry_restar
             apicurio.start()
             restarts.append(life)
 
-    with SchemaRegistryClient({"url": apicurio.url}) as client:
-        read = AvroDeserializer(client)
+    with apicurio.decoder() as decode:
 
         def as_raw(record):
-            event = read(record.value, SerializationContext(record.topic, MessageField.VALUE))
-            return replace(record, value=event["payload"])
+            return replace(record, value=decode(record.topic, record.value)["payload"])
 
         registry = {"url": apicurio.url, "timeout_ms": 10_000}
         sections = {"records": {"format": "avro"}, "schema_registry": registry}

@@ -3,9 +3,6 @@
 import json
 
 import pytest
-from confluent_kafka.schema_registry import SchemaRegistryClient
-from confluent_kafka.schema_registry.avro import AvroDeserializer
-from confluent_kafka.serialization import MessageField, SerializationContext
 
 from bridge.errors import OperatorError
 from tests.integration.formats import adapted, check_commands, project
@@ -39,22 +36,15 @@ class Avro:
     def ids(self):
         return [event_id for _, event_id in self.stage.published()]
 
-    def client(self):
-        return SchemaRegistryClient({"url": self.registry.url})
-
     def subjects(self):
-        with self.client() as client:
+        with self.registry.client() as client:
             prefix = f"{self.stage.app}."
             return sorted(s.removeprefix(prefix) for s in client.get_subjects() if prefix in s)
 
     def values(self):
         """Return the records' values as Confluent's own deserializer reads them."""
-        with self.client() as client:
-            read = AvroDeserializer(client)
-            return [
-                read(record.value, SerializationContext(record.topic, MessageField.VALUE))
-                for record in self.stage.records()
-            ]
+        with self.registry.decoder() as decode:
+            return [decode(record.topic, record.value) for record in self.stage.records()]
 
     def check(self, *arguments):
         return self.stage.bridge.end_of_call("schema", "check", *arguments)

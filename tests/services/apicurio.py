@@ -4,8 +4,13 @@ import shutil
 import signal
 import tarfile
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from typing import Any
+
+from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer
+from confluent_kafka.serialization import MessageField, SerializationContext
 
 from tests.services.conda import CondaPackage
 from tests.services.maven import ServerJars
@@ -22,6 +27,7 @@ __all__ = ["Apicurio", "local_apicurio"]
 _DISTRIBUTION = ServerJars("apicurio")
 _JAVA = CondaPackage("openjdk", "21")  # newer than Debian's
 _READY_LIMIT_S = 150.0
+_RESPONSE_LIMIT_S = 30
 
 
 class Apicurio:
@@ -61,6 +67,20 @@ class Apicurio:
         if not self._runner.running:
             self._runner.start()
         wait_until_started(self._answers, _READY_LIMIT_S, "Apicurio answers")
+
+    def client(self) -> SchemaRegistryClient:
+        """Return Confluent's client, which by default would wait forever for a response."""
+        return SchemaRegistryClient({"url": self.url, "timeout": _RESPONSE_LIMIT_S})
+
+    @contextmanager
+    def decoder(self) -> Iterator[Callable[[str, bytes], Any]]:
+        """Yield Confluent's own deserializer as a function of a topic and a record's value."""
+        # The default strategy asks for `/associations`. Apicurio lacks that route, and leaves
+        # about one such request in 500 unanswered.
+        by_topic = {"subject.name.strategy.type": "TOPIC"}
+        with self.client() as client:
+            read = AvroDeserializer(client, conf=by_topic)
+            yield lambda topic, value: read(value, SerializationContext(topic, MessageField.VALUE))
 
     def kill(self) -> None:
         """Kill the registry; it keeps its schemas."""
