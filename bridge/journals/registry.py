@@ -81,6 +81,7 @@ def open_journal(
     *,
     writes_checkpoint: bool = True,
     heads: HeadsView | None = None,
+    only: Shard | None = None,
 ) -> JournalReader:
     """Return the reader of one shard of a journal, not yet connected.
 
@@ -89,11 +90,12 @@ def open_journal(
             that resets the checkpoint, after which a cursor that needs purged rows would be
             accepted. So a caller that only inspects the journal must pass False.
         heads: the shard's published heads, which a store without an order needs to read events.
+        only: the caller drops the rows of all other shards, so the reader may leave them out.
     """
     factories, target = _resolve(config, name)
     owned = Shard(shard, config.relay.shards)
     return factories.reader(
-        target, ReaderOptions(limits, owned, writes_checkpoint, heads or NoHeads())
+        target, ReaderOptions(limits, owned, writes_checkpoint, heads or NoHeads(), only)
     )
 
 

@@ -184,11 +184,11 @@ class KafkaShardFactory:
         schema_ids = schema_ids_of(config, journal, self._may_park())
         formatter = formatter_of(config, journal, source, schema_ids)
         clients = self._clients(shard)
-        rows = open_journal(config, journal, limits, shard, heads=clients.heads)
+        owned = Shard(shard, self._shards)
+        rows = open_journal(config, journal, limits, shard, heads=clients.heads, only=owned)
         until = self._step.until if self._step else None
         publisher, cursors = clients.publisher, clients.cursors
         internal = (cursor_topic, shard), (parked_topic_name(config.app, journal), shard)
-        owned = Shard(shard, self._shards)
         heads = None if self._heads is None else self._heads.identity
         return RelayDriver(
             machine,

@@ -95,6 +95,7 @@ class Page:
         checkpoint: commit `end` although there are no rows.
         pending: some events wait for missing predecessors to appear or time out.
         blocked: why some events cannot be published without an operator; None if all can.
+        skipped: the number of other shards' rows that the reader has left out.
     """
 
     rows: Sequence[JournalRow]
@@ -107,3 +108,4 @@ class Page:
     checkpoint: bool = False
     pending: bool = False
     blocked: str | None = None
+    skipped: int = 0

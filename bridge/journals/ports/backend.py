@@ -48,6 +48,7 @@ class ReaderOptions:
     shard: Shard
     writes_checkpoint: bool
     heads: HeadsView
+    only: Shard | None = None
 
 
 @dataclass(frozen=True)

@@ -185,9 +185,9 @@ class ShardReader:
             rows = self._row_filter.filter_rows(rows)
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
-            passed=len(page.rows) - len(rows), late=page.late, stalled=page.stalled,
-            rests=page.rests, checkpoint=page.checkpoint, pending=page.pending,
-            blocked=page.blocked,
+            passed=page.skipped + len(page.rows) - len(rows), late=page.late,
+            stalled=page.stalled, rests=page.rests, checkpoint=page.checkpoint,
+            pending=page.pending, blocked=page.blocked,
         )  # fmt: skip
 
     def _read_parked(self, effect: ReadParked) -> ParkedRead[OutboundRecord]:

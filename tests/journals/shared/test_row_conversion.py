@@ -189,3 +189,18 @@ def test_any_raw_row_is_published_or_fits_the_dead_letter_topic(shape, columns):
     for name, value in (header for record in row.records for header in record.headers):
         assert "\0" not in name
         assert isinstance(value, bytes) or b"\0" not in value.encode()
+
+
+@given(
+    name=st.text('a"\\\n\0ä ', max_size=3),
+    value=st.text('a"\\\n\0ä :,}', max_size=6),
+    escaped=st.booleans(),
+    shape=st.sampled_from([None, _SHAPE, THIRD_PARTY_LAYOUTS["debezium-outbox"]]),
+)
+def test_metadata_of_one_member_is_read_as_any_other_json(name, value, escaped, shape):
+    text = f'{{"{name}": "{value}"}}'
+    if escaped:
+        text = json.dumps({name: value}, ensure_ascii=False)
+    # The space takes it past the shortcut for one plain member.
+    one, other = (row_maker(shape)(_raw(metadata=m), b"{}") for m in (text, f" {text}"))
+    assert (type(one), one) == (type(other), other)

@@ -1,6 +1,6 @@
 """The SELECT statements for one journal table, with the parameters for a position."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -73,11 +73,14 @@ class ReadQueries:
         self._content = ContentColumns(table.shape, as_bytes=codec is not None)
         self._selected = {"columns": self._content.raw_row, "content": self._content.join}
         self._journal = with_parameters(journal_source(table))
+        txid = sql.Identifier(table.txid_column)
         self._names = {
             "table": with_parameters(read_source(table)),
-            "txid": sql.Identifier(table.txid_column),
+            "txid": txid,
             "ordering": sql.Identifier(table.ordering_column),
+            "in_window": sql.SQL(load(_FILE)["in_window"]).format(txid=txid),
         }
+        self._window_texts: dict[tuple[str, bool], str] = {}
 
     def on(self, conn: Connection[Any]) -> "ReadQueries":
         """Return the same statements for the encoding of this connection's database."""
@@ -105,7 +108,7 @@ class ReadQueries:
     def page(self, position: WindowPosition | BackfillPosition) -> Query:
         """Select the remaining rows of the position's window or backfill."""
         if isinstance(position, WindowPosition):
-            return self._window(position)
+            return self._window("window", position)
         order = "by_entity" if position.by_entity else "by_time"
         text = compose(
             _FILE,
@@ -116,6 +119,18 @@ class ReadQueries:
             keyset=self._keyset(f"backfill_{order}_keyset", position.after),
         )
         return Query(text, {**self._inline, **_sort_key(position.after)})
+
+    def window_keys(self, position: WindowPosition) -> Query:
+        """Select the sort key and then the location of each remaining row of the window."""
+        return self._window("window_keys", position)
+
+    def window_rows(
+        self, position: WindowPosition, last: SortKey, locations: Collection[str]
+    ) -> Query:
+        """Select the window's rows at these locations, from `position` up to the key `last`."""
+        query = self._window("window_rows", position)
+        array = '{"' + '","'.join(locations) + '"}'
+        return Query(query.text, {**query.params, **_sort_key(last, "last"), "locations": array})
 
     def entity(self, persistence_id: str, first: int, last: int) -> Query:
         """Select an entity's events with sequence numbers from `first` to `last`."""
@@ -178,17 +193,19 @@ class ReadQueries:
             queries.insert(0, Query(text, {**params, **_sort_key(position.after)}))
         return queries
 
-    def _window(self, position: WindowPosition) -> Query:
-        content = self._content
-        text = compose(
-            _FILE,
-            "window",
-            columns=content.raw_row,
-            content=content.inlined_join if self._table.install == "outbox" else content.join,
-            keyset=self._keyset("window_keyset", position.after),
-            **self._names,
-        )
-        return Query(text, {**self._inline, **_snapshots(position), **_sort_key(position.after)})
+    def _window(self, name: str, position: WindowPosition) -> Query:
+        content, kind = self._content, (name, position.after is None)
+        if kind not in self._window_texts:  # composed once, since every poll needs it
+            self._window_texts[kind] = compose(
+                _FILE,
+                name,
+                columns=content.raw_row,
+                content=content.inlined_join if self._table.install == "outbox" else content.join,
+                keyset=self._keyset("window_keyset", position.after),
+                **self._names,
+            )
+        params = {**self._inline, **_snapshots(position), **_sort_key(position.after)}
+        return Query(self._window_texts[kind], params)
 
     def _keyset(self, name: str, after: SortKey | None) -> sql.Composable:
         if after is None:
@@ -240,5 +257,5 @@ def _array(snapshot: PgSnapshot) -> str:
     return "{" + ",".join(map(str, sorted(snapshot.xip))) + "}"
 
 
-def _sort_key(after: SortKey | None) -> dict[str, Any]:
-    return {f"after_{i}": part for i, part in enumerate(after or ())}
+def _sort_key(key: SortKey | None, name: str = "after") -> dict[str, Any]:
+    return {f"{name}_{i}": part for i, part in enumerate(key or ())}

@@ -55,6 +55,7 @@ def reader(target: Target, options: ReaderOptions) -> JournalReader:
         shard=options.shard.number,
         standbys=target.journal.standbys,
         writes_checkpoint=options.writes_checkpoint,
+        only=options.only,
     )
 
 

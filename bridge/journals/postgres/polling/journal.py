@@ -6,6 +6,7 @@ causality holds: a row written after A's commit was inserted later, or became vi
 """
 
 from collections.abc import Callable
+from typing import NamedTuple
 
 import structlog
 from psycopg import Connection
@@ -15,6 +16,7 @@ from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.pg_snapshot import GENESIS, PgSnapshot
 from bridge.core.model.positions import BackfillPosition, Position, WindowPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
+from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError, UnavailableError
@@ -29,6 +31,7 @@ from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.purged_events import PostgresPurgedEvents
+from bridge.journals.postgres.polling.windows import WindowReader
 from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
 from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
@@ -40,6 +43,11 @@ __all__ = ["PostgresJournal"]
 _log = structlog.get_logger("bridge.journals")
 
 
+class _Readers(NamedTuple):
+    backfill: PostgresPageReader
+    windows: WindowReader
+
+
 class PostgresJournal:
     """A `JournalReader` on the writable primary.
 
@@ -47,7 +55,7 @@ class PostgresJournal:
         start: ``beginning`` or ``now``: where to start without a cursor.
         standbys: how many standbys must have flushed a row before it is returned.
         token: creates witnesses; only tests replace it.
-        writes_checkpoint: see `bridge.journals.registry.open_journal`.
+        writes_checkpoint, only: see `bridge.journals.registry.open_journal`.
     """
 
     def __init__(
@@ -63,7 +71,9 @@ class PostgresJournal:
         token: Callable[[], str] = new_token,
         shard: int = 0,
         writes_checkpoint: bool = True,
+        only: Shard | None = None,
     ) -> None:
+        self._only = only
         self._url = url
         self._table = table
         self._limits = limits
@@ -76,7 +86,7 @@ class PostgresJournal:
         self._queries = ReadQueries(table, limits)
         self._conn: Connection[TupleRow] | None = None
         self._catch_up: Connection[TupleRow] | None = None
-        self._pages: PostgresPageReader | None = None
+        self._readers: _Readers | None = None
         self._watch: CatalogWatch | None = None
         self._duplicates: DuplicateFilter | None = None
         self._own_window: WindowPosition | None = None
@@ -93,22 +103,27 @@ class PostgresJournal:
             if self._table.install == "outbox":
                 if self._checkpoints is not None:
                     self._checkpoints.register(conn, identity.system, cursor)
-                purged = PostgresPurgedEvents(conn, self._table.schema)
-                self._duplicates = DuplicateFilter(purged)
+                # A number that the trigger assigns is always new: SQL drops such second copies.
+                if self._table.shape is not None and self._table.shape.sequence_nr:
+                    purged = PostgresPurgedEvents(conn, self._table.schema)
+                    self._duplicates = DuplicateFilter(purged)
             self._barrier.reset()
             self._own_window = None
-            self._pages = PostgresPageReader(conn, catch_up, self._queries, self._limits)
+            self._readers = _Readers(
+                PostgresPageReader(conn, catch_up, self._queries, self._limits),
+                WindowReader(conn, catch_up, self._queries, self._limits, self._only),
+            )
             position = self._first_position(conn) if cursor is None else cursor.position
             return Attached(identity, position, self._recent(conn, position))
 
     def read(self, position: Position, *, settle: bool) -> Page:
-        conn, pages, watch = self._live()
+        conn, readers, watch = self._live()
         with database_errors(f"reading journal {self._table.display_name}"):
             match position:
                 case BackfillPosition():
                     then = WindowPosition(GENESIS)
                     return watch.guarded(
-                        lambda: read_backfill(conn, pages, self._barrier, position, then)
+                        lambda: read_backfill(conn, readers.backfill, self._barrier, position, then)
                     )
                 case WindowPosition():
                     return self._read_window(position, settle)
@@ -135,7 +150,7 @@ class PostgresJournal:
         for conn in (self._conn, self._catch_up):
             if conn is not None:
                 conn.close()
-        self._conn = self._catch_up = self._pages = None
+        self._conn = self._catch_up = self._readers = None
 
     def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
         shape = self._table.shape
@@ -165,19 +180,19 @@ class PostgresJournal:
         return keys[::-1]
 
     def _read_window(self, position: WindowPosition, settle: bool) -> Page:
-        conn, pages, watch = self._live()
+        conn, readers, watch = self._live()
         window = position if position.new else self._next_window(conn, position)
         if window is None:
             if settle:
                 self._barrier.wait_for(conn, self._window_lsn)
             return Page((), position, position, drained=True)
-        rows, last = watch.guarded(lambda: pages.read(window))
-        if rows or settle:
+        rows, skipped, last = watch.guarded(lambda: readers.windows.read(window))
+        if rows or skipped or settle:
             self._barrier.wait_for(conn, self._window_lsn)
         end = WindowPosition(window.new or window.old) if last is None else window.after_row(last)
         own = self._own_window is not None and self._own_window.new == window.new
         found = self._duplicates.without(rows) if self._duplicates else rows
-        return Page(found, window, end, drained=own and last is None)
+        return Page(found, window, end, drained=own and last is None, skipped=skipped)
 
     def _next_window(
         self, conn: Connection[TupleRow], position: WindowPosition
@@ -206,7 +221,7 @@ class PostgresJournal:
         self._barrier.note_flushed(lsn(flushed))
         return PgSnapshot.parse(snapshot), lsn(inserted)
 
-    def _live(self) -> tuple[Connection[TupleRow], PostgresPageReader, CatalogWatch]:
-        if self._conn is None or self._pages is None or self._watch is None or self._conn.closed:
+    def _live(self) -> tuple[Connection[TupleRow], _Readers, CatalogWatch]:
+        if self._conn is None or self._readers is None or self._watch is None or self._conn.closed:
             raise not_connected(self._table.display_name)
-        return self._conn, self._pages, self._watch
+        return self._conn, self._readers, self._watch

@@ -71,14 +71,33 @@ SELECT pg_current_snapshot()::text,
        pg_current_wal_insert_lsn()::text,
        pg_current_wal_flush_lsn()::text
 
+-- name: in_window
+-- The row is visible in the new snapshot but not in the old one.
+({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))
+AND {txid} < %(new_xmax)s::xid8
+AND pg_visible_in_snapshot({txid}, %(new)s::pg_snapshot)
+
 -- name: window
--- Rows that are visible in the new snapshot but not in the old one.
 SELECT {columns}, {ordering}, persistence_id::text, sequence_nr
 FROM {table} AS source, {content}
-WHERE ({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))
-  AND {txid} < %(new_xmax)s::xid8
-  AND pg_visible_in_snapshot({txid}, %(new)s::pg_snapshot)
-  {keyset}
+WHERE {in_window} {keyset}
+ORDER BY {ordering}, persistence_id, sequence_nr
+
+-- name: window_keys
+SELECT {ordering}, persistence_id::text, sequence_nr, location::text
+FROM {table} AS source
+WHERE {in_window} {keyset}
+ORDER BY {ordering}, persistence_id, sequence_nr
+
+-- name: window_rows
+-- OFFSET makes this one lookup per location, whatever the statistics say. Each partition has its own
+-- locations, so the other conditions are needed to select the rows of the page.
+SELECT {columns}, {ordering}, persistence_id::text, sequence_nr
+FROM unnest(%(locations)s::tid[]) AS wanted (bridge_location),
+     LATERAL (SELECT * FROM {table} AS source WHERE location = bridge_location OFFSET 0) AS source,
+     {content}
+WHERE {in_window} {keyset}
+  AND ({ordering}, persistence_id, sequence_nr) <= (%(last_0)s, %(last_1)s, %(last_2)s)
 ORDER BY {ordering}, persistence_id, sequence_nr
 
 -- name: window_keyset
@@ -87,9 +106,7 @@ AND ({ordering}, persistence_id, sequence_nr) > (%(after_0)s, %(after_1)s, %(aft
 -- name: window_resumed
 -- Already published events of the current window, newest first.
 SELECT persistence_id::text, sequence_nr FROM {table} AS source
-WHERE ({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))
-  AND {txid} < %(new_xmax)s::xid8
-  AND pg_visible_in_snapshot({txid}, %(new)s::pg_snapshot)
+WHERE {in_window}
   AND ({ordering}, persistence_id, sequence_nr) <= (%(after_0)s, %(after_1)s, %(after_2)s)
 ORDER BY {ordering} DESC LIMIT %(limit)s
 
