@@ -74,6 +74,7 @@ _MAX_ENTITIES = 50_000
 
 _MAX_KINDS = 10_000
 _MAX_KIND_BYTES = 2_000
+_MAX_NAMES = 64
 _OWN_PREFIXES = ("ce_", "bridge_")
 _DAY_MS = 86_400_000
 _EPOCH_ORDINAL = date(1970, 1, 1).toordinal()
@@ -109,6 +110,8 @@ class HeaderFactory:
         self._entity = lru_cache(_MAX_ENTITIES)(_entity)
         self._kinds: dict[tuple[str | None, str | None, tuple[str, ...]], _Kind] = {}
         self._second_text = lru_cache(_MAX_KINDS)(_second_text)
+        self._name_size = lru_cache(_MAX_NAMES)(_name_size)
+        self._last_time = (0, self._time(0))
 
     def envelope(self, row: JournalRow) -> "Envelope":
         """Return a row's key and headers. Raises UnicodeEncodeError or ReservedHeaderError."""
@@ -117,6 +120,10 @@ class HeaderFactory:
         key, key_hash, subject, partition_key, nul_in_id = self._entity(persistence_id)
         kind_key = (event_type, content_type, tags)
         type_header, rest, size, has_nul = self._kinds.get(kind_key) or self._kind(kind_key)
+        last_ms, time_header = self._last_time
+        if timestamp_ms != last_ms:  # the events of a transaction often share their time
+            time_header = self._time(timestamp_ms)
+            self._last_time = (timestamp_ms, time_header)
         digits = str(number)
         headers = [
             _SPEC_VERSION,
@@ -124,18 +131,16 @@ class HeaderFactory:
             self._source,
             type_header,
             subject,
-            self._time(timestamp_ms),
+            time_header,
             ("ce_sequence", digits.zfill(20)),
             partition_key,
             *rest,
+            *metadata,
         ]
         size += 3 * len(key)
-        if metadata:
-            _require_unreserved(metadata)
-            headers += metadata
-            text = "".join([name + value for name, value in metadata]).encode()
-            size += len(text) + HEADER_FRAME * len(metadata)
-            has_nul = has_nul or 0 in text
+        for name, value in metadata:
+            size += self._name_size(name) + len(value if value.isascii() else value.encode())
+            has_nul = has_nul or "\0" in value
         if has_nul or nul_in_id:
             headers = encode_nul_values(headers)
         return key, key_hash, headers, size
@@ -190,11 +195,13 @@ def unreserved_metadata(metadata: Iterable[tuple[str, str]]) -> list[tuple[str, 
     return [(name, value) for name, value in metadata if not _is_reserved(name)]
 
 
-def _require_unreserved(metadata: Iterable[Header]) -> None:
-    """Raise ReservedHeaderError if the metadata uses a reserved name."""
-    for name, _ in metadata:
-        if _is_reserved(name):
-            raise ReservedHeaderError(name)
+def _name_size(name: str) -> int:
+    """Return the size of a metadata header without its value; raise if the name is not allowed."""
+    if _is_reserved(name):
+        raise ReservedHeaderError(name)
+    if "\0" in name:
+        raise HeaderNameError(repr(name))
+    return len(name.encode()) + HEADER_FRAME
 
 
 def _is_reserved(name: str) -> bool:

@@ -66,6 +66,14 @@ class TopicFacts:
         unlimited = min(self.timestamp_before_max_ms, self.timestamp_after_max_ms) >= _INT64_MAX
         return not self.append_time and (self.retention_ms >= 0 or not unlimited)
 
+    def accepted_times(self, now_ms: int) -> tuple[int, int]:
+        """Return the first and the last positive timestamp for which there is no `refusal`."""
+        if self.append_time:
+            return 1, _INT64_MAX
+        kept_ms = self.retention_ms if self.retention_ms >= 0 else _INT64_MAX
+        first = max(1, now_ms - min(kept_ms, self.timestamp_before_max_ms))
+        return first, min(_INT64_MAX, now_ms + self.timestamp_after_max_ms)
+
     def refusal(self, timestamp_ms: int, now_ms: int) -> str | None:
         """Return why the topic would reject or delete a record with this timestamp, or None."""
         if self.append_time:
@@ -96,6 +104,11 @@ A plain tuple, which Python unpacks twice as fast as a named one.
 """
 
 _Targets = tuple[_Target, ...] | str
+
+_Usual = tuple[str, tuple[tuple[tuple[str, int]], ...], int, int, int]
+"""The one topic of a usual row: its name, `((topic, partition),)` for each partition, the largest
+record that needs no further check, and the first and the last timestamp that need none.
+"""
 
 
 class RowEncoder:
@@ -152,12 +165,44 @@ class RowEncoder:
             topics: the settings of each of the rows' topics, or why the topic cannot be used.
         """
         prepared = {tags: self._targets(tags, topics) for tags in {row.tags for row in rows}}
+        usual = {tags: self._usual(targets, now_ms) for tags, targets in prepared.items()}
         return [
             self._unreadable(row, prepared[row.tags])
             if type(row) is UnreadableRow
-            else self._encode_row(row, prepared[row.tags], now_ms)
+            else self._encode_usual(row, usual[row.tags])
+            or self._encode_any(row, prepared[row.tags], now_ms)
             for row in rows
         ]
+
+    def _usual(self, targets: _Targets, now_ms: int) -> _Usual | None:
+        if self._formatter or isinstance(targets, str) or len(targets) != 1:
+            return None
+        facts, topic, singles, limit, _ = targets[0]
+        first_ms, last_ms = facts.accepted_times(now_ms) if self._event_times else (1, _INT64_MAX)
+        return topic, singles, min(limit, self._max_payload_bytes), first_ms, last_ms
+
+    def _encode_usual(
+        self, row: JournalRow, target: _Usual | None
+    ) -> EncodedRow[OutboundRecord] | None:
+        """Return what `_encode_any` would for a raw record to one topic, well within all limits."""
+        # Unpacked once: this runs for every event, and each attribute costs.
+        persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, place = row
+        if target is None or payload is None:
+            return None
+        topic, singles, limit, first_ms, last_ms = target
+        try:
+            key, key_hash, headers, size = self._headers.envelope(row)
+        except (UnicodeEncodeError, ReservedHeaderError):
+            return None
+        size += _OVERHEAD + len(key) + len(payload)
+        if size > limit or not first_ms <= timestamp_ms <= last_ms:
+            return None
+        partition = key_hash % len(singles)
+        sent_ms = timestamp_ms if self._event_times else SEND_TIME
+        records = (new_record((topic, partition, key, payload, sent_ms, headers)),)
+        return _row(
+            (persistence_id, sequence_nr, place, records, size, singles[partition], None, row)
+        )
 
     def _tags_problem(self, tags: tuple[str, ...]) -> str | None:
         if len(tags) > self._limits.tags:
@@ -197,10 +242,9 @@ class RowEncoder:
             targets.append((facts, name, singles, limit, self._event_times and facts.limits_time))
         return tuple(targets)
 
-    def _encode_row(
+    def _encode_any(
         self, row: JournalRow, targets: _Targets, now_ms: int
     ) -> EncodedRow[OutboundRecord]:
-        # Unpacked once: this runs for every event, and each attribute costs.
         persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, place = row
         if not targets:
             return _unrouted(row)

@@ -1,5 +1,7 @@
 """Row → records: copies, partitions, times, sizes, and what cannot be sent."""
 
+from unittest.mock import patch
+
 import pytest
 from aiokafka.record.default_records import DefaultRecordBatchBuilder
 from hypothesis import given
@@ -232,3 +234,27 @@ def test_topics_of_rows_are_those_of_all_their_tags() -> None:
     names = TopicNames(app="shop", journal="orders", template="{app}.{tag}", exclude=("c",))
     rows = [row(tags=("a", "b")), row(tags=("b", "c")), row(tags=())]
     assert RowEncoder(names, "s").topics_of(rows) == {"shop.a", "shop.b"}
+
+
+_AROUND_A_DAY = st.sampled_from([FOREVER, _DAY_MS - 1, _DAY_MS, _DAY_MS + 1])
+
+
+@given(
+    event=_EVENTS,
+    age_ms=st.sampled_from([0, _DAY_MS, -_DAY_MS, _NOW_MS]),
+    topic=st.builds(
+        facts,
+        st.just("shop.a"),
+        max_message_bytes=st.sampled_from([1_000, 9_000, 1_000_000]),
+        retention_ms=st.just(-1) | _AROUND_A_DAY,
+        before_ms=_AROUND_A_DAY,
+        after_ms=_AROUND_A_DAY,
+        append_time=st.booleans(),
+    ),
+    event_times=st.booleans(),
+)
+def test_the_fast_path_encodes_as_the_general_one(event, age_ms, topic, event_times):
+    event = event._replace(tags=("a",), timestamp_ms=_NOW_MS - age_ms)
+    with patch.object(RowEncoder, "_usual", lambda *_: None):
+        expected = _encode(event, topic, event_times=event_times)
+    assert _encode(event, topic, event_times=event_times) == expected

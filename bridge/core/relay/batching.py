@@ -22,6 +22,8 @@ _GROWTH = 32
 enough on slow ones, where every oversized attempt costs a transaction time-out.
 """
 
+_CHUNK_STEPS = 125
+
 
 class EncodedRow(NamedTuple, Generic[R]):
     """A row and its Kafka records.
@@ -99,6 +101,38 @@ class Batch(Generic[R]):
     steps: tuple[BatchStep[R], ...]
 
 
+class _Chunk(Generic[R]):
+    """Consecutive steps with their totals, so that limits need not be checked row by row."""
+
+    __slots__ = ("partitions", "records", "size", "steps")
+
+    def __init__(self, steps: list[BatchStep[R]]) -> None:
+        self.steps = steps
+        records = size = 0
+        partitions: set[tuple[str, int]] = set()
+        for step in steps:
+            if (row := step.row) is not None:
+                records += len(row.records) or 1  # a row without records still takes a step
+                size += row.size
+                partitions.update(row.partitions)
+        self.records, self.size, self.partitions = records, size, partitions
+
+    def has_room(self, more: "_Chunk[R]", limits: BatchLimits) -> bool:
+        """Return whether both together are within the limits; steps without rows always fit."""
+        return not more.records or (
+            self.records + more.records <= limits.max_records
+            and self.size + more.size <= limits.max_bytes
+            and len(self.partitions) + len(more.partitions - self.partitions)
+            <= limits.max_partitions
+        )
+
+    def extend(self, more: "_Chunk[R]") -> None:
+        self.steps += more.steps
+        self.records += more.records
+        self.size += more.size
+        self.partitions |= more.partitions
+
+
 class Batcher(Generic[R]):
     """The queue of steps waiting for a transaction.
 
@@ -109,12 +143,12 @@ class Batcher(Generic[R]):
     def __init__(self, limits: BatchLimits) -> None:
         self.limits = self._full = limits
         self._taken = False
-        self._steps: deque[BatchStep[R]] = deque()
+        self._chunks: deque[_Chunk[R]] = deque()
         self._records = 0
         self._bytes = 0
 
     def __len__(self) -> int:
-        return len(self._steps)
+        return sum(len(chunk.steps) for chunk in self._chunks)
 
     @property
     def full(self) -> bool:
@@ -124,15 +158,11 @@ class Batcher(Generic[R]):
 
     def add(self, steps: Iterable[BatchStep[R]]) -> None:
         """Append steps to the queue."""
-        steps = list(steps)
-        self._steps.extend(steps)
-        self._count(steps, 1)
+        self._chunks.extend(self._counted(steps))
 
     def put_back(self, steps: Iterable[BatchStep[R]]) -> None:
         """Requeue steps at the front, in order, after a transaction was cut short."""
-        steps = list(steps)
-        self._steps.extendleft(reversed(steps))
-        self._count(steps, 1)
+        self._chunks.extendleft(reversed(self._counted(steps)))
 
     def committed(self) -> None:
         """Record that the last batch taken is committed."""
@@ -145,70 +175,41 @@ class Batcher(Generic[R]):
         if self._taken:
             self.limits = self.limits.halved()
         self._taken = False
-        self._empty()
-
-    def take(self) -> Batch[R] | None:
-        """Return the next batch; None if the queue is empty."""
-        taken = list(self._steps) if self._fits_whole() else self._cut()
-        if not taken:
-            return None
-        self._taken = True
-        if len(taken) == len(self._steps):
-            self._empty()
-        else:
-            for _ in taken:
-                self._steps.popleft()
-            self._count(taken, -1)
-        return Batch(tuple(taken))
-
-    def _empty(self) -> None:
-        self._steps.clear()
+        self._chunks.clear()
         self._records = self._bytes = 0
 
-    def _fits_whole(self) -> bool:
-        """Return whether the whole queue fits: the common case, without per-row limit checks."""
-        limits = self.limits
-        if self._records > limits.max_records or self._bytes > limits.max_bytes:
-            return False
-        touched: set[tuple[str, int]] = set()
-        touched.update(*[step.row.partitions for step in self._steps if step.row is not None])
-        return len(touched) <= limits.max_partitions
+    def take(self) -> Batch[R] | None:
+        """Return the longest prefix of the queue within all limits; None if the queue is empty."""
+        if not self._chunks:
+            return None
+        taken: _Chunk[R] = _Chunk([])
+        while self._chunks:
+            chunk = self._chunks.popleft()
+            # The first row always fits, because it cannot be split.
+            if taken.has_room(chunk, self.limits) or (not taken.steps and len(chunk.steps) == 1):
+                taken.extend(chunk)
+            elif half := len(chunk.steps) // 2:
+                self._chunks.extendleft((_Chunk(chunk.steps[half:]), _Chunk(chunk.steps[:half])))
+            else:
+                self._chunks.appendleft(chunk)
+                break
+        self._taken = True
+        self._records -= taken.records
+        self._bytes -= taken.size
+        return Batch(tuple(taken.steps))
 
-    def _cut(self) -> list[BatchStep[R]]:
-        """Return the longest prefix of the queue within all limits."""
-        limits = self.limits
-        taken: list[BatchStep[R]] = []
-        records = size = 0
-        touched: set[tuple[str, int]] = set()
-        for step in self._steps:
-            row = step.row
-            if row is not None:
-                records += _weight(row)
-                size += row.size
-                new = [pair for pair in row.partitions if pair not in touched]
-                # The first row always fits, because it cannot be split.
-                if taken and (
-                    records > limits.max_records
-                    or size > limits.max_bytes
-                    or len(touched) + len(new) > limits.max_partitions
-                ):
-                    break
-                touched.update(new)
-            taken.append(step)
-        return taken
-
-    def _count(self, steps: list[BatchStep[R]], sign: int) -> None:
-        rows = [step.row for step in steps if step.row is not None]
-        self._records += sign * sum([_weight(row) for row in rows])
-        self._bytes += sign * sum([row.size for row in rows])
+    def _counted(self, steps: Iterable[BatchStep[R]]) -> list[_Chunk[R]]:
+        """Cut steps into chunks, and add them to the queue's totals."""
+        steps = list(steps)
+        chunks = [
+            _Chunk(steps[at : at + _CHUNK_STEPS]) for at in range(0, len(steps), _CHUNK_STEPS)
+        ]
+        self._records += sum(chunk.records for chunk in chunks)
+        self._bytes += sum(chunk.size for chunk in chunks)
+        return chunks
 
 
 def rows_taken(steps: Iterable[BatchStep[R]]) -> int:
     """Count the rows newly read from the journal; released rows were counted when parked."""
     rows = [step.parking for step in steps if step.row is not None]
     return len(rows) - sum([change.released for change in rows if change is not None])
-
-
-def _weight(row: EncodedRow[R]) -> int:
-    """Return the row's record count, at least 1: a row without records still takes a step."""
-    return len(row.records) or 1

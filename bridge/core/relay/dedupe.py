@@ -15,6 +15,8 @@ MAX_HOLES = 64
 The same limit applies to `_Run.below`.
 """
 
+_NONE: frozenset[int] = frozenset()
+
 
 class DedupeResult(Enum):
     """The classification of a row's sequence number.
@@ -26,6 +28,9 @@ class DedupeResult(Enum):
     DUPLICATE = "already published"
     INVERTED = "below the entity's last sequence number and unpublished: committed out of order"
     UNKNOWN = "below the entity's first known sequence number: published long ago, or out of order"
+
+
+_NEXT = DedupeResult.NEXT  # a lookup in an enum costs as much as the rest of `observe`
 
 
 class DedupeWindow:
@@ -54,14 +59,14 @@ class DedupeWindow:
         run = self._young.get(persistence_id)
         if run is not None and run.head + 1 == sequence_nr:  # nearly always
             run.head = sequence_nr
-            return DedupeResult.NEXT
+            return _NEXT
         run = run or self._promote(persistence_id)
         if run is None:
             self._remember(persistence_id, _Run(sequence_nr))
-            return DedupeResult.NEXT
+            return _NEXT
         if sequence_nr > run.head:
             run.advance(sequence_nr)
-            return DedupeResult.NEXT
+            return _NEXT
         return run.classify_old(sequence_nr)
 
     def _promote(self, persistence_id: str) -> "_Run | None":
@@ -88,8 +93,8 @@ class _Run:
     def __init__(self, sequence_nr: int) -> None:
         self.first = sequence_nr
         self.head = sequence_nr
-        self.holes: set[int] = set()
-        self.below: set[int] | None = None  # usually None, to save memory
+        self.holes: frozenset[int] = _NONE  # usually shared, to save memory
+        self.below: frozenset[int] = _NONE
 
     def advance(self, sequence_nr: int) -> None:
         skipped = sequence_nr - self.head - 1
@@ -98,23 +103,21 @@ class _Run:
             return
         if skipped + len(self.holes) > MAX_HOLES:
             self.first = sequence_nr
-            self.holes.clear()
-            self.below = None
+            self.holes = self.below = _NONE
         else:
-            self.holes.update(range(sequence_nr - skipped, sequence_nr))
+            self.holes = self.holes.union(range(sequence_nr - skipped, sequence_nr))
 
     def classify_old(self, sequence_nr: int) -> DedupeResult:
         if sequence_nr < self.first:
             return self._classify_below(sequence_nr)
         if sequence_nr in self.holes:
-            self.holes.discard(sequence_nr)
+            self.holes -= {sequence_nr}
             return DedupeResult.INVERTED
         return DedupeResult.DUPLICATE
 
     def _classify_below(self, sequence_nr: int) -> DedupeResult:
-        below = self.below = self.below or set()
-        if sequence_nr in below:
+        if sequence_nr in self.below:
             return DedupeResult.DUPLICATE
-        if len(below) < MAX_HOLES:
-            below.add(sequence_nr)
+        if len(self.below) < MAX_HOLES:
+            self.below |= {sequence_nr}
         return DedupeResult.UNKNOWN

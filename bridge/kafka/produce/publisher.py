@@ -5,7 +5,6 @@ import time
 import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
@@ -26,6 +25,8 @@ __all__ = ["KafkaPublisher", "OffsetCheck"]
 
 OffsetCheck = Callable[[Mapping[PartitionId, int]], Failed | None]
 """Receives the offset of a transaction's first record in each partition; a failure aborts it."""
+
+_Delivered = Callable[[KafkaError | None, Message], None]
 
 INIT_TIMEOUT_S = 10.0
 WARM_TIMEOUT_S = 5.0
@@ -141,17 +142,19 @@ class KafkaPublisher:
 
     def send(self, records: Iterable[OutboundRecord]) -> Failed | None:
         """Queue records, in order; waits while the client's queue is full."""
-        usual, open_for_more = self._live().produce, self._open_for_more
+        produce: Callable[..., None] = self._live().produce
+        open_for_more = self._open_for_more
         deadline = Deadline(FLUSH_TIMEOUT_S)
         for topic, partition, key, value, timestamp_ms, headers in records:
-            produce: Callable[..., None] = usual
+            callback = None
             if (topic, partition) not in open_for_more:
                 if failure := self._settle(topic, partition):
                     return failure
-                produce = self._producing_first((topic, partition))
+                callback = self._offset_callback((topic, partition))
             while True:
                 try:
-                    produce(topic, value, key, partition, timestamp=timestamp_ms, headers=headers)
+                    # The client is slow to parse keywords. The sixth is an alias of the fifth.
+                    produce(topic, value, key, partition, callback, None, timestamp_ms, headers)
                     break
                 except BufferError:
                     if deadline.expired:
@@ -224,18 +227,18 @@ class KafkaPublisher:
             self._open_for_more.add(where)
         return None
 
-    def _producing_first(self, tp: PartitionId) -> Callable[..., None]:
-        """Return `produce`; for a partition's first record, one that notes the offset."""
-        offsets, produce = self._first_offsets, self._live().produce
+    def _offset_callback(self, tp: PartitionId) -> _Delivered | None:
+        """Return a callback that notes the offset, if this is the partition's first record."""
+        offsets = self._first_offsets
         if tp in offsets:
-            return produce
+            return None
         offsets[tp] = _UNKNOWN
 
         def delivered(_: KafkaError | None, message: Message) -> None:
             offset = message.offset()
             offsets[tp] = _UNKNOWN if offset is None else offset
 
-        return partial(produce, on_delivery=delivered)
+        return delivered
 
     def _checked(self, check: OffsetCheck | None) -> Failed | None:
         failure = check(self._first_offsets) if check else None

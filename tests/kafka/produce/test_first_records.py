@@ -29,7 +29,7 @@ class _Client:
     def begin_transaction(self) -> None:
         self.calls.append("begin")
 
-    def produce(self, topic: str, _: bytes, __: bytes, partition: int, **___: object) -> None:
+    def produce(self, topic: str, _: bytes, __: bytes, partition: int, *___: object) -> None:
         self.calls.append((topic, partition))
 
     def flush(self, _: float) -> int:
