@@ -134,6 +134,17 @@ FROM {logged} AS journal WHERE NOT {is_backfill} ORDER BY location
 SELECT persistence_id::text, sequence_nr, {time}, {is_backfill}, location
 FROM {logged} AS journal ORDER BY location
 
+-- name: has_backfill
+SELECT FROM {before} WHERE app = {app} AND journal = {journal} LIMIT 1
+
+-- name: in_backfill
+-- The indexes, from 1, of those keys that belong to the backfill.
+SELECT location
+FROM (SELECT convert_from(id, 'UTF8') AS persistence_id, sequence_nr, location
+      FROM unnest(%(ids)b, %(numbers)s::bigint[]) WITH ORDINALITY AS sent (id, sequence_nr, location)
+     ) AS journal
+WHERE {is_backfill}
+
 -- name: create_before
 CREATE TABLE IF NOT EXISTS {before} (
   app text NOT NULL,

@@ -5,6 +5,7 @@ changed them since.
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from psycopg import Connection, sql
@@ -12,7 +13,7 @@ from psycopg import Connection, sql
 from bridge.core.model.limits import EventLimits, stand_in_id
 from bridge.errors import OperatorError
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.pgoutput import NULL, Insert, RelationMessage, element, elements
+from bridge.journals.postgres.wal.pgoutput import Insert, RelationMessage, values_of
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
 
 __all__ = ["Decoder", "Types", "WalRow"]
@@ -24,22 +25,23 @@ _KEY_BYTES = 1_024
 """Longer values, except ids, are skipped if only keys and times are needed."""
 
 _HEX_PREFIX = 2
-_LENGTH = len(NULL)
+_NOTHING: Mapping[str, int] = {}
 
 
-class WalRow(NamedTuple):
+@dataclass(slots=True)
+class WalRow:
     """The columns of a logged row that are read.
 
     Attributes:
         place: the sort key: LSN of its commit, and its index in the transaction.
-        values: in the order of `read_columns`; see `elements`.
+        values: as the server prints them, in the order of `read_columns`; None for NULL.
         left_out: sizes of the values that are over the limits, by column. They count as NULL.
         size: bytes of the other values, roughly as stored.
     """
 
     place: tuple[int, int]
     types: Types
-    values: list[bytes]
+    values: list[bytes | None]
     left_out: Mapping[str, int]
     size: int
 
@@ -93,25 +95,33 @@ class Decoder:
             self._plans.pop(relation.oid, None)
 
     def decode(self, place: tuple[int, int], row: Insert, *, keys_only: bool = False) -> WalRow:
-        """Return the columns that are read; a value over the limits is not even copied."""
+        """Return the columns that are read; a huge value is not even copied."""
         plan = self._plans.get(row.relation) or self._plan(self._relations[row.relation])
         max_bytes = _KEY_BYTES if keys_only else self._max_bytes
-        values, large = elements(row, plan.slots, len(self._columns), max_bytes)
+        values, size = values_of(row, plan.slots, len(self._columns))
+        left_out = _NOTHING
+        if size > max_bytes or type(row.message) is memoryview:
+            left_out = self._copy_within(values, plan, max_bytes)
+            size = sum(map(len, filter(None, values)))
+        for slot in plan.binary:
+            size -= len(values[slot] or b"") // 2
+        return WalRow(place, plan.types, values, left_out, size)
+
+    def _copy_within(self, values: list[Any], plan: _Plan, max_bytes: int) -> dict[str, int]:
+        """Replace each value by a copy, or drop it; return the sizes of the dropped ones."""
         left_out: dict[str, int] = {}
-        for slot, view in large:
-            name = self._columns[slot]
+        for slot, (name, view) in enumerate(zip(self._columns, values, strict=True)):
+            if view is None:
+                continue
             size = (len(view) - _HEX_PREFIX) // 2 if slot in plan.binary else len(view)
             if name in self._ids:
                 fits = size <= self._max_bytes
-                values[slot] = element(view if fits else stand_in_id(view).encode())
+                values[slot] = bytes(view) if fits else stand_in_id(view).encode()
             elif size <= max_bytes:
-                values[slot] = element(view)
+                values[slot] = bytes(view)
             else:
-                left_out[name] = size
-        size = sum(map(len, values)) - _LENGTH * len(values)
-        for slot in plan.binary:
-            size -= len(values[slot]) // 2
-        return WalRow(place, plan.types, values, left_out, size)
+                values[slot], left_out[name] = None, size
+        return left_out
 
     def _plan(self, relation: RelationMessage) -> _Plan:
         self._require_journal(relation)

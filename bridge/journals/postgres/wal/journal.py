@@ -115,6 +115,7 @@ class WalJournal:
             self._barrier.wait_for_current(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor)
             session.watch = watch
+            names.prepare_checks(conn)
             position = self._first_position(session) if cursor is None else cursor.position
             return Attached(identity, position, self._begin(session, position))
 
@@ -217,6 +218,7 @@ class WalJournal:
         if session.at != position:
             self._begin(session, position)
         [(flushed,)] = session.conn.execute(session.names.statement("flushed").encode())
+        self._barrier.note_flushed(flushed)
         session.at = None
         found, end, reached = session.reader.read(flushed)
         rows: list[JournalRow] = []

@@ -5,44 +5,47 @@ order, with values in text format.
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from struct import Struct
-from typing import NamedTuple
+from typing import Any
 
 __all__ = [
-    "NULL",
     "Begin",
     "Commit",
     "Insert",
     "Keepalive",
     "Message",
     "RelationMessage",
-    "element",
-    "elements",
     "parse",
     "status_update",
+    "values_of",
 ]
 
 
-class Keepalive(NamedTuple):
+@dataclass(slots=True)
+class Keepalive:
     """All commits before `lsn` have been sent. `requests_reply`: the server requests a reply."""
 
     lsn: int
     requests_reply: bool
 
 
-class Begin(NamedTuple):
+@dataclass(slots=True)
+class Begin:
     """The start of a transaction that was committed at `lsn`."""
 
     lsn: int
 
 
-class Commit(NamedTuple):
+@dataclass(slots=True)
+class Commit:
     """The end of a transaction; `lsn` is the end of its commit record."""
 
     lsn: int
 
 
-class RelationMessage(NamedTuple):
+@dataclass(slots=True)
+class RelationMessage:
     """Describes the rows of one relation from here on.
 
     Attributes:
@@ -53,8 +56,9 @@ class RelationMessage(NamedTuple):
     columns: tuple[tuple[bytes, int], ...]
 
 
-class Insert(NamedTuple):
-    """A row of a relation; `elements` reads it from the whole message."""
+@dataclass(slots=True)
+class Insert:
+    """A row of a relation; `values_of` reads it from the whole message."""
 
     relation: int
     message: bytes | memoryview
@@ -67,12 +71,11 @@ _STATUS_UPDATE = Struct("!cqqqqb")  # kind, LSN written, flushed and applied, cl
 _HEADER = 25  # before the plugin's message: kind, two LSNs, clock
 _LSN = Struct("!q")
 _COUNT = Struct("!h")
-_LENGTH = Struct("!i")
+_length_at = Struct("!xi").unpack_from  # after the kind of a value
 _OID = Struct("!I")
 _COPIED_BYTES = 65_536  # up to this size, a copy of a message is faster to read than a view
-_KIND, _INSERTED = _HEADER, _HEADER + 6  # the tuple follows the table's oid and "N"
-
-NULL = _LENGTH.pack(-1)
+_KIND, _VALUES = _HEADER, _HEADER + 8  # values follow the table's oid, "N" and their count
+_IS_KEEPALIVE, _IS_INSERT, _IS_BEGIN, _IS_COMMIT, _IS_PRINTED = b"kIBCt"
 
 
 def parse(view: memoryview) -> Message | None:
@@ -81,25 +84,29 @@ def parse(view: memoryview) -> Message | None:
     Raises:
         ValueError: an insert-only publication does not send this kind of message.
     """
-    data = bytes(view[:_COPIED_BYTES])
-    if data[:1] == b"k":
+    data = view.tobytes() if len(view) <= _COPIED_BYTES else view
+    if data[0] == _IS_KEEPALIVE:
         _, lsn, _, requests_reply = _KEEPALIVE.unpack(data)
         return Keepalive(lsn, bool(requests_reply))
-    match data[_KIND : _KIND + 1]:
-        case b"I":
-            whole = data if len(data) == len(view) else view
-            return Insert(_OID.unpack_from(data, _KIND + 1)[0], whole)
-        case b"B":
-            return Begin(_LSN.unpack_from(data, _KIND + 1)[0])
-        case b"C":
-            return Commit(_LSN.unpack_from(data, _KIND + 10)[0])
+    kind = data[_KIND]
+    if kind == _IS_INSERT:
+        return Insert(_OID.unpack_from(data, _KIND + 1)[0], data)
+    if kind == _IS_BEGIN:
+        return Begin(_LSN.unpack_from(data, _KIND + 1)[0])
+    if kind == _IS_COMMIT:
+        return Commit(_LSN.unpack_from(data, _KIND + 10)[0])
+    return _rare(bytes([kind]), view)
+
+
+def _rare(kind: bytes, view: memoryview) -> RelationMessage | None:
+    match kind:
         case b"R":
             return _relation(bytes(view))
         case b"O" | b"Y" | b"M":  # origin, type, logical decoding message
             return None
         case b"U" | b"D" | b"T":  # the publication was changed, which its catalog entry shows
             return None
-        case kind:
+        case _:
             raise ValueError(f"unknown message {kind!r}")
 
 
@@ -108,36 +115,27 @@ def status_update(lsn: int, *, requests_reply: bool) -> bytes:
     return _STATUS_UPDATE.pack(b"r", lsn, lsn, lsn, 0, requests_reply)
 
 
-def elements(
-    row: Insert, slots: Sequence[int | None], width: int, max_bytes: int
-) -> tuple[list[bytes], list[tuple[int, memoryview]]]:
-    """Return `width` values of a row, each with its length in front, or `NULL`.
+def values_of(row: Insert, slots: Sequence[int | None], width: int) -> tuple[list[Any], int]:
+    """Return `width` values of a row, and their size in bytes.
 
-    An insert has every value in full, also those that the table keeps in TOAST.
+    Each is a slice of the message, so a view if that is one, or None for NULL. An insert has every
+    value in full, also those that the table keeps in TOAST.
 
     Args:
         slots: for each column of the relation, where its value goes; None leaves it out.
-        max_bytes: a longer value is not copied, but returned as a view with its slot.
     """
-    data, at = row.message, _INSERTED + _COUNT.size
-    values, large = [NULL] * width, []
+    data, at, size = row.message, _VALUES, 0
+    values: list[Any] = [None] * width
     for slot in slots:
-        if data[at] != 0x74:  # t: a printed value follows
+        if data[at] != _IS_PRINTED:
             at += 1
             continue
-        [length] = _LENGTH.unpack_from(data, at + 1)
-        end = at + 5 + length
-        if slot is not None and length <= max_bytes:
-            values[slot] = bytes(data[at + 1 : end])
-        elif slot is not None:
-            large.append((slot, memoryview(data)[at + 5 : end]))
-        at = end
-    return values, large
-
-
-def element(value: bytes | memoryview) -> bytes:
-    """Return a value in the form of `elements`."""
-    return _LENGTH.pack(len(value)) + value
+        [length] = _length_at(data, at)
+        at += 5 + length
+        if slot is not None:
+            values[slot] = data[at - length : at]
+            size += length
+    return values, size
 
 
 def _relation(data: bytes) -> RelationMessage:

@@ -5,8 +5,10 @@ at most one page of it.
 """
 
 import time
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Sequence
+from itertools import accumulate
 from threading import Event
 from typing import NamedTuple
 
@@ -34,6 +36,12 @@ HELD_S = 0.02
 
 SILENCE_S = 0.02
 """How long the server may be silent before its position is requested."""
+
+BACKLOG_ROWS = 200
+"""A page with so many rows is part of a backlog, which is read in bursts."""
+
+BURST_S = 0.001
+"""Pause between two bursts. Waking up for each row would cost more than decoding it."""
 
 
 class WalPage(NamedTuple):
@@ -68,9 +76,9 @@ class WalReader:
         self._make_durable = make_durable
         self._keys_only = keys_only
         self._stream: WalStream | None = None
-        self._end = WalPosition(0)
+        self._end = (0, 0)  # the fields of a `WalPosition`, which is slow to create
         self._commit = self._number = 0
-        self._buffer: deque[WalRow] = deque()
+        self._buffer: list[WalRow] = []
         self._stopped = Event()
 
     def begin(self, position: WalPosition, earlier: int) -> list[WalRow]:
@@ -78,18 +86,19 @@ class WalReader:
         self.close()
         self._stopped.clear()
         self._stream = self._open(min(earlier, position.lsn))
-        self._end, passed = position, deque[WalRow](maxlen=RECENT_EVENTS)
+        self._end, passed = (position.lsn, position.rows), deque[WalRow](maxlen=RECENT_EVENTS)
         target = position.lsn + (position.rows > 0)
         reached = False
         while not reached:
             message = self._next(self._stream)
             match message:
                 case Insert():
-                    place = self._next_sort_key()
+                    place = self._commit, self._number + 1
                     if position.took(place):
+                        self._number += 1
                         passed.append(self._decoder.decode(place, message, keys_only=True))
                     else:
-                        self._add(place, message)
+                        self._add(message)
                         reached = True
                 case Begin(lsn) | Commit(lsn) | Keepalive(lsn):
                     reached = lsn >= target
@@ -104,22 +113,17 @@ class WalReader:
                 code="database-unavailable",
             )
         self._collect(self._stream, until)
-        found: list[WalRow] = []
-        size = 0
-        for row in self._buffer:
-            size += row.size
-            if found and (size > self._limits.max_bytes or len(found) == self._limits.max_rows):
-                break
-            found.append(row)
-        for _ in found:
-            self._buffer.popleft()
+        sizes = list(accumulate([row.size for row in self._buffer[: self._limits.max_rows]]))
+        count = max(1, bisect_right(sizes, self._limits.max_bytes))
+        found, self._buffer = self._buffer[:count], self._buffer[count:]
         if self._buffer:
             return WalPage(found, WalPosition(*found[-1].place), reached=False)
-        return WalPage(found, self._end, reached=self._end.lsn >= until)
+        end = WalPosition(*self._end)
+        return WalPage(found, end, reached=end.lsn >= until)
 
     def put_back(self, rows: Sequence[WalRow]) -> None:
         """Return the last rows of a page, to be the first of the next."""
-        self._buffer.extendleft(reversed(rows))
+        self._buffer[:0] = rows
 
     def stop(self) -> None:
         """Make another thread's running call fail soon."""
@@ -135,61 +139,69 @@ class WalReader:
     def _collect(self, stream: WalStream, until: int) -> None:
         """Buffer rows until a page is full, `until` is reached, or the time is up."""
         began, forced = time.monotonic(), False
-        size = sum(row.size for row in self._buffer)
-        while size <= self._limits.max_bytes and len(self._buffer) <= self._limits.max_rows:
-            reached = self._end.lsn >= until
-            message = stream.next(0.0 if reached else SILENCE_S)
-            if message is not None:
-                if isinstance(message, Insert):
-                    size += self._add(self._next_sort_key(), message)
-                    del message  # frees a large one before the next arrives
-                else:
-                    self._take(stream, message)
-                    if not self._buffer and time.monotonic() > began + READ_S:
-                        return  # before version 15, empty transactions are sent too
+        buffer, max_rows = self._buffer, self._limits.max_rows
+        room = self._limits.max_bytes - sum(row.size for row in buffer)
+        while room >= 0 and len(buffer) <= max_rows:
+            message = stream.next(0.0) or self._await(stream, until)
+            if type(message) is Insert:
+                room -= self._add(message)
+                del message  # frees a large one before the next arrives
                 continue
-            if reached or time.monotonic() >= began + (HELD_S if self._buffer else READ_S):
+            if message is not None:
+                self._take(stream, message)
+                if not buffer and time.monotonic() > began + READ_S:
+                    return  # before version 15, empty transactions are sent too
+                continue
+            reached = self._end[0] >= until
+            if reached or time.monotonic() >= began + (HELD_S if buffer else READ_S):
                 return
             self._require_not_stopped()
             if not forced:  # the last WAL record before that LSN may be only partly flushed
                 self._make_durable()
                 forced = True
-            stream.request_reply(self._end.lsn)
+            stream.request_reply(self._end[0])
+
+    def _await(self, stream: WalStream, until: int) -> Message | None:
+        """Wait briefly for a message, unless `until` is reached."""
+        if self._end[0] >= until:
+            return None
+        if len(self._buffer) >= BACKLOG_ROWS:
+            time.sleep(BURST_S)
+        return stream.next(SILENCE_S)
 
     def _next(self, stream: WalStream) -> Message:
         while True:
             self._require_not_stopped()
             message = stream.next(SILENCE_S)
             if message is None:
-                stream.request_reply(self._end.lsn)
+                stream.request_reply(self._end[0])
                 continue
             self._take(stream, message)
             return message
 
     def _take(self, stream: WalStream, message: Message) -> None:
-        match message:
-            case Begin(lsn):
-                self._commit, self._number = lsn, 0
-            case RelationMessage():
-                self._decoder.describe(message)
-            case Commit(lsn):
-                self._reach(WalPosition(lsn))
-            case Keepalive(lsn):
-                self._reach(WalPosition(lsn))
-                stream.reply(message, self._end.lsn)
+        if type(message) is Begin:
+            self._commit, self._number = message.lsn, 0
+        elif type(message) is Commit:
+            self._reach((message.lsn, 0))
+        elif type(message) is Keepalive:
+            self._reach((message.lsn, 0))
+            stream.reply(message, self._end[0])
+        elif type(message) is RelationMessage:
+            self._decoder.describe(message)
 
-    def _next_sort_key(self) -> tuple[int, int]:
+    def _add(self, row: Insert) -> int:
+        """Buffer the next row of the transaction, and return its size."""
         self._number += 1
-        return self._commit, self._number
-
-    def _add(self, place: tuple[int, int], row: Insert) -> int:
+        place = self._commit, self._number
         logged = self._decoder.decode(place, row, keys_only=self._keys_only)
         self._buffer.append(logged)
-        self._reach(WalPosition(*place))
+        self._reach(place)
         return logged.size
 
-    def _reach(self, end: WalPosition) -> None:
-        self._end = max(self._end, end)
+    def _reach(self, end: tuple[int, int]) -> None:
+        if end > self._end:  # noqa: PLR1730 - `max` takes three times as long
+            self._end = end
 
     def _require_not_stopped(self) -> None:
         if self._stopped.is_set():

@@ -2,11 +2,13 @@
 
 The WAL stream has values in text format. They are sent back to the server, one array for each
 column, and cast to the types that they were written with. So a layout means the same here as in
-every other ordering, even if the row has been deleted since.
+every other ordering, even if the row has been deleted since. Pages of plain values skip
+that round trip; see `plain_rows`.
 """
 
 from collections.abc import Mapping, Sequence
-from itertools import groupby, takewhile
+from functools import cached_property
+from itertools import groupby
 from struct import Struct
 from typing import Any, NamedTuple
 
@@ -18,10 +20,11 @@ from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.read_queries import INFINITE_BYTES, ReadQueries
-from bridge.journals.postgres.db.statements import compose, parameter_safe
+from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import logged_source
 from bridge.journals.postgres.wal.decoding import Types, WalRow
+from bridge.journals.postgres.wal.plain_rows import PlainRows
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.row_mapper import RawRow
@@ -33,6 +36,8 @@ _PAYLOAD, _SIZE, _PLACE = 2, 3, 9
 _STRINGS = (4, 6, 7, 8)
 _BYTEA = builtin_types["bytea"]
 _ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
+_LENGTH = Struct("!i")
+_NULL = _LENGTH.pack(-1)
 
 
 class LoggedKey(NamedTuple):
@@ -50,9 +55,9 @@ class LoggedKey(NamedTuple):
 
 
 class _Column(NamedTuple):
-    """The values of one column; the log frames them exactly as a binary array does."""
+    """The values of one column, which are sent as an array of bytea."""
 
-    elements: Sequence[bytes]
+    elements: Sequence[bytes | None]
 
 
 class _ColumnDumper(Dumper):
@@ -60,8 +65,10 @@ class _ColumnDumper(Dumper):
     oid = _BYTEA.array_oid
 
     def dump(self, obj: _Column) -> bytes:
-        header = _ARRAY_HEADER.pack(1, 1, _BYTEA.oid, len(obj.elements), 1)
-        return b"".join((header, *obj.elements))
+        parts = [_ARRAY_HEADER.pack(1, 1, _BYTEA.oid, len(obj.elements), 1)]
+        for value in obj.elements:
+            parts += (_NULL,) if value is None else (_LENGTH.pack(len(value)), value)
+        return b"".join(parts)
 
 
 class WalRowConverter:
@@ -81,7 +88,7 @@ class WalRowConverter:
     ) -> None:
         self._conn = conn
         self._table = table
-        self._slot = names.slot
+        self._names = names
         self._queries = queries
         self._limits = limits
         self._statements: dict[tuple[str, Types], bytes] = {}
@@ -90,6 +97,9 @@ class WalRowConverter:
         self._payloads = [name for name in payloads if name is not None]
         tags = shape.tags if shape else None
         self._tags = tags.column if isinstance(tags, TagColumn) else None
+        self._small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
+        self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
+        self._plain = PlainRows(shape, read_columns(table), self._small, self._now_ms)
         conn.adapters.register_dumper(_Column, _ColumnDumper)
 
     def rows(self, found: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
@@ -101,16 +111,14 @@ class WalRowConverter:
             OperatorError: the columns of the first row do not fit the layout.
         """
         types = found[0].types
-        alike = list(takewhile(lambda row: row.types == types, found))
-        small = min(self._limits.event.payload_bytes, self._limits.event.metadata_bytes)
-        raws: list[RawRow] = []
+        count = next((i for i, row in enumerate(found) if row.types != types), len(found))
+        alike = found[:count]
         contents: dict[tuple[int, ...], Content] = {}
-        for *raw, number in self._select("streamed", alike):
-            row = alike[number - 1]
-            if row.left_out or raw[_PAYLOAD] is None or raw[_SIZE] > small:
-                contents[row.place] = self._content(raw, row.left_out)
-                raw[_PAYLOAD] = None
-            raws.append((*raw, *row.place))
+        raws = self._plain.raw_rows(alike) if self._is_utf8 else None
+        if raws is None:
+            raws, contents = self._evaluated(alike)
+        elif self._has_backfill:
+            raws = self._without_backfill(raws)
         make = self._queries.row_maker
         rows, used = take_page(raws, make, lambda raw: contents[raw[_PLACE:]], self._limits)
         if used == len(raws):
@@ -134,6 +142,38 @@ class WalRowConverter:
                 raise
             keys += [LoggedKey(alike[number - 1].place, *key) for *key, number in selected]
         return keys
+
+    def _evaluated(
+        self, alike: Sequence[WalRow]
+    ) -> tuple[list[RawRow], dict[tuple[int, ...], Content]]:
+        """Return the server's raw rows, and the content of the large ones by their sort keys."""
+        raws: list[RawRow] = []
+        contents: dict[tuple[int, ...], Content] = {}
+        for *raw, number in self._select("streamed", alike):
+            row = alike[number - 1]
+            if row.left_out or raw[_PAYLOAD] is None or raw[_SIZE] > self._small:
+                contents[row.place] = self._content(raw, row.left_out)
+                raw[_PAYLOAD] = None
+            raws.append((*raw, *row.place))
+        return raws, contents
+
+    @cached_property
+    def _has_backfill(self) -> bool:
+        """Whether the table had rows at the slot's start. A new slot ends this session."""
+        return bool(self._conn.execute(self._names.statement("has_backfill").encode()).fetchall())
+
+    def _without_backfill(self, raws: list[RawRow]) -> list[RawRow]:
+        params = {
+            "ids": _Column([raw[0].encode() for raw in raws]),
+            "numbers": "{" + ",".join([str(raw[1]) for raw in raws]) + "}",
+        }
+        statement = compose("wal", "in_backfill", is_backfill=self._queries.is_backfill).encode()
+        listed = {number for (number,) in self._conn.execute(statement, params)}
+        return [raw for number, raw in enumerate(raws, start=1) if number not in listed]
+
+    def _now_ms(self) -> int:
+        [(now_ms,)] = self._conn.execute(f"SELECT {load('source')['time_none']}".encode())
+        return int(now_ms)
 
     def _content(self, raw: Sequence[Any], left_out: Mapping[str, int]) -> Content:
         strings = [raw[index] for index in _STRINGS]
@@ -195,6 +235,7 @@ class WalRowConverter:
         return OperatorError(
             f"journal {self._table.display_name}: {problem}",
             "make `columns` name them as they were until these rows are published; or drop the "
-            f"replication slot {self._slot}, then run `bridge init` and `bridge cursors reanchor`",
+            f"replication slot {self._names.slot}, then run `bridge init` and "
+            "`bridge cursors reanchor`",
             code="log-unreadable",
         )

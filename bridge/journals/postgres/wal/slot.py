@@ -14,6 +14,7 @@ from psycopg.rows import class_row
 
 from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.journals.postgres.db.connection import is_pooled
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source
@@ -140,6 +141,18 @@ class WalNames:
         if name not in self._composed:  # some run at every poll
             self._composed[name] = compose(_FILE, name, **self._values)
         return self._composed[name]
+
+    def prepare_checks(self, conn: Connection[Any]) -> None:
+        """Plan the checks that follow each page once; from now on they run only on `conn`.
+
+        Planning them takes longer than the rest of a short read. A pooler's sessions are shared, so
+        nothing is prepared in them.
+        """
+        if is_pooled(conn):
+            return
+        for name in ("look", "tables"):
+            conn.execute(f"PREPARE bridge_{name} AS\n{self.statement(name)}".encode())
+            self._composed[name] = f"EXECUTE bridge_{name}"
 
 
 def read_columns(table: JournalTable) -> tuple[str, ...]:

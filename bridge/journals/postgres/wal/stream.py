@@ -76,12 +76,20 @@ class WalStream:
     def next(self, timeout_s: float) -> Message | None:
         """Return the next message; None if none arrives in time."""
         while True:
-            with database_errors("reading the write-ahead log"):
+            try:
                 size, data = self._pg.get_copy_data(1)
                 if size == 0:
-                    if not self._arrives(timeout_s):
-                        return None
-                    continue
+                    # Waiting hands the interpreter lock to another thread, so look first.
+                    self._pg.consume_input()
+                    size, data = self._pg.get_copy_data(1)
+                    if size == 0:
+                        if not self._arrives(timeout_s):
+                            return None
+                        continue
+                    self._asked_at = None
+            except psycopg.Error:
+                with database_errors("reading the write-ahead log"):  # too slow for each message
+                    raise
             if size < 0:
                 found = self._pg.get_result()
                 raise self._ended(found.error_message if found else b"")
