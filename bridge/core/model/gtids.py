@@ -75,11 +75,17 @@ class GtidState:
             executed = dict(self.executed)
             executed[gtid.source] = executed.get(gtid.source, NO_IDS) | IdRanges.of([gtid.number])
             return GtidState(executed=_by_source(executed))
+        if len(self.last) == 1 and self.last[0].domain == gtid.domain:  # runs for every transaction
+            return GtidState((gtid,))
         others = [one for one in self.last if one.domain != gtid.domain]
         return GtidState(tuple(sorted([*others, gtid])))
 
     def covers(self, other: "GtidState") -> bool:
         """Return whether `other` is a subset of this set."""
+        if len(self.last) == 1 == len(other.last) and not other.executed:  # as in `having`
+            mine, theirs = self.last[0], other.last[0]
+            if mine.domain == theirs.domain:
+                return theirs.number <= mine.number
         numbers, executed = {gtid.domain: gtid.number for gtid in self.last}, dict(self.executed)
         if any(ids - executed.get(source, NO_IDS) for source, ids in other.executed):
             return False

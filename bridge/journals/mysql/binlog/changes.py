@@ -2,8 +2,8 @@
 
 import struct
 import uuid
+from dataclasses import dataclass
 from io import SEEK_CUR
-from typing import NamedTuple
 
 from bridge.core.model.gtids import Gtid, SourceGtid
 from bridge.errors import BridgeError
@@ -33,6 +33,7 @@ _IGNORABLE = 0x80
 _QUERY, _ROTATE, _XID, _LOAD_DATA, _TABLE_MAP, _INCIDENT = 2, 4, 16, 18, 19, 26
 _GTID, _XA_PREPARE, _COMPRESSED_TRANSACTION, _MARIADB_GTID = 33, 38, 40, 162
 _WRITE_ROWS = (23, 30)
+_BEGINS, _ENDS = (_MARIADB_GTID, _GTID), (_XID, _XA_PREPARE)
 _COMPRESSED = range(165, 172)
 _HARMLESS = frozenset(
     {3, 5, 13, 14, 15, 17, 24, 25, 27, 29, 31, 32, 35, 39, 41, 160, 161, 163, 164}
@@ -42,23 +43,28 @@ _HARMLESS = frozenset(
 _QUERY_HEADER = struct.Struct("<8xB2xH")
 
 
-class BeginEntry(NamedTuple):
+@dataclass(slots=True)
+class BeginEntry:
     gtid: Gtid | SourceGtid
 
 
-class InsertEntry(NamedTuple):
+@dataclass(slots=True)
+class InsertEntry:
     rows: list[BinlogRow]
 
 
-class SavepointEntry(NamedTuple):
+@dataclass(slots=True)
+class SavepointEntry:
     name: str
 
 
-class RollbackEntry(NamedTuple):
+@dataclass(slots=True)
+class RollbackEntry:
     name: str
 
 
-class EndEntry(NamedTuple):
+@dataclass(slots=True)
+class EndEntry:
     committed: bool
 
 
@@ -81,20 +87,23 @@ class Interpreter:
         self._names = b"".join(bytes([len(n)]) + n + b"\0" for n in map(str.encode, table))
         self._descriptions: dict[bytes, bytes] = {}  # by table id, within one binlog file
 
-    def entry(self, event: BinlogEvent) -> Entry | None:
+    def entry(self, event: BinlogEvent, *, with_rows: bool = True) -> Entry | None:
         """Return an event's effect on the table, if it has one.
+
+        Args:
+            with_rows: if False, an insert has no rows, and only its columns are checked.
 
         Raises:
             UnreadableError: from here on, the log does not show which rows were committed.
         """
         kind = event.kind
         if kind in _WRITE_ROWS:
-            return self._inserts(event)
-        if kind in {_MARIADB_GTID, _GTID}:
+            return self._inserts(event, with_rows=with_rows)
+        if kind in _BEGINS:
             return self._begins(event)
         if kind == _QUERY:
             return self._statement(*_query(event))
-        if kind in {_XID, _XA_PREPARE}:
+        if kind in _ENDS:
             committed = kind == _XID or event.body.read(1) != b"\0"  # in one phase
             if self._inserted and not committed:
                 raise self._unreadable("they were inserted by a prepared transaction (XA)")
@@ -115,19 +124,19 @@ class Interpreter:
         else:
             self._descriptions.pop(table_id, None)
 
-    def _inserts(self, event: BinlogEvent) -> InsertEntry | None:
+    def _inserts(self, event: BinlogEvent, *, with_rows: bool) -> InsertEntry | None:
         description = self._descriptions.get(event.body.read(6))
         if description is None:
             return None
         self._inserted = True
-        return InsertEntry(self._decoder.rows(event, description))
+        return InsertEntry(self._decoder.rows(event, description, decode=with_rows))
 
     def _begins(self, event: BinlogEvent) -> BeginEntry:
         self._inserted = False
         if event.kind == _MARIADB_GTID:
             number, domain, flags = struct.unpack("<QIB", event.body.read(13))
             self._standalone = bool(flags & _STANDALONE)
-            return BeginEntry(Gtid.parse(f"{domain}-{event.server_id}-{number}"))
+            return BeginEntry(Gtid(domain, event.server_id, number))
         self._standalone = True  # on MySQL, a following BEGIN resets this
         source, number = struct.unpack("<x16sQ", event.body.read(25))
         return BeginEntry(SourceGtid(str(uuid.UUID(bytes=source)), number))

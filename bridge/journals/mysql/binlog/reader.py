@@ -86,28 +86,31 @@ class LogReader:
         """Return the next page after a position, up to the committed GTID set `until`."""
         steps = self._seek(position) if self._end != position else self._steps
         rows: list[JournalRow] = []
-        end, room, deadline = position, self._limits.max_bytes, time.monotonic() + READ_S
+        taken, number = position.taken, position.rows
+        covered = taken.covers(until)
+        room, deadline = self._limits.max_bytes, time.monotonic() + READ_S
+        step, self._held = self._held, None
         try:
-            while self._held is not None or not end.taken.covers(until):
-                row, size, after = self._held or next(steps)
-                self._held = None
-                if row is not None:
+            while step is not None or not covered:
+                row, size, after, count = step = step or next(steps)
+                if row is None:
+                    covered = after.covers(until)
+                else:
                     room -= size
                     if rows and (room < 0 or len(rows) == self._limits.max_rows):
-                        self._held = row, size, after
+                        self._held = step
                         break
                     rows.append(row)
-                end = after
+                step, taken, number = None, after, count
                 if not rows and time.monotonic() > deadline:
                     break
         except BridgeError:
             self._end = None
             if rows:  # the next call reads the rest again, and fails then
-                return LogPage(rows, end, reached=False)
+                return LogPage(rows, BinlogPosition(taken, number), reached=False)
             raise
-        self._end = end
-        reached = self._held is None and end.taken.covers(until)
-        return LogPage(rows, end, reached)
+        self._end = BinlogPosition(taken, number)
+        return LogPage(rows, self._end, reached=covered and self._held is None)
 
     def interrupt(self) -> None:
         """Make another thread's running call fail soon."""
@@ -130,7 +133,8 @@ class LogReader:
         try:
             steps = self._seek(earlier)
             while progress_key(end) < progress_key(position) and time.monotonic() < deadline:
-                row, _, end = next(steps)
+                row, _, taken, number = next(steps)
+                end = BinlogPosition(taken, number)
                 if row is not None:
                     passed.append(RowKey(row.persistence_id, row.sequence_nr))
         except OperatorError:  # it was purged or is unreadable, but none of it is to be published

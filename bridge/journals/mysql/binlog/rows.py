@@ -7,13 +7,14 @@ import hashlib
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from io import SEEK_CUR
-from typing import NamedTuple
+from typing import Any
 
-from bridge.core.model.limits import EventLimits, stand_in_id
+from bridge.core.model.limits import MAX_ID_BYTES, EventLimits, stand_in_id
 from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.plain_values import Field, plain_fields, plain_values
 from bridge.journals.mysql.binlog.table_map import LoggedColumn, logged_columns
 from bridge.journals.mysql.binlog.values import Value, ValueReader, Withheld, skipper, value_reader
-from bridge.journals.mysql.binlog.wire import BinlogEvent, packed_integer
+from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent, Body, packed_integer
 from bridge.journals.shared.page_builder import Content
 from bridge.journals.shared.row_mapper import RawRow, usable_id
 
@@ -26,6 +27,7 @@ READ_COLUMNS = {
 }
 
 _ID, _PAYLOAD, _UNREAD = 0, 2, 8
+_NUMBERS = (1, 4)  # indexes of the sequence number and the time
 _WRITE_ROWS_V2 = 30
 _MAX_HASHED_ID = 16_777_216  # a longer id is skipped, and counts as NULL
 _INT64 = range(-(2**63), 2**63)
@@ -35,11 +37,8 @@ class UnreadableError(OperatorError):
     """The log does not show which rows were committed at some position, and never will."""
 
 
-class BinlogRow(NamedTuple):
-    """A raw row without its sort key; `content` is set unless all its values are small."""
-
-    raw: RawRow
-    content: Content | None
+BinlogRow = tuple[RawRow, Content | None]
+"""A raw row without its sort key, and its content unless all its values are small."""
 
 
 class RowDecoder:
@@ -68,18 +67,30 @@ class RowDecoder:
         self._is_mariadb = is_mariadb
         self._described: tuple[bytes, bytes] | None = None
         self._readers: list[tuple[int, ValueReader]] = []
+        self._fields: list[Field] | None = None
+        self._plain_bytes = min(self._small, WHOLE_BYTES)
 
-    def rows(self, event: BinlogEvent, description: bytes) -> list[BinlogRow]:
+    def rows(
+        self, event: BinlogEvent, description: bytes, *, decode: bool = True
+    ) -> list[BinlogRow]:
         """Return the rows of a write rows event, whose body is positioned after the table's id.
 
         Args:
             description: the table map that precedes it, from after the table's name.
+            decode: if False, only check the columns, and return no rows.
 
         Raises:
             UnreadableError: they cannot be decoded.
         """
         try:
-            return [self._row(values) for values in self._values(event, description)]
+            self._read_header(event, description)
+            body, end = event.body, event.end
+            if not decode:
+                return []
+            if self._fields is None or end > self._plain_bytes:
+                return [self._row(values) for values in self._values(body, end)]
+            found = plain_values(body.read(end - body.tell()), self._fields, _UNREAD + 1)
+            return list(map(self._plain_row, found))
         except (ValueError, LookupError, zlib.error) as e:
             raise UnreadableError(
                 f"journal {self._display_name}: a row in the binary log cannot be read: {e}",
@@ -88,7 +99,8 @@ class RowDecoder:
                 code="log-unreadable",
             ) from None
 
-    def _values(self, event: BinlogEvent, description: bytes) -> Iterator[list[Value]]:
+    def _read_header(self, event: BinlogEvent, description: bytes) -> None:
+        """Skip to the first row, and prepare for its columns."""
         body = event.body
         if event.kind == _WRITE_ROWS_V2:
             body.seek(event.post_header - 8, SEEK_CUR)
@@ -98,10 +110,15 @@ class RowDecoder:
         present = body.read((packed_integer(body) + 7) // 8)
         if self._described != (description, present):
             columns = logged_columns(description, self._charsets, is_mariadb=self._is_mariadb)
-            self._readers = self._readers_of(columns, int.from_bytes(present, "little"))
+            logged = self._logged(columns, int.from_bytes(present, "little"))
+            self._readers = [self._reader(column) for column in logged]
+            slots = [at for at, _ in self._readers]
+            self._fields = plain_fields(logged, slots, integers=_NUMBERS, unread=_UNREAD)
             self._described = (description, present)
+
+    def _values(self, body: Body, end: int) -> Iterator[list[Value]]:
         readers = self._readers
-        while body.tell() < event.end:
+        while body.tell() < end:
             values: list[Value] = [None] * (_UNREAD + 1)
             before = body.tell()
             nulls = int.from_bytes(body.read((len(readers) + 7) // 8), "little")
@@ -109,20 +126,18 @@ class RowDecoder:
                 if not nulls & 1:
                     values[at] = read(body)
                 nulls >>= 1
-            if not before < body.tell() <= event.end:
+            if not before < body.tell() <= end:
                 raise ValueError("its length does not match the types of its columns")
             yield values
 
-    def _readers_of(
-        self, columns: Sequence[LoggedColumn], present: int
-    ) -> list[tuple[int, ValueReader]]:
+    def _logged(self, columns: Sequence[LoggedColumn], present: int) -> list[LoggedColumn]:
         logged = [column for index, column in enumerate(columns) if present >> index & 1]
         for name in self._names:
             if all(column.name != name for column in columns):
                 raise ValueError(f"it has no column {name}")
             if all(column.name != name for column in logged):
                 raise ValueError(f"column {name} is not logged (binlog_row_image is not FULL)")
-        return [self._reader(column) for column in logged]
+        return logged
 
     def _reader(self, column: LoggedColumn) -> tuple[int, ValueReader]:
         if column.name not in self._names:
@@ -130,6 +145,28 @@ class RowDecoder:
         at, limits = self._names.index(column.name), self._limits
         limit = limits.payload_bytes if at == _PAYLOAD else limits.metadata_bytes
         return at, value_reader(column, _MAX_HASHED_ID if at == _ID else limit, is_id=at == _ID)
+
+    def _plain_row(self, values: list[Any]) -> BinlogRow:
+        """Do as `_row` for a row of `plain_values`; spelled out, as it runs for every event."""
+        id_, number, payload, tags, time, kind, media, metadata, _ = values
+        if id_ is None or number is None or payload is None or time is None:
+            return self._row(values)
+        pid = id_.decode("utf-8", "surrogateescape")
+        is_usable = (len(id_) <= MAX_ID_BYTES and pid.isascii()) or usable_id(pid) is pid
+        if not is_usable or number >= 2**63 or time >= 2**63:
+            return self._row(values)
+        size = len(pid) + len(payload)
+        if tags is not None:
+            size, tags = size + len(tags), tags.decode("utf-8", "surrogateescape")
+        if kind is not None:
+            size, kind = size + len(kind), kind.decode("utf-8", "surrogateescape")
+        if media is not None:
+            size, media = size + len(media), media.decode("utf-8", "surrogateescape")
+        if metadata == b"{}":
+            metadata = None
+        elif metadata is not None:
+            size, metadata = size + len(metadata), metadata.decode("utf-8", "surrogateescape")
+        return (pid, number, payload, size, tags, time, kind, media, metadata), None
 
     def _row(self, values: list[Value]) -> BinlogRow:
         id_, number, payload, tags, time, event_type, content_type, metadata, _ = values
@@ -146,9 +183,9 @@ class RowDecoder:
         data = _bytes(payload)
         size = len(pid) + payload_bytes + text_bytes
         if size <= self._small and data is not None:
-            return BinlogRow((pid, number, data, size, first, time, *rest), None)
+            return (pid, number, data, size, first, time, *rest), None
         content = Content(payload_bytes, text_bytes, data, first, *rest)
-        return BinlogRow((pid, number, None, size, None, time, None, None, None), content)
+        return (pid, number, None, size, None, time, None, None, None), content
 
 
 def _bytes(value: Value) -> bytes | None:

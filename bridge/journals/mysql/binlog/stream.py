@@ -87,11 +87,12 @@ class BinlogStream:
             raise
         self._events = BinlogEventReader(self._connections[0]._read_bytes)
 
-    def next(self) -> Entry:
-        """Wait for the next change."""
+    def next(self, *, with_rows: bool = True) -> Entry:
+        """Wait for the next change; see `Interpreter.entry`."""
+        entry = None
         try:
-            while (entry := self._interpreter.entry(self._events.next())) is None:
-                pass
+            while entry is None:
+                entry = self._interpreter.entry(self._events.next(), with_rows=with_rows)
         except pymysql.Error as e:
             raise self._error(e) from None
         return entry

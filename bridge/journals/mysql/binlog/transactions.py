@@ -6,13 +6,13 @@ outcome is determined before its first row is returned. A transaction that does 
 read twice: once to its end, and then row by row.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from bridge.core.model.gtids import Gtid, GtidState, SourceGtid
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.paging import PageLimits
-from bridge.core.model.positions import BinlogPosition, SortKey
+from bridge.core.model.positions import BinlogPosition
 from bridge.core.model.rows import JournalRow
 from bridge.journals.mysql.binlog.changes import (
     BeginEntry,
@@ -23,19 +23,21 @@ from bridge.journals.mysql.binlog.changes import (
 )
 from bridge.journals.mysql.binlog.rows import BinlogRow
 from bridge.journals.mysql.binlog.stream import BinlogStream
-from bridge.journals.shared.page_builder import take_page
-from bridge.journals.shared.row_mapper import RowMaker
+from bridge.journals.shared.page_builder import Content, take_page
+from bridge.journals.shared.row_mapper import RawRow, RowMaker
 
 __all__ = ["Step", "Transactions"]
 
-Step = tuple[JournalRow | None, int, BinlogPosition]
-"""A row, or None at the end of a transaction; its size in bytes; and the position after it."""
+Step = tuple[JournalRow | None, int, GtidState, int]
+"""A row, or None at the end of a transaction; its size in bytes; and the fields of the
+`BinlogPosition` after it, which is too slow to create for each row.
+"""
 
 _PAYLOAD, _SIZE = 2, 3
 _ROW_OVERHEAD = 100  # bytes counted for a buffered row, in addition to its values
 
 
-@dataclass
+@dataclass(slots=True)
 class _Outcome:
     """How a transaction ended.
 
@@ -102,15 +104,15 @@ class Transactions:
         while True:
             gtid = self._beginning(stream)
             outcome = self._outcome(stream)
-            inserts: Iterator[list[BinlogRow]] = iter(outcome.held or ())
+            inserts: Iterable[list[BinlogRow]] = outcome.held or ()
             if outcome.committed and outcome.held is None:
                 stream = self._begin(taken)
                 self._beginning(stream)
                 inserts = _inserts(stream)
             if outcome.committed:
-                yield from self._rows(inserts, outcome.undone, BinlogPosition(taken, known))
+                yield from self._rows(inserts, outcome.undone, taken, known)
             taken, known = taken.having(gtid), 0
-            yield None, 0, BinlogPosition(taken)
+            yield None, 0, taken, 0
 
     def _beginning(self, stream: BinlogStream) -> Gtid | SourceGtid:
         """Return the next GTID; it was read already if the previous transaction had no end."""
@@ -124,40 +126,43 @@ class Transactions:
         outcome, size = _Outcome(), 0
         savepoints: dict[str, int] = {}
         while True:
-            match stream.next():
-                case InsertEntry(rows):
-                    outcome.inserts += 1
-                    size += sum(row.raw[_SIZE] + _ROW_OVERHEAD for row in rows)
-                    if size > self._limits.max_bytes:
-                        outcome.held = None
-                    elif outcome.held is not None:
-                        outcome.held.append(rows)
-                case SavepointEntry(name):
-                    savepoints[name.lower()] = outcome.inserts
-                case RollbackEntry(name):
-                    first = savepoints.get(name.lower(), 0)
-                    outcome.undone |= IdRanges.between(first, outcome.inserts - 1)
-                case EndEntry(committed):
-                    outcome.committed = committed
-                    return outcome
-                case BeginEntry(gtid):  # the server crashed before the end was logged
-                    self._next = gtid
-                    return outcome
+            entry = stream.next(with_rows=outcome.held is not None)
+            if isinstance(entry, InsertEntry):
+                outcome.inserts += 1
+                for raw, _ in entry.rows:
+                    size += raw[_SIZE] + _ROW_OVERHEAD
+                if size > self._limits.max_bytes:
+                    outcome.held = None
+                elif outcome.held is not None:
+                    outcome.held.append(entry.rows)
+            elif isinstance(entry, EndEntry):
+                outcome.committed = entry.committed
+                return outcome
+            elif isinstance(entry, SavepointEntry):
+                savepoints[entry.name.lower()] = outcome.inserts
+            elif isinstance(entry, RollbackEntry):
+                first = savepoints.get(entry.name.lower(), 0)
+                outcome.undone |= IdRanges.between(first, outcome.inserts - 1)
+            else:  # the server crashed before the end was logged
+                self._next = entry.gtid
+                return outcome
 
     def _rows(
-        self, inserts: Iterator[list[BinlogRow]], undone: IdRanges, after: BinlogPosition
+        self, inserts: Iterable[list[BinlogRow]], undone: IdRanges, taken: GtidState, known: int
     ) -> Iterator[Step]:
-        before = str(after.taken)
-        kept = (row for at, rows in enumerate(inserts) if at not in undone for row in rows)
-        for number, logged in enumerate(kept, start=1):
-            if number > after.rows:
-                row = self._row(logged, (before, number))
-                yield row, logged.raw[_SIZE], BinlogPosition(after.taken, number)
+        """Yield the rows of the transaction after `taken`, except for the first `known`."""
+        before, number, make = str(taken), 0, self._make
+        for at, rows in enumerate(inserts):
+            if undone.ranges and at in undone:
+                continue
+            for values, content in rows:
+                number += 1
+                if number > known:
+                    raw = values + (before, number)  # noqa: RUF005 - faster than unpacking
+                    row = make(raw, raw[_PAYLOAD]) if content is None else self._large(raw, content)
+                    yield row, raw[_SIZE], taken, number
 
-    def _row(self, logged: BinlogRow, place: SortKey) -> JournalRow:
-        raw, content = (*logged.raw, *place), logged.content
-        if content is None:
-            return self._make(raw, logged.raw[_PAYLOAD])
+    def _large(self, raw: RawRow, content: Content) -> JournalRow:
         [row], _ = take_page([raw], self._make, lambda _: content, self._limits)
         return row
 

@@ -5,8 +5,9 @@ PyMySQL would assemble each event in memory, even a 1 GB row of another table.
 
 import struct
 from collections.abc import Callable
+from dataclasses import dataclass
 from io import SEEK_CUR, BytesIO
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
 from pymysql.err import OperationalError, raise_mysql_exception
 
@@ -38,7 +39,8 @@ class Body(Protocol):
         """Return how many bytes were read or skipped."""
 
 
-class BinlogEvent(NamedTuple):
+@dataclass(slots=True)
+class BinlogEvent:
     """An event, valid until the next one is read.
 
     Attributes:
@@ -143,4 +145,5 @@ class _LargePacket:
 
 
 def _frame_size(receive: Callable[[int], bytes]) -> int:
-    return int.from_bytes(receive(4)[:3], "little")
+    low, middle, high, _ = receive(4)
+    return low | middle << 8 | high << 16
