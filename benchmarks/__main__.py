@@ -1,44 +1,112 @@
-"""``python -m benchmarks``: drain rate beside a bare producer, latency, peak memory."""
+"""``python -m benchmarks``: drain rate, CPU time, memory and latency beside Debezium.
+
+Prints Markdown tables to standard output, and each single measurement to standard error.
+"""
 
 import argparse
-import tempfile
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
+from typing import TypeVar
 
-from benchmarks.drain import measure_bare, measure_relay
-from benchmarks.latency import measure_latency
-from benchmarks.setting import Setting, open_setting
+from benchmarks.harness.backlog import measure_drain
+from benchmarks.harness.chart import draw_chart
+from benchmarks.harness.latency import measure_latency
+from benchmarks.harness.outbox import Workload
+from benchmarks.harness.publishers import Deploy, deploy_bridge, deploy_debezium, start_worker
+from benchmarks.harness.report import Comparison, figures_table, ratios_table
+from benchmarks.harness.rounds import alternate, logged
+from benchmarks.harness.servers import MARIADB, POSTGRES, start_database, start_kafka
+from benchmarks.harness.sides import DEBEZIUM, SIDES
+from benchmarks.harness.trial import Trial, open_trial
+from tests.services import KafkaBroker
 
 __all__: list[str] = []
 
+_Result = TypeVar("_Result")
+_PARTS = ("drain", "latency", "replicated", "debezium")
+_WARM_UP_RATE = 3_000
+"""Rows per second in small transactions, which take other paths through the JVMs than a drain."""
+
 
 def main() -> None:
-    """Run all measurements and print one table."""
+    """Measure, and print the tables."""
+    options = _parse_options()
+    comparisons = []
+    if not {"drain", "latency"} <= set(options.skip):
+        with start_kafka(1) as kafka:
+            comparisons += [
+                Comparison(product, 1, _compare(product, kafka, options, replicated=False))
+                for product in (POSTGRES, MARIADB)
+                if _sides_of(product, options)
+            ]
+    if "replicated" not in options.skip and _sides_of(POSTGRES, options):
+        with start_kafka(3) as kafka:
+            sides = _compare(POSTGRES, kafka, options, replicated=True)
+            comparisons.append(Comparison(POSTGRES, 3, sides))
+    print(f"\n{figures_table(comparisons)}")
+    if "debezium" not in options.skip:
+        print(f"\n{ratios_table(comparisons)}")
+    if options.chart:
+        options.chart.write_text(draw_chart(comparisons), encoding="utf-8")
+
+
+def _parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
-    parser.add_argument("--rows", type=int, default=1_000_000, help="backlog to drain")
-    parser.add_argument("--rounds", type=int, default=3, help="rounds of relay and bare producer")
-    parser.add_argument("--seconds", type=int, default=30, help="length of the latency run")
-    parser.add_argument("--rate", type=int, default=1_000, help="rows/s of the latency run")
-    options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder, open_setting(Path(folder)) as setting:
-        _drain(setting, options.rows, options.rounds)
-        _latency(setting, options.rate, options.seconds)
+    add = parser.add_argument
+    add("--only", nargs="+", choices=SIDES, default=list(SIDES), help="orderings of bridge")
+    add("--skip", nargs="+", choices=_PARTS, default=[], action="extend", help="parts to leave out")
+    add("--rows", type=int, default=300_000, help="backlog to drain")
+    add("--rounds", type=int, default=3, help="measurements of each side")
+    add("--warm-ups", type=int, default=2, help="drains that are not measured")
+    add("--rate", type=int, default=1_000, help="rows/s of a latency run")
+    add("--seconds", type=int, default=10, help="length of a latency run")
+    add("--chart", type=Path, help="SVG file to write")
+    return parser.parse_args()
 
 
-def _drain(setting: Setting, rows: int, rounds: int) -> None:
-    print(f"backlog of {rows:,} rows, 5,000 records a transaction, best of {rounds} rounds")
-    setting.fill(rows)
-    pairs = [(measure_bare(setting, rows), measure_relay(setting, rows)) for _ in range(rounds)]
-    bare = max((pair[0] for pair in pairs), key=lambda m: m.rate)
-    relay = max((pair[1] for pair in pairs), key=lambda m: m.rate)
-    print(f"  {'':14}{'rows/s':>12}{'ratio':>8}{'peak MB':>10}")
-    print(f"  {'bare producer':14}{bare.rate:>12,.0f}{1:>8.2f}{bare.peak_mb:>10.0f}")
-    print(f"  {'relay':14}{relay.rate:>12,.0f}{relay.rate / bare.rate:>8.2f}{relay.peak_mb:>10.0f}")
+def _sides_of(product: str, options: argparse.Namespace) -> dict[str, Deploy]:
+    chosen = {name: SIDES[name] for name in options.only if SIDES[name].product == product}
+    return {name: partial(deploy_bridge, side.journal) for name, side in chosen.items()}
 
 
-def _latency(setting: Setting, rate: int, seconds: int) -> None:
-    found = measure_latency(setting, rate, seconds)
-    print(f"latency, commit to read_committed consumer, {rate:,} rows/s for {seconds} s")
-    print("  " + "  ".join(f"{name} {value:.1f} ms" for name, value in found.items()))
+def _compare(
+    product: str, kafka: KafkaBroker, options: argparse.Namespace, *, replicated: bool
+) -> Mapping[str, Mapping[str, float]]:
+    """Return the medians of each side on one database."""
+    with ExitStack() as running:
+        database = running.enter_context(start_database(product))
+        sides = _sides_of(product, options)
+        if "debezium" not in options.skip:
+            worker = running.enter_context(start_worker(product, kafka.bootstrap_servers))
+            sides = {DEBEZIUM: partial(deploy_debezium, worker), **sides}
+        figures: dict[str, dict[str, float]] = {side: {} for side in sides}
+
+        def run(side: str, measure: Callable[[Trial], _Result]) -> _Result:
+            with open_trial(database, kafka, sides[side], Workload()) as trial:
+                return measure(trial)
+
+        def warm_up(measure: Callable[[Trial], tuple[float, ...]]) -> None:
+            # Only the JVMs stay warm: each of bridge's measurements has a new process.
+            side = next(iter(sides))
+            logged(f"warm-up on {product}, {side}", partial(run, side, measure))
+
+        def compare(measure: Callable[[Trial], tuple[float, ...]]) -> None:
+            runs = {side: partial(run, side, measure) for side in sides}
+            for side, result in alternate(runs, options.rounds).items():
+                figures[side] |= result._asdict()
+
+        drain = partial(measure_drain, rows=options.rows)
+        for _ in range(options.warm_ups):
+            warm_up(drain)
+        if not replicated and "drain" not in options.skip:
+            compare(drain)
+        if replicated or "latency" not in options.skip:
+            if options.warm_ups:
+                warm_up(partial(measure_latency, rate=_WARM_UP_RATE, seconds=options.seconds))
+            compare(partial(measure_latency, rate=options.rate, seconds=options.seconds))
+    return figures
 
 
 if __name__ == "__main__":

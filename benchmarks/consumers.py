@@ -19,8 +19,8 @@ from aiokafka import AIOKafkaConsumer
 from sqlalchemy import text
 from sqlalchemy.ext.asyncio import AsyncConnection, create_async_engine
 
-from benchmarks.drain import peak_mb
 from benchmarks.setting import JOURNAL, TAG
+from benchmarks.usage import peak_mb
 from bridge.config import Config, load_config
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.kafka.factory import kafka_settings, topic_names

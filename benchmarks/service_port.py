@@ -19,8 +19,8 @@ from urllib.request import ProxyHandler, build_opener
 
 from confluent_kafka import Consumer, TopicPartition
 
-from benchmarks.drain import peak_mb
 from benchmarks.setting import TAG, Setting, open_setting
+from benchmarks.usage import cpu_seconds, peak_mb
 from bridge.config import load_config
 from bridge.kafka.factory import kafka_settings, kafka_topics
 from tests.services.ports import reserve_port
@@ -91,14 +91,14 @@ def _drain(setting: Setting, rows: int, port: int | None) -> _Drain:
                 if relay.poll() is not None or now_s > deadline_s:
                     raise RuntimeError("the relay has not drained the backlog")
                 if end and began is None:
-                    began = (now_s, _cpu_s(relay.pid))
+                    began = (now_s, cpu_seconds(relay.pid))
                 if port and began and now_s - scraped_s >= _SCRAPE_S:
                     scraped_s = now_s
                     _get(port, *_PATHS)
                 time.sleep(_POLL_S)
             if began is None:
                 raise RuntimeError("the backlog is too small to be measured")
-            seconds, cpu_s = time.monotonic() - began[0], _cpu_s(relay.pid) - began[1]
+            seconds, cpu_s = time.monotonic() - began[0], cpu_seconds(relay.pid) - began[1]
             if port:
                 _get(port, "status")  # loads the template engine
             return _Drain(seconds, cpu_s, peak_mb(relay.pid))
@@ -112,11 +112,6 @@ def _get(port: int, *paths: str) -> None:
     for path in paths:
         with opener.open(f"http://127.0.0.1:{port}/{path}", timeout=30) as response:
             response.read()
-
-
-def _cpu_s(pid: int) -> float:
-    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 if __name__ == "__main__":

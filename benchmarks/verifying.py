@@ -12,8 +12,9 @@ import tempfile
 import time
 from pathlib import Path
 
-from benchmarks.drain import measure_relay, peak_mb
+from benchmarks.drain import measure_relay
 from benchmarks.setting import JOURNAL, Setting, open_setting
+from benchmarks.usage import peak_mb
 from bridge.config import load_config
 from bridge.ops.verify.run import verify
 

@@ -1,9 +1,9 @@
-"""Debezium's PostgreSQL connector on a stand-alone Kafka Connect worker."""
+"""Debezium's connectors on a Kafka Connect worker."""
 
 import json
 import signal
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from http.client import HTTPConnection
 from typing import Any
@@ -22,12 +22,29 @@ from tests.services.processes import (
 )
 from tests.waiting import wait_until
 
-__all__ = ["ConnectWorker", "connect_worker", "outbox_connector"]
+__all__ = [
+    "MARIADB_PLUGIN",
+    "POSTGRES_PLUGIN",
+    "ConnectWorker",
+    "connect_worker",
+    "exactly_once_worker",
+    "mariadb_outbox_connector",
+    "outbox_connector",
+]
 
-_JARS = ServerJars("debezium")
+POSTGRES_PLUGIN = ServerJars("debezium")
+MARIADB_PLUGIN = ServerJars("debezium-mariadb")
+"""Only the benchmark uses it, so tests do not fetch its jars."""
+
 _LIMIT_S = 120.0
 _HEAP = ("-Xms128m", "-Xmx768m", "-XX:+UseSerialGC")
 _JSON_CONVERTER = "org.apache.kafka.connect.json.JsonConverter"
+_ROUTING = {
+    "poll.interval.ms": "50",
+    "statistics.metrics.enabled": "false",
+    "transforms": "outbox",
+    "transforms.outbox.type": "io.debezium.transforms.outbox.EventRouter",
+}
 _LOG4J = """\
 status=error
 rootLogger.level=error
@@ -60,11 +77,29 @@ def outbox_connector(database_url: str, options: Mapping[str, str] | None = None
         "publication.name": unique,
         "publication.autocreate.mode": "filtered",
         "table.include.list": "public.outbox",
-        "poll.interval.ms": "50",
-        "statistics.metrics.enabled": "false",
-        "transforms": "outbox",
-        "transforms.outbox.type": "io.debezium.transforms.outbox.EventRouter",
+        **_ROUTING,
         **(options or {}),
+    }
+
+
+def mariadb_outbox_connector(database_url: str, options: Mapping[str, str]) -> dict[str, str]:
+    """Return the same for MariaDB; `options` names the table. The schema history is a file."""
+    url = urlsplit(database_url)
+    unique = f"dbz_{uuid.uuid4().hex[:10]}"
+    return {
+        "connector.class": "io.debezium.connector.mariadb.MariaDbConnector",
+        "database.hostname": url.hostname or "127.0.0.1",
+        "database.port": str(url.port or 3306),
+        "database.user": unquote(url.username or "root"),
+        "database.password": unquote(url.password or ""),
+        "database.include.list": url.path.removeprefix("/"),
+        "database.server.id": "1000",
+        "topic.prefix": unique,
+        "include.schema.changes": "false",
+        "schema.history.internal": "io.debezium.storage.file.history.FileSchemaHistory",
+        "schema.history.internal.file.filename": f"{unique}.history",
+        **_ROUTING,
+        **options,
     }
 
 
@@ -74,6 +109,11 @@ class ConnectWorker:
     def __init__(self, runner: ProcessRunner, port: int) -> None:
         self._runner = runner
         self._port = port
+
+    @property
+    def pid(self) -> int:
+        """The process id of the JVM."""
+        return self._runner.pid
 
     def start_connector(self, name: str, config: Mapping[str, str]) -> None:
         """Create a connector, or recreate one at its stored offset. See `wait_until_streaming`."""
@@ -104,6 +144,20 @@ class ConnectWorker:
     def stop_connector(self, name: str) -> None:
         """Delete a connector in an orderly way. Its offset and its replication slot remain."""
         self._request("DELETE", f"/connectors/{name}")
+
+    def suspend_connector(self, name: str) -> None:
+        """Shut down a connector's task and wait for that. The connector and its offset remain."""
+        self._request("PUT", f"/connectors/{name}/stop")
+
+        def stopped() -> bool:
+            status = self._request("GET", f"/connectors/{name}/status")
+            return status["connector"]["state"] == "STOPPED" and not status["tasks"]
+
+        wait_until(stopped, _LIMIT_S, f"connector {name} stops")
+
+    def resume_connector(self, name: str) -> None:
+        """Undo `suspend_connector`, without waiting for the task."""
+        self._request("PUT", f"/connectors/{name}/resume")
 
     def kill(self) -> None:
         """Crash the worker: SIGKILL."""
@@ -139,11 +193,44 @@ class ConnectWorker:
 
 @contextmanager
 def connect_worker(bootstrap_servers: str) -> Iterator[ConnectWorker]:
-    """Run a worker that has Debezium as a plugin. Kafka's jars include Kafka Connect."""
-    plugin, jars = _JARS.folder(), kafka_jars()
+    """Run a small stand-alone worker with the connector for PostgreSQL."""
+    properties = {"offset.storage.file.filename": "offsets", "offset.flush.interval.ms": "1000"}
+    with _worker("ConnectStandalone", bootstrap_servers, POSTGRES_PLUGIN, _HEAP, properties) as run:
+        yield run
+
+
+@contextmanager
+def exactly_once_worker(
+    bootstrap_servers: str, plugin: ServerJars, java_options: Sequence[str]
+) -> Iterator[ConnectWorker]:
+    """Run a worker in distributed mode, which exactly-once source connectors need."""
+    group = f"connect-{uuid.uuid4().hex[:10]}"
+    properties = {
+        "group.id": group,
+        "exactly.once.source.support": "enabled",
+        "offset.storage.partitions": "1",
+        "status.storage.partitions": "1",
+    }
+    for store in ("config", "offset", "status"):
+        properties[f"{store}.storage.topic"] = f"{group}-{store}"
+        properties[f"{store}.storage.replication.factor"] = "-1"  # the broker's default
+    with _worker("ConnectDistributed", bootstrap_servers, plugin, java_options, properties) as run:
+        yield run
+
+
+@contextmanager
+def _worker(
+    main_class: str,
+    bootstrap_servers: str,
+    plugin: ServerJars,
+    java_options: Sequence[str],
+    more_properties: Mapping[str, str],
+) -> Iterator[ConnectWorker]:
+    """Run a worker in a scratch folder. Kafka's jars include Kafka Connect."""
+    plugin_jars, jars = plugin.folder(), kafka_jars()
     folder = scratch_folder("kafka-connect")
     (folder / "plugins").mkdir()
-    (folder / "plugins" / "debezium").symlink_to(plugin)
+    (folder / "plugins" / "debezium").symlink_to(plugin_jars)
     port = reserve_port()
     properties = {
         "bootstrap.servers": bootstrap_servers,
@@ -152,14 +239,13 @@ def connect_worker(bootstrap_servers: str) -> Iterator[ConnectWorker]:
         "plugin.discovery": "service_load",  # scanning every class takes many seconds
         "key.converter": _JSON_CONVERTER,
         "value.converter": _JSON_CONVERTER,
-        "offset.storage.file.filename": folder / "offsets",
-        "offset.flush.interval.ms": 1000,
+        **more_properties,
     }
     (folder / "worker.properties").write_text("".join(f"{k}={v}\n" for k, v in properties.items()))
     (folder / "log4j2.properties").write_text(_LOG4J)
     command = [
-        *("java", *_HEAP, f"-Dlog4j2.configurationFile={folder}/log4j2.properties"),
-        *("-cp", f"{jars}/*", "org.apache.kafka.connect.cli.ConnectStandalone"),
+        *("java", *java_options, f"-Dlog4j2.configurationFile={folder}/log4j2.properties"),
+        *("-cp", f"{jars}/*", f"org.apache.kafka.connect.cli.{main_class}"),
         str(folder / "worker.properties"),
     ]
     runner = ProcessRunner(command, folder, stop_signal=signal.SIGTERM)

@@ -1,0 +1,1 @@
+"""Measures bridge and Debezium from the outside, with the same code for both."""

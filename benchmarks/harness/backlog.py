@@ -1,0 +1,82 @@
+"""Drains a backlog, and measures from the first committed transaction to the last."""
+
+import time
+from bisect import bisect_left
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from benchmarks.harness.outbox import fill
+from benchmarks.harness.trial import Trial, Watchdog
+from benchmarks.usage import cpu_seconds, peak_mb
+
+__all__ = ["Drain", "Sample", "drain_of", "measure_drain"]
+
+_SAMPLE_S = 0.025
+_SAMPLE_S_PER_PARTITION = 0.0005
+"""With many partitions a sample costs more, so there are fewer."""
+_QUIET_S = 0.5
+"""Transaction markers take offsets too, so the offsets reach the row count before the end."""
+
+
+class Drain(NamedTuple):
+    """The figures of a drain.
+
+    Attributes:
+        cpu_us: the publisher's CPU time per row; the database and the brokers are not included.
+        peak_mb: the peak resident memory of the publisher's process.
+    """
+
+    rows_per_s: float
+    cpu_us: float
+    peak_mb: float
+
+
+class Sample(NamedTuple):
+    """The clock, the publisher's CPU time and each partition's last stable offset."""
+
+    time_s: float
+    cpu_s: float
+    offsets: Sequence[int]
+
+
+def measure_drain(trial: Trial, rows: int) -> Drain:
+    """Stop the publisher, write a backlog, restart it, and check that each row arrives once."""
+    end = trial.first_row + rows
+    trial.publisher.stop()
+    fill(trial.url, trial.workload, range(trial.first_row, end))
+    samples = _sample_drain(trial, rows)
+    return drain_of(samples, trial.topics.record_offsets(end), peak_mb(trial.publisher.pid))
+
+
+def _sample_drain(trial: Trial, rows: int) -> list[Sample]:
+    period_s = max(_SAMPLE_S, _SAMPLE_S_PER_PARTITION * len(trial.topics.partitions))
+    samples = [Sample(time.monotonic(), 0.0, trial.topics.stable_offsets())]
+    least_sum = sum(samples[0].offsets) + rows
+    trial.publisher.start()
+    watchdog = Watchdog(trial.publisher)
+    while sum(samples[-1].offsets) < least_sum or time.monotonic() < samples[-1].time_s + _QUIET_S:
+        time.sleep(period_s)
+        offsets = trial.topics.stable_offsets()
+        if offsets != samples[-1].offsets:
+            samples.append(Sample(time.monotonic(), cpu_seconds(trial.publisher.pid), offsets))
+        watchdog.observe(len(samples))
+    return samples
+
+
+def drain_of(
+    samples: Sequence[Sample], records: Sequence[Sequence[int]], memory_mb: float
+) -> Drain:
+    """Compare the first sample that shows new records with the first that shows all.
+
+    Args:
+        samples: the first is from before the publisher's start.
+        records: the offsets of each partition's records.
+    """
+    visible = [sum(map(bisect_left, records, sample.offsets)) for sample in samples]
+    first, last = bisect_left(visible, visible[0] + 1), visible.index(visible[-1])
+    if first >= last:
+        raise RuntimeError("the backlog was published between two samples; use more rows")
+    rows = visible[last] - visible[first]
+    seconds = samples[last].time_s - samples[first].time_s
+    cpu_s = samples[last].cpu_s - samples[first].cpu_s
+    return Drain(rows / seconds, 1e6 * cpu_s / rows, memory_mb)

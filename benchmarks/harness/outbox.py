@@ -1,0 +1,91 @@
+"""The application's outbox table and its rows.
+
+The table has the layout ``actor-ts``, the only existing layout that every ordering reads.
+"""
+
+import sqlite3
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from typing import Any
+
+import psycopg
+
+from tests.services.mysql import connect_mysql
+
+__all__ = ["LAYOUT", "TABLE", "Workload", "create_table", "fill", "open_cursor", "row_number"]
+
+LAYOUT = "actor-ts"
+TABLE = "events"
+
+_CREATE = f"""CREATE TABLE {TABLE} (persistence_id varchar(255) NOT NULL,
+  sequence_nr bigint NOT NULL, payload text, tags text, timestamp bigint NOT NULL,
+  PRIMARY KEY (persistence_id, sequence_nr))"""
+_PAYLOAD_BYTES = 200
+_PAYLOAD = '{"row":"%09d","note":"' + "x" * (_PAYLOAD_BYTES - 29) + '"}'
+_NUMBER = slice(8, 17)
+_FILL_TRANSACTION_ROWS = 1_000
+
+
+@dataclass(frozen=True)
+class Workload:
+    """Numbered rows that go round the entities and the tags.
+
+    Attributes:
+        topics: number of tags; each has a topic.
+        partitions: of each topic.
+    """
+
+    entities: int = 20_000
+    topics: int = 1
+    partitions: int = 6
+
+    @property
+    def tags(self) -> list[str]:
+        """The tags of all rows."""
+        return [f"orders{number}" for number in range(self.topics)]
+
+    def insert(self, numbers: range) -> str:
+        """Return one statement that inserts the rows with these numbers, in any SQL dialect."""
+        tags, entities, now_ms = self.tags, self.entities, time.time_ns() // 1_000_000
+        rows = (
+            f"('order-{n % entities}',{n // entities + 1},'{_PAYLOAD % n}',"
+            f"'{tags[n % self.topics]}',{now_ms})"
+            for n in numbers
+        )
+        columns = "persistence_id, sequence_nr, payload, tags, timestamp"
+        return f"INSERT INTO {TABLE} ({columns}) VALUES {','.join(rows)}"
+
+
+def row_number(payload: bytes) -> int:
+    """Return the number of the row that has this payload."""
+    return int(payload[_NUMBER])
+
+
+@contextmanager
+def open_cursor(url: str) -> Iterator[Any]:
+    """Connect in autocommit mode, so that each statement is a transaction."""
+    connection: Any
+    if url.startswith("postgresql"):
+        connection = psycopg.connect(url, autocommit=True)
+    elif url.startswith("mysql"):
+        connection = connect_mysql(url)
+    else:
+        connection = sqlite3.connect(url.removeprefix("sqlite:///"), isolation_level=None)
+        connection.execute("PRAGMA journal_mode = wal")
+    with closing(connection):
+        yield connection.cursor()
+
+
+def create_table(url: str) -> None:
+    """Create the empty table."""
+    with open_cursor(url) as cursor:
+        cursor.execute(_CREATE)
+
+
+def fill(url: str, workload: Workload, numbers: range) -> None:
+    """Insert rows in transactions of 1,000."""
+    with open_cursor(url) as cursor:
+        for start in range(0, len(numbers), _FILL_TRANSACTION_ROWS):
+            cursor.execute(workload.insert(numbers[start : start + _FILL_TRANSACTION_ROWS]))

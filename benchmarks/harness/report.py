@@ -1,0 +1,89 @@
+"""Formats results as Markdown tables."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from benchmarks.harness.sides import DEBEZIUM, SIDES
+
+__all__ = [
+    "FIGURES",
+    "Comparison",
+    "figures_table",
+    "label_of",
+    "ratios_table",
+    "table",
+    "value_of",
+]
+
+FIGURES = {
+    "rows_per_s": ("rows/s", "{:,.0f}"),
+    "cpu_us": ("CPU per row", "{:.1f} µs"),
+    "peak_mb": ("memory", "{:,.0f} MB"),
+    "p50_ms": ("p50", "{:.1f} ms"),
+    "p99_ms": ("p99", "{:.1f} ms"),
+}
+"""Figure → its heading and format."""
+
+
+class Comparison(NamedTuple):
+    """The results on one database and one cluster: side → figure → median."""
+
+    product: str
+    brokers: int
+    sides: Mapping[str, Mapping[str, float]]
+
+    @property
+    def title(self) -> str:
+        """The database, and the cluster if it has several brokers."""
+        return self.product + (f", {self.brokers} brokers" if self.brokers > 1 else "")
+
+
+def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a Markdown table."""
+    head, *body = (f"| {' | '.join(cells)} |".replace("  ", " ") for cells in (headings, *rows))
+    return "\n".join([head, "|---" * len(headings) + "|", *body])
+
+
+def label_of(side: str) -> str:
+    """Return a side's name in Markdown."""
+    return side if side == DEBEZIUM else f"bridge, `{side}`"
+
+
+def value_of(figure: str, value: float) -> str:
+    """Return a value with its unit. Rates are rounded to hundreds."""
+    return FIGURES[figure][1].format(round(value, -2) if figure == "rows_per_s" else value)
+
+
+def figures_table(comparisons: Sequence[Comparison]) -> str:
+    """Return the absolute values of all sides."""
+    rows = (
+        [comparison.title, label_of(side)]
+        + [value_of(name, figures[name]) if name in figures else "" for name in FIGURES]
+        for comparison in comparisons
+        for side, figures in comparison.sides.items()
+    )
+    return table(["", "", *(heading for heading, _ in FIGURES.values())], rows)
+
+
+def ratios_table(comparisons: Sequence[Comparison]) -> str:
+    """Return bridge's ratios to Debezium, each with its target and verdict."""
+    rows = (
+        [comparison.title, label_of(side)]
+        + [
+            _ratio(side, name, figures[name] / baseline[name]) if name in figures else ""
+            for name in FIGURES
+        ]
+        for comparison in comparisons
+        if (baseline := comparison.sides.get(DEBEZIUM))
+        for side, figures in comparison.sides.items()
+        if side != DEBEZIUM
+    )
+    return table(["ratio to Debezium", "", *(heading for heading, _ in FIGURES.values())], rows)
+
+
+def _ratio(side: str, figure: str, ratio: float) -> str:
+    shown = f"{ratio:.3f}" if figure == "peak_mb" else f"{ratio:.2f}"
+    if (target := SIDES[side].targets.get(figure)) is None:
+        return shown
+    sign, met = ("≥", ratio >= target) if figure == "rows_per_s" else ("≤", ratio <= target)
+    return f"{shown} ({sign} {target:g}: {'met' if met else '**missed**'})"

@@ -1,0 +1,37 @@
+"""Repeats measurements in alternating order, and takes medians."""
+
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from statistics import median
+from typing import TypeVar
+
+__all__ = ["alternate", "logged", "medians"]
+
+Figures = TypeVar("Figures", bound=tuple[float, ...])
+"""A named tuple of numbers."""
+
+
+def alternate(measurements: Mapping[str, Callable[[], Figures]], rounds: int) -> dict[str, Figures]:
+    """Run each measurement once per round, each round starting with the next; return medians."""
+    names = list(measurements)
+    results: dict[str, list[Figures]] = {name: [] for name in names}
+    for number in range(rounds):
+        shift = number % len(names)
+        for name in names[shift:] + names[:shift]:
+            results[name].append(logged(f"round {number + 1}, {name}", measurements[name]))
+    return {name: medians(figures) for name, figures in results.items()}
+
+
+def medians(results: Sequence[Figures]) -> Figures:
+    """Return the median of each field."""
+    return type(results[0])(*map(median, zip(*results, strict=True)))
+
+
+def logged(label: str, measure: Callable[[], Figures]) -> Figures:
+    """Run a measurement, and print its figures to standard error."""
+    began = time.monotonic()
+    figures = measure()
+    fields = ", ".join(f"{name} {value:,.1f}" for name, value in figures._asdict().items())
+    print(f"{label}: {fields} ({time.monotonic() - began:.0f} s)", file=sys.stderr, flush=True)
+    return figures

@@ -1,0 +1,49 @@
+"""Database servers and brokers, configured for measurements."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+from benchmarks.harness.outbox import create_table
+from tests.services import (
+    KafkaBroker,
+    MysqlServer,
+    PostgresServer,
+    resolve_kafka,
+    resolve_mysql,
+    resolve_postgres,
+)
+from tests.services.mysql import READABLE_LOG
+
+__all__ = ["MARIADB", "POSTGRES", "Database", "outbox_database", "start_database", "start_kafka"]
+
+POSTGRES = "PostgreSQL"
+MARIADB = "MariaDB"
+
+Database = PostgresServer | MysqlServer
+
+# The backlog fits into the buffers, and writing it forces no checkpoint.
+_POSTGRES_SETTINGS = {"shared_buffers": "512MB", "max_wal_size": "4GB"}
+_MARIADB_SETTINGS = {"innodb-buffer-pool-size": "512M", "innodb-log-file-size": "512M"}
+
+
+def start_database(product: str, settings: Mapping[str, str] | None = None) -> Database:
+    """Start a server whose log is readable, unless `settings` says otherwise."""
+    if product == POSTGRES:
+        return resolve_postgres(disposable=True).start({**_POSTGRES_SETTINGS, **(settings or {})})
+    start = resolve_mysql("mariadb", disposable=True).start
+    return start({**_MARIADB_SETTINGS, **READABLE_LOG, **(settings or {})})
+
+
+def start_kafka(brokers: int) -> KafkaBroker:
+    """Start a cluster. With three brokers, topics have three replicas and need two in sync."""
+    settings = {"min.insync.replicas": str(min(brokers, 2))}
+    return resolve_kafka(disposable=True).start(brokers, settings)
+
+
+@contextmanager
+def outbox_database(server: Database) -> Iterator[str]:
+    """Yield the URL of a new database with an empty outbox table, and drop it afterwards."""
+    url = server.create_database("bench")
+    create_table(url)
+    yield url
+    server.drop_database(url)
