@@ -4,13 +4,14 @@ Prints Markdown tables to standard output, and each single measurement to standa
 """
 
 import argparse
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
 from benchmarks.harness.backlog import measure_drain
+from benchmarks.harness.broker_warm_up import warm_up_brokers
 from benchmarks.harness.chart import draw_chart
 from benchmarks.harness.latency import measure_latency
 from benchmarks.harness.outbox import Workload
@@ -26,6 +27,7 @@ __all__: list[str] = []
 
 _Result = TypeVar("_Result")
 _PARTS = ("drain", "latency", "replicated", "debezium")
+_BROKER_WARM_UP_S = {1: 15, 3: 30}
 _WARM_UP_RATE = 3_000
 """Rows per second in small transactions, which take other paths through the JVMs than a drain."""
 
@@ -35,14 +37,14 @@ def main() -> None:
     options = _parse_options()
     comparisons = []
     if not {"drain", "latency"} <= set(options.skip):
-        with start_kafka(1) as kafka:
+        with _warm_kafka(1, options) as kafka:
             comparisons += [
                 Comparison(product, 1, _compare(product, kafka, options, replicated=False))
                 for product in (POSTGRES, MARIADB)
                 if _sides_of(product, options)
             ]
     if "replicated" not in options.skip and _sides_of(POSTGRES, options):
-        with start_kafka(3) as kafka:
+        with _warm_kafka(3, options) as kafka:
             sides = _compare(POSTGRES, kafka, options, replicated=True)
             comparisons.append(Comparison(POSTGRES, 3, sides))
     print(f"\n{figures_table(comparisons)}")
@@ -64,6 +66,14 @@ def _parse_options() -> argparse.Namespace:
     add("--seconds", type=int, default=10, help="length of a latency run")
     add("--chart", type=Path, help="SVG file to write")
     return parser.parse_args()
+
+
+@contextmanager
+def _warm_kafka(brokers: int, options: argparse.Namespace) -> Iterator[KafkaBroker]:
+    with start_kafka(brokers) as kafka:
+        if options.warm_ups and (brokers > 1 or "latency" not in options.skip):
+            warm_up_brokers(kafka, _BROKER_WARM_UP_S[brokers])
+        yield kafka
 
 
 def _sides_of(product: str, options: argparse.Namespace) -> dict[str, Deploy]:
@@ -92,20 +102,22 @@ def _compare(
             side = next(iter(sides))
             logged(f"warm-up on {product}, {side}", partial(run, side, measure))
 
-        def compare(measure: Callable[[Trial], tuple[float, ...]]) -> None:
+        def compare(measure: Callable[[Trial], tuple[float, ...]], rounds: int) -> None:
             runs = {side: partial(run, side, measure) for side in sides}
-            for side, result in alternate(runs, options.rounds).items():
+            for side, result in alternate(runs, rounds).items():
                 figures[side] |= result._asdict()
 
-        drain = partial(measure_drain, rows=options.rows)
+        drains = not replicated and "drain" not in options.skip
+        drain = partial(measure_drain, rows=options.rows if drains else options.rows // 3)
         for _ in range(options.warm_ups):
             warm_up(drain)
-        if not replicated and "drain" not in options.skip:
-            compare(drain)
+        if drains:
+            compare(drain, options.rounds)
         if replicated or "latency" not in options.skip:
             if options.warm_ups:
                 warm_up(partial(measure_latency, rate=_WARM_UP_RATE, seconds=options.seconds))
-            compare(partial(measure_latency, rate=options.rate, seconds=options.seconds))
+            rounds = options.rounds if product == POSTGRES else 1  # MariaDB has no latency target
+            compare(partial(measure_latency, rate=options.rate, seconds=options.seconds), rounds)
     return figures
 
 

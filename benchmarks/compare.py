@@ -14,11 +14,10 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
-from statistics import median, quantiles
 from uuid import uuid4
 
-import sqlalchemy
-
+from benchmarks.harness.outbox import LAYOUT, Workload, create_table, open_cursor
+from benchmarks.harness.report import ratio_with_quartiles
 from benchmarks.setting import Setting, open_setting
 from tests.services import resolve_mysql, resolve_postgres
 
@@ -26,9 +25,6 @@ __all__: list[str] = []
 
 _HERE = Path(__file__).parents[1]
 _BATCH = 500
-_EVENTS = """CREATE TABLE events (persistence_id varchar(255) NOT NULL, sequence_nr bigint NOT NULL,
-  payload text, tags text, timestamp bigint NOT NULL, PRIMARY KEY (persistence_id, sequence_nr))"""
-_DRIVERS = {"postgresql": "postgresql+psycopg", "mysql": "mysql+pymysql", "sqlite": "sqlite"}
 
 
 def main() -> None:
@@ -46,10 +42,10 @@ def main() -> None:
         _drains("PostgreSQL, layout bridge", setting, sides, [journal] * 2, options.rounds)
         for name, create in _databases(Path(folder)):
             journals = [
-                {"url": create(), "layout": "actor-ts", "outbox_retention_ms": -1} for _ in range(3)
+                {"url": create(), "layout": LAYOUT, "outbox_retention_ms": -1} for _ in range(2)
             ]
             _inserts(name, setting, sides, journals, options.batches)
-            _drains(f"{name}, outbox", setting, sides, journals[:2], options.rounds)
+            _drains(f"{name}, outbox", setting, sides, journals, options.rounds)
 
 
 def _databases(folder: Path) -> Iterator[tuple[str, Callable[[], str]]]:
@@ -64,32 +60,20 @@ def _databases(folder: Path) -> Iterator[tuple[str, Callable[[], str]]]:
 def _inserts(
     name: str, setting: Setting, sides: tuple[Path, Path], journals: list[dict], batches: int
 ) -> None:
-    """Insert into three tables in turns: with our trigger, with the other's, and with none."""
+    """Insert into two tables in turns: with our trigger, and with the other's."""
     with ExitStack() as stack:
-        connections = [stack.enter_context(_connect(journal["url"])) for journal in journals]
-        for connection in connections:
-            if connection.dialect.name == "sqlite":
-                connection.exec_driver_sql("PRAGMA journal_mode = wal")
-            connection.exec_driver_sql(_EVENTS)
-        for side, journal in zip(sides, journals, strict=False):
+        cursors = [stack.enter_context(open_cursor(journal["url"])) for journal in journals]
+        for side, journal in zip(sides, journals, strict=True):
+            create_table(journal["url"])
             _bridge(side, setting.write_config(journal), "init")
-        seconds: list[list[float]] = [[], [], []]
-        for number in range(1, batches + 1):
-            values = (f"('order-{e}', {number}, '{'x' * 200}', 'orders', 1)" for e in range(_BATCH))
-            statement = f"INSERT INTO events VALUES {', '.join(values)}"
-            for turn in range(number, number + 3):
+        seconds: list[list[float]] = [[], []]
+        for number in range(batches):
+            statement = Workload(_BATCH).insert(range(number * _BATCH, (number + 1) * _BATCH))
+            for turn in range(number, number + 2):
                 began = time.perf_counter()
-                connections[turn % 3].exec_driver_sql(statement)
-                seconds[turn % 3].append(time.perf_counter() - began)
-    ours, other, bare = seconds
-    print(f"{name}: insert, to no trigger {_ratio(ours, bare)}, to the other {_ratio(ours, other)}")
-
-
-def _connect(url: str) -> sqlalchemy.Connection:
-    scheme, _, rest = url.partition("://")
-    address = f"{_DRIVERS[scheme]}://{rest}"
-    options = {"isolation_level": "AUTOCOMMIT", "poolclass": sqlalchemy.NullPool}
-    return sqlalchemy.create_engine(address, **options).connect()
+                cursors[turn % 2].execute(statement)
+                seconds[turn % 2].append(time.perf_counter() - began)
+    print(f"{name}: insert time {ratio_with_quartiles(*seconds)}")
 
 
 def _drains(
@@ -103,7 +87,8 @@ def _drains(
     (wall, cpu), (other_wall, other_cpu) = (
         zip(*side, strict=True) for side in zip(*pairs, strict=True)
     )
-    print(f"{name}: drain time {_ratio(wall, other_wall)}, CPU time {_ratio(cpu, other_cpu)}")
+    print(f"{name}: drain time {ratio_with_quartiles(wall, other_wall)}")
+    print(f"{name}: CPU time {ratio_with_quartiles(cpu, other_cpu)}")
 
 
 def _bridge(checkout: Path, config: Path, *command: str) -> tuple[float, float]:
@@ -115,13 +100,6 @@ def _bridge(checkout: Path, config: Path, *command: str) -> tuple[float, float]:
     if status:
         raise RuntimeError(f"`bridge {' '.join(command)}` of {checkout} has failed")
     return time.perf_counter() - began, usage.ru_utime + usage.ru_stime
-
-
-def _ratio(ours: list[float], other: list[float]) -> str:
-    """The median of the rounds' ratios, with their quartiles."""
-    ratios = [a / b for a, b in zip(ours, other, strict=True)]
-    low, _, high = quantiles(ratios, method="inclusive")
-    return f"{median(ratios):.2f} ({low:.2f} to {high:.2f})"
 
 
 if __name__ == "__main__":

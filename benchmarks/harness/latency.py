@@ -14,7 +14,7 @@ from benchmarks.harness.trial import Trial, Watchdog
 __all__ = ["Latency", "measure_latency"]
 
 _TRANSACTION_ROWS = 10
-_SETTLING_S = 2
+_SETTLING_S = 1
 """Not measured: the publisher and the consumer open their connections."""
 
 

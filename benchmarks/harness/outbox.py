@@ -5,7 +5,8 @@ The table has the layout ``actor-ts``, the only existing layout that every order
 
 import sqlite3
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import Any
@@ -26,6 +27,7 @@ _PAYLOAD_BYTES = 200
 _PAYLOAD = '{"row":"%09d","note":"' + "x" * (_PAYLOAD_BYTES - 29) + '"}'
 _NUMBER = slice(8, 17)
 _FILL_TRANSACTION_ROWS = 1_000
+_FILL_WRITERS = 2
 
 
 @dataclass(frozen=True)
@@ -46,7 +48,7 @@ class Workload:
         """The tags of all rows."""
         return [f"orders{number}" for number in range(self.topics)]
 
-    def insert(self, numbers: range) -> str:
+    def insert(self, numbers: Iterable[int]) -> str:
         """Return one statement that inserts the rows with these numbers, in any SQL dialect."""
         tags, entities, now_ms = self.tags, self.entities, time.time_ns() // 1_000_000
         rows = (
@@ -85,7 +87,13 @@ def create_table(url: str) -> None:
 
 
 def fill(url: str, workload: Workload, numbers: range) -> None:
-    """Insert rows in transactions of 1,000."""
-    with open_cursor(url) as cursor:
-        for start in range(0, len(numbers), _FILL_TRANSACTION_ROWS):
-            cursor.execute(workload.insert(numbers[start : start + _FILL_TRANSACTION_ROWS]))
+    """Insert rows in transactions of 1,000. Each entity has one writer, which keeps its order."""
+
+    def write(writer: int) -> None:
+        own = [n for n in numbers if n % workload.entities % _FILL_WRITERS == writer]
+        with open_cursor(url) as cursor:
+            for start in range(0, len(own), _FILL_TRANSACTION_ROWS):
+                cursor.execute(workload.insert(own[start : start + _FILL_TRANSACTION_ROWS]))
+
+    with ThreadPoolExecutor(_FILL_WRITERS) as pool:
+        list(pool.map(write, range(_FILL_WRITERS)))

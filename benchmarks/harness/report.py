@@ -1,6 +1,7 @@
 """Formats results as Markdown tables."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from statistics import quantiles
 from typing import NamedTuple
 
 from benchmarks.harness.sides import DEBEZIUM, SIDES
@@ -10,6 +11,7 @@ __all__ = [
     "Comparison",
     "figures_table",
     "label_of",
+    "ratio_with_quartiles",
     "ratios_table",
     "table",
     "value_of",
@@ -42,6 +44,13 @@ def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return a Markdown table."""
     head, *body = (f"| {' | '.join(cells)} |".replace("  ", " ") for cells in (headings, *rows))
     return "\n".join([head, "|---" * len(headings) + "|", *body])
+
+
+def ratio_with_quartiles(values: Sequence[float], baseline: Sequence[float]) -> str:
+    """Return the median of the rounds' ratios, with their quartiles."""
+    ratios = [value / other for value, other in zip(values, baseline, strict=True)]
+    low, middle, high = quantiles(ratios, method="inclusive")
+    return f"{middle:.2f} ({low:.2f} to {high:.2f})"
 
 
 def label_of(side: str) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from statistics import median
 from typing import TypeVar
 
-__all__ = ["alternate", "logged", "medians"]
+__all__ = ["alternate", "logged", "medians", "rotated"]
 
 Figures = TypeVar("Figures", bound=tuple[float, ...])
 """A named tuple of numbers."""
@@ -17,10 +17,15 @@ def alternate(measurements: Mapping[str, Callable[[], Figures]], rounds: int) ->
     names = list(measurements)
     results: dict[str, list[Figures]] = {name: [] for name in names}
     for number in range(rounds):
-        shift = number % len(names)
-        for name in names[shift:] + names[:shift]:
+        for name in rotated(names, number):
             results[name].append(logged(f"round {number + 1}, {name}", measurements[name]))
     return {name: medians(figures) for name, figures in results.items()}
+
+
+def rotated(names: Sequence[str], number: int) -> list[str]:
+    """Return the order of the round with this number."""
+    shift = number % len(names)
+    return [*names[shift:], *names[:shift]]
 
 
 def medians(results: Sequence[Figures]) -> Figures:

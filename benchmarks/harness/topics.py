@@ -1,5 +1,6 @@
 """The topics of one measurement, as a read_committed consumer sees them."""
 
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 
@@ -62,7 +63,8 @@ class Topics:
         offsets: dict[object, list[int]] = {partition: [] for partition in self.partitions}
         unfinished, numbers = set(offsets), []
         with self.consumer(report_end=True) as consumer:
-            while unfinished:
+            deadline = time.monotonic() + _LIMIT_S
+            while (unfinished or len(numbers) < rows) and time.monotonic() < deadline:
                 for message in consumer.consume(10_000, 0.05):
                     partition = (message.topic(), message.partition())
                     if (error := message.error()) is None:
