@@ -138,7 +138,10 @@ MINUTES ?= 10
 chaos: setup
 	$(BIN)/python -m tests.chaos --minutes '$(MINUTES)'
 
+# Measures bridge beside Debezium, prints the tables of docs/performance.md, and redraws the README's chart.
+# `python -m benchmarks --help` lists the options for a partial run.
 benchmark: setup
-	$(BIN)/python -m benchmarks
+	@$(MAKE) --no-print-directory compiled
+	$(BIN)/python -m benchmarks --chart docs/benchmark.svg
 
 include helm.mk
