@@ -27,7 +27,6 @@ __all__: list[str] = []
 
 _Result = TypeVar("_Result")
 _PARTS = ("drain", "latency", "replicated", "debezium")
-_BROKER_WARM_UP_S = {1: 15, 3: 30}
 _WARM_UP_RATE = 3_000
 """Rows per second in small transactions, which take other paths through the JVMs than a drain."""
 
@@ -62,6 +61,7 @@ def _parse_options() -> argparse.Namespace:
     add("--rows", type=int, default=300_000, help="backlog to drain")
     add("--rounds", type=int, default=3, help="measurements of each side")
     add("--warm-ups", type=int, default=2, help="drains that are not measured")
+    add("--broker-warm-up", type=int, default=30, help="seconds of small transactions")
     add("--rate", type=int, default=1_000, help="rows/s of a latency run")
     add("--seconds", type=int, default=10, help="length of a latency run")
     add("--chart", type=Path, help="SVG file to write")
@@ -72,7 +72,7 @@ def _parse_options() -> argparse.Namespace:
 def _warm_kafka(brokers: int, options: argparse.Namespace) -> Iterator[KafkaBroker]:
     with start_kafka(brokers) as kafka:
         if options.warm_ups and (brokers > 1 or "latency" not in options.skip):
-            warm_up_brokers(kafka, _BROKER_WARM_UP_S[brokers])
+            warm_up_brokers(kafka, options.broker_warm_up)
         yield kafka
 
 
