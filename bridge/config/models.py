@@ -132,7 +132,7 @@ class Relay(Section):
     max_metadata_bytes: EventBytes = EventLimits().metadata_bytes
     max_tags: TagCount = EventLimits().tags
     transaction_max_ms: TransactionMs = 500
-    transaction_max_partitions: TransactionPartitions = 100
+    transaction_max_partitions: TransactionPartitions = 500
     poll_interval_ms: PollIntervalMs = 20
     cache_dir: Annotated[Path | None, Field(strict=False)] = None
     on_poison: Literal["park", "stop"] = "park"
