@@ -1,104 +1,97 @@
-"""``python -m benchmarks.stores``: how fast non-SQL stores are read and relayed.
+"""``python -m benchmarks.stores``: the relay on non-SQL stores, beside a bare scan by the driver.
 
-Reader and relay catch up with a journal, a backlog is written, and each drains it. With late rows,
-the last event of each entity, a tenth of all, has a timestamp that both have already passed.
+One relay for each round catches up with an empty journal. Then a backlog is written, and in each
+round the driver scans it and a relay drains it. Neither side's start-up is timed.
 """
 
 import argparse
 import tempfile
-import time
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 from pathlib import Path
+from statistics import median
 
-from benchmarks.drain import measure_relay
-from benchmarks.setting import JOURNAL, TAG, Setting
-from bridge.config import load_config
-from bridge.journals.ports.journal import PageLimits
-from bridge.journals.registry import open_journal
+from benchmarks.setting import Setting
+from benchmarks.stores_backlog import backlog, fill, with_default_partitions
+from benchmarks.stores_drain import Timed, time_relay
+from benchmarks.stores_scan import time_scan
 from bridge.logs import configure_logging
 from tests.hostile.store_writers import now_ms
 from tests.hostile.stores import STORES, Store
-from tests.journals.heads import KeptHeads
 from tests.services import resolve_kafka
 
 __all__: list[str] = []
 
-_EVENTS_OF_ENTITY = 10
-_PAYLOAD = b'{"note":"%s"}' % (b"x" * 200)
-_SLOW_SHARE = 40
+_DEFAULT_STORES = (
+    "cassandra-bridge",
+    "cassandra-actor-ts",
+    "mongodb-bridge",
+    "mongodb-alone-actor-ts",
+)
+_SLOW_SHARE = 200
 _UNPACED = {
     "eventual_consistency_delay_ms": 100,
     "backtrack_period_ms": 1_000,
     "reconcile_period_ms": 1_000,
     "sweep_percent": 100,
 }
+_COLUMNS = (
+    "store",
+    "found by",
+    "scan, rows/s",
+    "relay, rows/s",
+    "relay to scan",
+    "scan, CPU µs per row",
+    "relay, CPU µs per row",
+)
 
 
 def main() -> None:
-    """Measure each store, and print a line for it."""
+    """Measure each store, and print a Markdown table."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.stores", description=__doc__)
-    parser.add_argument("--rows", type=int, default=20_000, help="backlog; less on emulators")
+    parser.add_argument("--rows", type=int, default=100_000, help="backlog; less on emulators")
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--store", action="append", choices=list(STORES), help="only these")
+    parser.add_argument("--interleaved", action="store_true", help="mix the entities' events")
+    parser.add_argument("--late", action="store_true", help="backdate each entity's last event")
     options = parser.parse_args()
     configure_logging("error")
-    heads = ("rows", "read/s", "relayed/s", "relay:read", "late:read", "late:relay")
-    print(f"{'':28}" + "".join(f"{head:>12}" for head in heads))
+    print(_line(_COLUMNS), "|---" * len(_COLUMNS) + "|", sep="\n")
     with tempfile.TemporaryDirectory() as folder, resolve_kafka().start() as kafka:
-        for name in options.store or STORES:
-            with STORES[name]() as store:
+        for name in options.store or _DEFAULT_STORES:
+            with STORES[name]() as empty:
+                store = with_default_partitions(empty)
                 setting = Setting(Path(folder), store.url, kafka.bootstrap_servers)
-                rows = options.rows // (_SLOW_SHARE if store.slow else 1)
-                print(f"{name:28}{_compared(store, setting, rows)}", flush=True)
+                print(_line([name, *_compare(store, setting, options)]), flush=True)
 
 
-def _compared(store: Store, setting: Setting, rows: int) -> str:
-    entities = rows // _EVENTS_OF_ENTITY
-    with closing(_Backlogs(store, setting)) as backlogs:
-        backlogs.drain("warm", max(1, entities // 10), late=False)
-        read, relayed = backlogs.drain("prompt", entities, late=False)
-        late_read, late_relayed = backlogs.drain("late", entities, late=True)
-    ratios = (relayed / read, late_read / read, late_relayed / relayed)
-    return f"{rows:>12,}{read:>12,.0f}{relayed:>12,.0f}" + "".join(f"{r:>12.2f}" for r in ratios)
+def _compare(store: Store, setting: Setting, options: argparse.Namespace) -> list[str]:
+    rows = options.rows // (_SLOW_SHARE if store.slow else 1)
+    configs = [setting.write_config(store.journal(_UNPACED)) for _ in range(options.rounds)]
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda config: time_relay(config, 0), configs))
+    fill(store, backlog(rows, now_ms(), interleaved=options.interleaved, late=options.late))
+    time_scan(store, rows)  # warms the server up
+    rounds = [(time_scan(store, rows), time_relay(config, rows)) for config in configs]
+    return _cells([scan for scan, _ in rounds if scan], [relay for _, relay in rounds], rows)
 
 
-class _Backlogs:
-    """One journal with a reader that only reads, and a relay."""
+def _cells(scans: Sequence[Timed], relays: Sequence[Timed], rows: int) -> list[str]:
+    """Return the medians. A ratio compares the two sides of one round."""
 
-    def __init__(self, store: Store, setting: Setting) -> None:
-        self._store = store
-        self._setting = setting
-        self._config = setting.write_config(store.journal(_UNPACED))
-        self._heads = KeptHeads()
-        reading = load_config(setting.write_config(store.journal(_UNPACED)), {})
-        self._reader = open_journal(reading, JOURNAL, PageLimits(5_000, 2**23), heads=self._heads)
-        self._position = self._reader.attach(None).position
+    def rate(runs: Sequence[Timed]) -> str:
+        return f"{round(rows / median(run.seconds for run in runs), -1):,.0f}" if runs else ""
 
-    def drain(self, name: str, entities: int, *, late: bool) -> tuple[float, float]:
-        """Write a backlog; rows per second of the reader, and of the relay."""
-        passed_ms = now_ms() - 3_600_000
+    def cpu_us(runs: Sequence[Timed]) -> str:
+        return f"{median(run.cpu_seconds for run in runs) / rows * 1e6:.0f}" if runs else ""
 
-        def write(entity: int) -> None:
-            for number in range(1, _EVENTS_OF_ENTITY + 1):
-                time_ms = passed_ms if late and number == _EVENTS_OF_ENTITY else now_ms()
-                self._store.subject.write((f"{name}-{entity}", number, _PAYLOAD, (TAG,), time_ms))
+    ratios = [scan.seconds / relay.seconds for scan, relay in zip(scans, relays, strict=False)]
+    ratio = f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})" if ratios else ""
+    return [relays[0].found_by, rate(scans), rate(relays), ratio, cpu_us(scans), cpu_us(relays)]
 
-        with ThreadPoolExecutor(8) as pool:
-            list(pool.map(write, range(entities)))
-        rows = entities * _EVENTS_OF_ENTITY
-        relayed = measure_relay(self._setting, rows, self._config)
-        return rows / self._read(rows), relayed.rate
 
-    def close(self) -> None:
-        self._reader.close()
-
-    def _read(self, rows: int) -> float:
-        began = time.perf_counter()
-        while rows > 0:
-            page = self._reader.read(self._position, settle=False)
-            self._heads.commit(page.rows)
-            self._position, rows = page.end, rows - len(page.rows)
-        return time.perf_counter() - began
+def _line(cells: Sequence[str]) -> str:
+    return f"| {' | '.join(cells)} |"
 
 
 if __name__ == "__main__":

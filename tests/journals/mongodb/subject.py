@@ -1,5 +1,6 @@
 """Journals in MongoDB, written to as applications do it."""
 
+from abc import abstractmethod
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
@@ -37,6 +38,13 @@ class MongodbSubject(UnorderedSubject):
     def make_store(self) -> MongodbStore:
         return MongodbStore((APP, NAME), self.url, self.collection, ordering=self.ordering)
 
+    @abstractmethod
+    def document(self, row: Row) -> dict[str, Any]:
+        """Return the document that stores one event."""
+
+    def write(self, row: Row) -> None:
+        self.database[self.events].insert_one(self.document(row))
+
     def save_copy(self) -> None:
         """Back up only the relay's state, which alone distinguishes an old copy from a new one."""
         self._copy = list(self.database["bridge_state"].find())
@@ -51,7 +59,7 @@ class BridgeSubject(MongodbSubject):
 
     layout, events = "bridge", "bridge_events"
 
-    def write(self, row: Row) -> None:
+    def document(self, row: Row) -> dict[str, Any]:
         pid, nr, payload, tags, timestamp_ms = row
         event = {
             "event_type": "T",
@@ -62,7 +70,7 @@ class BridgeSubject(MongodbSubject):
             "timestamp_ms": timestamp_ms,
         }
         numbers = {"persistence_id": pid, "first": nr, "last": nr, "appended_ms": timestamp_ms}
-        self.database[self.events].insert_one({"_id": f"{pid}/{nr}", **numbers, "events": [event]})
+        return {"_id": f"{pid}/{nr}", **numbers, "events": [event]}
 
 
 class ActorTsSubject(MongodbSubject):
@@ -76,7 +84,7 @@ class ActorTsSubject(MongodbSubject):
         self.database[self.events].create_index([("tags", 1), ("timestamp", 1)])
         super().create()
 
-    def write(self, row: Row) -> None:
+    def document(self, row: Row) -> dict[str, Any]:
         pid, nr, payload, tags, timestamp_ms = row
         event = {
             "persistenceId": pid,
@@ -84,7 +92,7 @@ class ActorTsSubject(MongodbSubject):
             "payload": None if payload is None else payload.decode(),
             "timestamp": float(timestamp_ms),  # as JavaScript's driver writes large numbers
         }
-        self.database[self.events].insert_one(event | ({"tags": list(tags)} if tags else {}))
+        return event | ({"tags": list(tags)} if tags else {})
 
 
 SUBJECTS: Mapping[str, type[MongodbSubject]] = {
