@@ -9,6 +9,7 @@ from pathlib import Path
 
 from benchmarks.setting import JOURNAL, TAG
 from bridge.config import load_config
+from bridge.core.model.discovery_stats import FoundBy
 from bridge.core.model.positions import WatermarkPosition
 from bridge.kafka.factory import kafka_topics, topic_names
 from bridge.logs import configure_logging
@@ -65,9 +66,9 @@ class _TimedRelay(ShardObserver):
         position = commit.after.position
         if self._began is None:
             self._began = now, now_cpu
-        elif commit.steps and isinstance(position, WatermarkPosition):
+        elif isinstance(position, WatermarkPosition) and self._published < self._rows:
             self._published = position.tally.found.total()
-            [(found_by, _)] = position.tally.found.most_common(1)
+            found_by = max(FoundBy, key=position.tally.found.__getitem__)
             self._timed = Timed(now - self._began[0], now_cpu - self._began[1], found_by.value)
             if self._published == self._rows:
                 self._relay.stop()
