@@ -11,7 +11,14 @@ from bridge.core.watermark.contiguous import ReadyEvent, contiguous_prefix
 from bridge.core.watermark.first_seen import FirstSeenTimes
 from bridge.core.watermark.pending_holes import PendingHoles
 from bridge.core.watermark.read_ahead import ReadAhead
-from bridge.core.watermark.requests import EventRange, EventsRead, GetTime, ReadEvents, StoreRequest
+from bridge.core.watermark.requests import (
+    EventRange,
+    EventsRead,
+    GetTime,
+    ReadEvents,
+    StoreRequest,
+    leading_ranges,
+)
 from bridge.core.watermark.scan import ScanTime
 
 __all__ = ["EventCollector"]
@@ -56,7 +63,7 @@ class EventCollector:
                 for one in self._continue(heads[pid], read, by, scan_time, read_ms)
             ]
             if taken:
-                taken.sort(key=lambda one: (one.time_ms, *one.row[:2]))
+                taken.sort()
                 count = len(cut_page([one.row for one in taken], self.limits)[0])
                 left = {one.row.persistence_id for one in taken[count:]}
                 left.update(
@@ -73,11 +80,14 @@ class EventCollector:
         """Fetch the first ranges until they fill a page; events are sorted only within a page."""
         responses: list[EventsRead] = []
         rows, size = self.limits.max_rows, self.limits.max_bytes
-        while len(responses) < len(ranges) and rows > 0 and size > 0:
-            some: Sequence[EventsRead] = yield ReadEvents(ranges[len(responses) :], thorough)
+        wanted = ranges
+        while wanted and rows > 0 and size > 0:
+            some: Sequence[EventsRead] = yield ReadEvents(wanted, thorough)
             responses += some
             sizes = [len(row.payload or b"") for response in some for row in response.rows]
             rows, size = rows - len(sizes), size - sum(sizes)
+            # Events beyond the page would be discarded, and read again for the next one.
+            wanted = leading_ranges(ranges[len(responses) :], rows)
         return responses
 
     def _continue(
@@ -94,17 +104,19 @@ class EventCollector:
         (`read_ms`) to the start of the latest, so a slow store does not shorten the wait.
         """
         (pid, _, last), final = read[-1]
-        rows = [row for _, response in read for row in response.rows]
-        missed = [(r.timestamp_ms, *r[:2]) for r in rows if r.timestamp_ms < scan_time.missed_ms]
-        if missed:
-            self.first_seen.note(missed, scan_time.store_ms_at(read_ms))
+        rows = final.rows if len(read) == 1 else [row for _, one in read for row in one.rows]
+        if self.first_seen.watching:
+            missed = [row for row in rows if row.timestamp_ms < scan_time.missed_ms]
+            keys = [(row.timestamp_ms, row.persistence_id, row.sequence_nr) for row in missed]
+            self.first_seen.note(keys, scan_time.store_ms_at(read_ms))
+        thorough = by is FoundBy.RECHECK
         found = contiguous_prefix(
             head,
             rows,
             scan_time.cutoff,
             self.pending_holes,
             scan_time.now_ms,
-            thorough=by is FoundBy.RECHECK,
+            thorough=thorough,
             deleted_to=final.deleted_to,
         )
         if found.full:
@@ -115,11 +127,11 @@ class EventCollector:
         reached = max(head.last, rows[-1].sequence_nr if rows else 0)
         if found.missing is not None:
             self.pending_holes.missing(pid, found.missing, reached - 1, last, read_ms)
-        elif by is not FoundBy.SWEEP and not final.more and reached < last:
+        elif reached < last and not final.more and by is not FoundBy.SWEEP:
             # The index lists the event. A sweep's number may belong to an event that was never
             # written.
             self.pending_holes.missing_at_end(pid, (reached + 1, last), read_ms)
-        if by is FoundBy.RECHECK:
+        if thorough:
             fruitless = found.missing is not None or not rows
             self.pending_holes.rechecked(pid, scan_time.now_ms, fruitless=fruitless)
         return found.taken

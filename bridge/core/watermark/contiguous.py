@@ -15,11 +15,15 @@ __all__ = [
     "Cutoff",
     "ReadyEvent",
     "contiguous_prefix",
+    "next_event",
 ]
+
+_new = tuple.__new__
+"""Builds a named tuple twice as fast as its own constructor; this runs for every event."""
 
 
 class ReadyEvent(NamedTuple):
-    """An event that can be published.
+    """An event that can be published. Events sort by time, entity and sequence number.
 
     Attributes:
         time_ms: the latest timestamp of this event and its selected predecessors.
@@ -33,6 +37,12 @@ class ReadyEvent(NamedTuple):
     head: PublishedHead
     late: bool
     passed: IdRange | None
+
+
+def next_event(head: PublishedHead, row: JournalRow, time_ms: int) -> ReadyEvent:
+    """Return the usual event, whose sequence number is the one after the head's last."""
+    after = _new(PublishedHead, (row.sequence_nr, head.holes))
+    return _new(ReadyEvent, (time_ms, row, after, False, None))
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,8 +67,7 @@ class Cutoff:
 NO_CUTOFF = Cutoff(0, 0)
 
 
-@dataclass(frozen=True, slots=True)
-class ContiguousPrefix:
+class ContiguousPrefix(NamedTuple):
     """The events that follow an entity's head.
 
     Attributes:
@@ -96,10 +105,15 @@ def contiguous_prefix(
     full = False
     for row in rows:
         number = row.sequence_nr
-        if head.took(number):
+        if number <= head.last and head.took(number):
             continue
-        passed, late = None, number < head.last
-        if number > head.last + 1:
+        if not taken or row.timestamp_ms > time_ms:
+            time_ms = row.timestamp_ms
+        if number == head.last + 1:
+            event = next_event(head, row, time_ms)
+        elif number < head.last:
+            event = ReadyEvent(time_ms, row, head.taking(number), True, None)
+        else:
             passed = (head.last + 1, number - 1)
             skipped = head.passing(number - 1).deleted_to(deleted_to)
             full = len(skipped.holes.ranges) > MAX_HOLES
@@ -110,10 +124,9 @@ def contiguous_prefix(
             if full or not gone:
                 missing = passed
                 break
-            head = skipped
-        head = head.taking(number)
-        time_ms = max(time_ms, row.timestamp_ms) if taken else row.timestamp_ms
-        taken.append(ReadyEvent(time_ms, row, head, late, passed))
+            event = ReadyEvent(time_ms, row, skipped.taking(number), False, passed)
+        head = event.head
+        taken.append(event)
         if cutoff.has(row.timestamp_ms):
             ready = len(taken)  # its predecessors are at least as old, whatever their timestamps
     return ContiguousPrefix(taken[:ready], missing, full)

@@ -8,7 +8,7 @@ from bridge.core.model.paging import cut_page
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.collector import EventCollector
-from bridge.core.watermark.contiguous import ReadyEvent
+from bridge.core.watermark.contiguous import ReadyEvent, next_event
 from bridge.core.watermark.requests import FeedLost, FeedRead, GetTime, ReadFeed, StoreRequest
 from bridge.core.watermark.scan import Scan, ScanResult, ScanTime
 
@@ -56,19 +56,23 @@ class FeedScan:
     ) -> Generator[StoreRequest, Any, tuple[list[ReadyEvent], list[JournalRow]]]:
         """Return the publishable events among the first page of rows, and the remaining rows."""
         owned = [row for row in delivered if self._collector.owns(row.persistence_id)]
-        heads = yield from self._collector.ahead.heads(dict.fromkeys(row[0] for row in owned))
+        heads = yield from self._collector.ahead.heads({row[0]: None for row in owned})
         new = [row for row in owned if not heads[row.persistence_id].took(row.sequence_nr)]
         rows, _ = cut_page(new, self._collector.limits)
         now_ms: float = yield GetTime()
         taken = []
         for row in rows:
-            pid, number = row[:2]
+            pid, number = row.persistence_id, row.sequence_nr
             head = heads[pid]
-            if number > head.last + 1:
+            if number == head.last + 1:
+                event = next_event(head, row, row.timestamp_ms)
+            elif number > head.last:
                 self._collector.pending_holes.note_unread(pid, (head.last + 1, number - 1), now_ms)
-            elif not head.took(number):
-                heads[pid] = head.taking(number)
-                taken.append(
-                    ReadyEvent(row.timestamp_ms, row, heads[pid], number < head.last, None)
-                )
+                continue
+            elif head.took(number):
+                continue
+            else:
+                event = ReadyEvent(row.timestamp_ms, row, head.taking(number), True, None)
+            heads[pid] = event.head
+            taken.append(event)
         return taken, new[len(rows) :]

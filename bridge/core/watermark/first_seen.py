@@ -20,6 +20,11 @@ class FirstSeenTimes:
         self._since_ms: int | None = None
         self._lateness_ms: dict[tuple[str, int], int] = {}
 
+    @property
+    def watching(self) -> bool:
+        """Whether `note` records anything."""
+        return self._since_ms is not None
+
     def watch(self, store_ms: int) -> None:
         """Start measuring once the relay has caught up; older events only reflect its downtime."""
         if self._since_ms is None:

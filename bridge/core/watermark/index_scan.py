@@ -104,7 +104,7 @@ class IndexScan:
         scan_time: ScanTime,
     ) -> Scan:
         owned = [key for key in keys if self._collector.owns(key[1])]
-        heads = yield from self._collector.ahead.heads(dict.fromkeys(key[1] for key in owned))
+        heads = yield from self._collector.ahead.heads({key[1]: None for key in owned})
         new = [key for key in owned if not heads[key[1]].took(key[2])]
         in_time_ms = self._settings.delay_ms if by is FoundBy.INDEX else None
         self._collector.first_seen.note(new, scan_time.store_ms, in_time_ms)

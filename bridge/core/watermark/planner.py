@@ -12,7 +12,7 @@ noted, index and sweep find all earlier events, and the feed is then followed fr
 There is no I/O here: `WatermarkPlanner.page` yields requests and is sent their responses.
 """
 
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -21,7 +21,7 @@ from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.rows import Page, RowKey, with_sort_key
 from bridge.core.watermark.collector import EventCollector
-from bridge.core.watermark.contiguous import NO_CUTOFF, Cutoff
+from bridge.core.watermark.contiguous import NO_CUTOFF, Cutoff, ReadyEvent
 from bridge.core.watermark.feed_scan import FeedScan
 from bridge.core.watermark.first_seen import FirstSeenTimes
 from bridge.core.watermark.index_scan import IndexScan, index_key
@@ -195,21 +195,31 @@ class WatermarkPlanner:
     def _page(
         self, found: ScanResult, by: FoundBy, before: WatermarkPosition, store_ms: int
     ) -> Page:
-        skewed_ms = store_ms + max(self._settings.delay_ms, _SKEW_MS)
-        rows, finds = [], []
-        for count, (_, row, head, late, passed) in enumerate(found.taken, start=1):
-            self._collector.ahead.note(row.persistence_id, head)
-            rows.append(with_sort_key(row, head.place(count)))
-            ahead_ms = row.timestamp_ms - store_ms if row.timestamp_ms > skewed_ms else 0
-            given_up = 0 if passed is None else passed[1] - passed[0] + 1
-            finds.append(
-                DiscoverySample(
-                    by, self._collector.first_seen.pop(*row[:2]), ahead_ms, given_up, late
-                )
-            )
+        taken = found.taken
+        self._collector.ahead.note({one.row.persistence_id: one.head for one in taken})
+        rows = [with_sort_key(one.row, one.head.place(n)) for n, one in enumerate(taken, start=1)]
+        finds = self._samples(taken, by, store_ms)
         end = self._with_feed(found.position.counting(DiscoveryStats.of(finds)))
-        marked = {RowKey(*one.row[:2]) for one in found.taken if one.late}
+        marked = {RowKey(*one.row[:2]) for one in taken if one.late}
         return Page(rows, replace(before, finds=finds), end, drained=False, late=marked)
+
+    def _samples(
+        self, taken: Sequence[ReadyEvent], by: FoundBy, store_ms: int
+    ) -> list[DiscoverySample]:
+        """Return a sample for each event; those with nothing to report share one."""
+        skewed_ms = store_ms + max(self._settings.delay_ms, _SKEW_MS)
+        pop_lateness_ms = self._collector.first_seen.pop
+        usual = DiscoverySample(by, None, 0, 0, False)
+        samples = []
+        for _, row, _, late, passed in taken:
+            lateness_ms = pop_lateness_ms(row.persistence_id, row.sequence_nr)
+            ahead_ms = row.timestamp_ms - store_ms if row.timestamp_ms > skewed_ms else 0
+            if lateness_ms is None and not (ahead_ms or passed or late):
+                samples.append(usual)
+            else:
+                given_up = 0 if passed is None else passed[1] - passed[0] + 1
+                samples.append(DiscoverySample(by, lateness_ms, ahead_ms, given_up, late))
+        return samples
 
     def _with_feed(self, position: WatermarkPosition) -> WatermarkPosition:
         """Switch the position to the feed once all events before the feed's start are found."""

@@ -19,9 +19,9 @@ class ReadAhead:
         self._heads: dict[str, PublishedHead] = {}
         self._evict_at = _MAX_AHEAD
 
-    def note(self, persistence_id: str, head: PublishedHead) -> None:
-        """Record that the entity's events up to `head` were read."""
-        self._heads[persistence_id] = head
+    def note(self, heads: Mapping[str, PublishedHead]) -> None:
+        """Record that each entity's events up to its head were read."""
+        self._heads.update(heads)
 
     def heads(
         self, persistence_ids: Iterable[str]

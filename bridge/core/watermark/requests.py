@@ -23,6 +23,7 @@ __all__ = [
     "ReadHeads",
     "ReadIndex",
     "StoreRequest",
+    "leading_ranges",
 ]
 
 IndexKey = tuple[int, str, int]
@@ -35,6 +36,16 @@ class EventRange(NamedTuple):
     persistence_id: str
     first: int
     last: int
+
+
+def leading_ranges(ranges: Sequence[EventRange], max_rows: int) -> Sequence[EventRange]:
+    """Return the first ranges that together cannot exceed `max_rows` events; at least one."""
+    room = max_rows
+    for count, (_, first, last) in enumerate(ranges):
+        room -= last - first + 1
+        if count and room < 0:
+            return ranges[:count]
+    return ranges
 
 
 @dataclass(frozen=True, slots=True)

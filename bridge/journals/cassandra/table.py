@@ -8,7 +8,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.row_mapper import manifest
-from bridge.journals.watermark.events import converted
+from bridge.journals.watermark.events import converted, new_row
 
 __all__ = ["SET_PARTITION_SIZE", "CassandraTable", "Slice"]
 
@@ -29,17 +29,17 @@ class Slice(NamedTuple):
 
 def _own_row(raw: Sequence[Any]) -> JournalRow:
     pid, number, payload, tags, time_ms, kind, content_type, metadata = raw
-    pairs = tuple(sorted((metadata or {}).items()))
+    pairs = tuple(sorted(metadata.items())) if metadata else ()
     tags = tuple(tags or ())
-    return JournalRow(pid, number, payload, tags, time_ms or 0, kind, content_type, pairs, ())
+    return new_row((pid, number, payload, tags, time_ms or 0, kind, content_type, pairs, ()))
 
 
 def _actor_ts_row(raw: Sequence[Any]) -> JournalRow:
     pid, number, text, tags, time_ms = raw
     data = None if text is None else text.encode()
     tags = tuple(filter(None, tags or ()))
-    return JournalRow(
-        pid, number, data, tags, time_ms or 0, manifest(data), "application/json", (), ()
+    return new_row(
+        (pid, number, data, tags, time_ms or 0, manifest(data), "application/json", (), ())
     )
 
 
@@ -49,7 +49,7 @@ def _akka_row(raw: Sequence[Any]) -> JournalRow:
     headers = {"adapter_manifest": adapted, "event_ser_id": serializer}
     pairs = tuple((name, str(value)) for name, value in headers.items() if value not in (None, ""))
     tags = tuple(filter(None, tags or ()))
-    return JournalRow(pid, number, payload, tags, time_ms, kind or None, None, pairs, ())
+    return new_row((pid, number, payload, tags, time_ms, kind or None, None, pairs, ()))
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +131,7 @@ class CassandraTable:
 
     def row(self, raw: Sequence[Any]) -> JournalRow:
         """Convert a row of the statement `events`."""
-        return converted(raw[0], raw[1], lambda: _LAYOUTS[self.layout].row(raw))
+        return converted(raw[0], raw[1], _LAYOUTS[self.layout].row, raw)
 
     @property
     def full_name(self) -> str:

@@ -52,7 +52,7 @@ class DynamodbTable:
 
     def row(self, item: Item) -> JournalRow:
         """Convert an item; one that does not fit the layout gives an `UnreadableRow`."""
-        return converted(*self.key(item), lambda: _SHAPES[self.layout].row(item))
+        return converted(*self.key(item), _SHAPES[self.layout].row, item)
 
 
 def _optional(item: Item, name: str, kind: str) -> Any:

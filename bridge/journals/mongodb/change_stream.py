@@ -19,7 +19,10 @@ __all__ = ["ChangeStream"]
 
 _Stream = change_stream.ChangeStream[dict[str, Any]]
 
-_PIPELINE = [{"$match": {"operationType": {"$in": ["insert", "invalidate"]}}}]
+_PIPELINE: list[dict[str, Any]] = [
+    {"$match": {"operationType": {"$in": ["insert", "invalidate"]}}},
+    {"$project": {"operationType": 1, "clusterTime": 1, "fullDocument": 1}},
+]
 
 _NOT_OFFERED = {
     115,  # CommandNotSupported
@@ -124,7 +127,8 @@ class ChangeStream:
                 return FeedLost("invalidated: the collection was dropped or renamed")
             events = events_of(self._collection, change["fullDocument"]) or []
             rows += events
-            size += sum([len(row.payload or b"") for row in events])
+            for row in events:
+                size += len(row.payload or b"")
             until = until or self._majority_commit_point()  # bounds the read under constant writes
             drained = change["clusterTime"] > until
             if drained or len(rows) >= limits.max_rows or size >= limits.max_bytes:

@@ -1,19 +1,22 @@
 """Describes a journal collection and converts its documents to events."""
 
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
+from operator import itemgetter
 from typing import Any
 
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange
 from bridge.journals.shared.row_mapper import manifest
-from bridge.journals.watermark.events import converted
+from bridge.journals.watermark.events import converted, new_row
 
 __all__ = ["Fields", "MongodbCollection"]
 
 _MAX_APPEND = 1_000_000
 """More events than a document of 16 MB can hold."""
+
+_NAME_AND_VALUE = itemgetter("name", "value")
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,29 +78,39 @@ class MongodbCollection:
         """Keys of the index by time."""
         return [(self.fields.time, 1), *self.entity_index]
 
-    def ending_in(self, wanted: EventRange) -> dict[str, Any]:
-        """Return an index range filter for documents whose last event is in `wanted`."""
-        numbers = {"$gte": wanted.first, "$lte": wanted.last}
-        return {self.fields.persistence_id: wanted.persistence_id, self.fields.last: numbers}
+    def ending_in(self, ranges: Iterable[EventRange]) -> dict[str, Any]:
+        """Return an index filter for documents whose last event is in one of the ranges.
 
-    def rows(self, document: dict[str, Any]) -> Iterator[JournalRow]:
-        """Yield a document's events, with an `UnreadableRow` for each one that is malformed.
+        Entities with the same sequence numbers share a clause, because the server plans each.
+        """
+        entities: dict[tuple[int, int], list[str]] = defaultdict(list)
+        for pid, first, last in ranges:
+            entities[first, last].append(pid)
+        fields = self.fields
+        clauses = [
+            {
+                fields.persistence_id: {"$in": pids} if len(pids) > 1 else pids[0],
+                fields.last: {"$gte": first, "$lte": last},
+            }
+            for (first, last), pids in entities.items()
+        ]
+        return {"$or": clauses} if len(clauses) > 1 else clauses[0]
+
+    def rows(self, document: dict[str, Any]) -> list[JournalRow]:
+        """Return a document's events, with an `UnreadableRow` for each one that is malformed.
 
         Raises:
             KeyError, TypeError, ValueError, ArithmeticError: the document has no valid persistence
                 id or sequence numbers.
         """
         fields = self.fields
-        pid, first, last = (
-            document[key] for key in (fields.persistence_id, fields.first, fields.last)
-        )
+        pid = document[fields.persistence_id]
+        first, last = document[fields.first], document[fields.last]
         if not isinstance(pid, str) or not 0 <= last - first < _MAX_APPEND:
             raise ValueError("its persistence id or sequence numbers are invalid")
         if self.layout == "actor-ts":
-            yield converted(pid, int(last), partial(_foreign_row, document))
-            return
-        for number in range(first, last + 1):
-            yield converted(pid, number, partial(_own_row, document, number))
+            return [converted(pid, int(last), _foreign_row, document)]
+        return [converted(pid, nr, _own_row, (document, nr)) for nr in range(first, last + 1)]
 
     def tags(self, document: dict[str, Any]) -> Iterator[Sequence[str]]:
         """Yield each event's tags, skipping values that are not strings."""
@@ -107,39 +120,28 @@ class MongodbCollection:
             yield [tag for tag in tags if isinstance(tag, str)] if isinstance(tags, list) else ()
 
 
-def _own_row(document: dict[str, Any], number: int) -> JournalRow:
+def _own_row(numbered: tuple[dict[str, Any], int]) -> JournalRow:
+    document, number = numbered
     event = document["events"][number - document["first"]]
-    return JournalRow(
-        document["persistence_id"],
-        number,
-        event["payload"],
-        _tags(event["tags"]),
-        event["timestamp_ms"],
-        event["event_type"],
-        event["content_type"],
-        tuple(sorted((pair["name"], pair["value"]) for pair in event["metadata"])),
-        (),
-    )
+    payload, tags, time_ms = event["payload"], _tags(event["tags"]), event["timestamp_ms"]
+    kind, content_type = event["event_type"], event["content_type"]
+    pairs = tuple(sorted(map(_NAME_AND_VALUE, event["metadata"])))
+    pid = document["persistence_id"]
+    return new_row((pid, number, payload, tags, time_ms, kind, content_type, pairs, ()))
 
 
 def _tags(found: object) -> tuple[str, ...]:
-    if not isinstance(found, list | None):
+    if isinstance(found, list):
+        return tuple(dict.fromkeys(filter(None, found)))
+    if found is not None:
         raise TypeError("its tags are not an array")
-    return tuple(dict.fromkeys(tag for tag in found or () if tag))
+    return ()
 
 
 def _foreign_row(document: dict[str, Any]) -> JournalRow:
     """Convert an actor-ts document. JavaScript numbers may be stored as floats."""
     text = document["payload"]
     data = None if text is None else text.encode()
-    return JournalRow(
-        document["persistenceId"],
-        int(document["sequenceNr"]),
-        data,
-        _tags(document.get("tags")),
-        int(document["timestamp"]),
-        manifest(data),
-        "application/json",
-        (),
-        (),
-    )
+    pid, number = document["persistenceId"], int(document["sequenceNr"])
+    tags, time_ms = _tags(document.get("tags")), int(document["timestamp"])
+    return new_row((pid, number, data, tags, time_ms, manifest(data), "application/json", (), ()))

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from operator import attrgetter
 from typing import Any
 
 import structlog
@@ -9,7 +10,7 @@ from pymongo.read_concern import ReadConcern
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
-from bridge.core.watermark.requests import EventRange, EventsRead
+from bridge.core.watermark.requests import EventRange, EventsRead, leading_ranges
 from bridge.journals.mongodb.client import Documents, mongodb_errors
 from bridge.journals.mongodb.collection import MongodbCollection
 
@@ -18,9 +19,13 @@ __all__ = ["MongodbEventReader", "events_of"]
 _log = structlog.get_logger("bridge.journals.mongodb")
 
 _HIGHEST = 2**63 - 1
+_NUMBER = attrgetter("sequence_nr")
 
-_MAX_AT_ONCE = 128
+_MAX_AT_ONCE = 1_024
 """Entities in one query."""
+
+_MAX_CLAUSES = 128
+"""Different ranges of sequence numbers in one query."""
 
 
 class MongodbEventReader:
@@ -62,18 +67,18 @@ class MongodbEventReader:
                 self._at_once = max(1, len(some) // 4)  # the events are large
 
     def _some(self, ranges: Sequence[EventRange], max_rows: int) -> Sequence[EventRange]:
-        """Return the first ranges that together cannot exceed a page; at least one."""
-        count = numbers = 0
-        for wanted in ranges[: self._at_once]:
-            numbers += wanted.last - wanted.first + 1
-            if numbers > max_rows:
-                break
-            count += 1
-        return ranges[: max(count, 1)]
+        """Return the first ranges that fit into one query and one page; at least one."""
+        some = leading_ranges(ranges[: self._at_once], max_rows)
+        clauses: set[tuple[int, int]] = set()
+        for count, (_, first, last) in enumerate(some):
+            clauses.add((first, last))
+            if len(clauses) > _MAX_CLAUSES:
+                return some[:count]
+        return some
 
     def _read_one(self, documents: Documents, wanted: EventRange, limits: PageLimits) -> EventsRead:
         # The range may end inside a document.
-        found = documents.find(self._collection.ending_in(wanted._replace(last=_HIGHEST)))
+        found = documents.find(self._collection.ending_in([wanted._replace(last=_HIGHEST)]))
         most = min(wanted.last - wanted.first, limits.max_rows) + 1
         rows: list[JournalRow] = []
         size = 0
@@ -91,26 +96,30 @@ class MongodbEventReader:
     def _read_together(
         self, documents: Documents, ranges: Sequence[EventRange], limits: PageLimits
     ) -> list[EventsRead]:
-        """Return all events in the ranges, or nothing if they exceed a page's bytes."""
+        """Return the events of the first ranges; nothing if the query exceeds a page's bytes."""
         rows: dict[str, list[JournalRow]] = defaultdict(list)
         broken: set[str] = set()
         size = 0
         fields = self._collection.fields
-        for document in documents.find({"$or": [*map(self._collection.ending_in, ranges)]}):
+        for document in documents.find(self._collection.ending_in(ranges)):
             events = events_of(self._collection, document)
             if events is None:
                 broken.add(document[fields.persistence_id])
                 continue
             rows[document[fields.persistence_id]] += events
-            size += sum([len(row.payload or b"") for row in events])
+            for row in events:
+                size += len(row.payload or b"")
             if size > limits.max_bytes:
                 return []
         responses = []
         for wanted in ranges:
-            found = sorted(_within(rows[wanted.persistence_id], wanted), key=lambda row: row[1])
+            found = sorted(_within(rows[wanted.persistence_id], wanted), key=_NUMBER)
             ends = fields.first == fields.last or (found and found[-1].sequence_nr == wanted.last)
             if wanted.persistence_id in broken or not ends:
                 responses.append(self._read_one(documents, wanted, limits))
+                size += sum([len(row.payload or b"") for row in responses[-1].rows])
+                if size > limits.max_bytes:
+                    break
             else:
                 responses.append(EventsRead(found, False))
         return responses
@@ -119,7 +128,7 @@ class MongodbEventReader:
 def events_of(collection: MongodbCollection, document: dict[str, Any]) -> list[JournalRow] | None:
     """Return a document's events; if its key is invalid, log an error and return None."""
     try:
-        return list(collection.rows(document))
+        return collection.rows(document)
     except (ArithmeticError, KeyError, TypeError, ValueError) as e:
         pid = document.get(collection.fields.persistence_id)
         reason = f"{type(e).__name__}: {e}"
@@ -128,4 +137,5 @@ def events_of(collection: MongodbCollection, document: dict[str, Any]) -> list[J
 
 
 def _within(rows: Iterable[JournalRow], wanted: EventRange) -> list[JournalRow]:
-    return [row for row in rows if wanted.first <= row.sequence_nr <= wanted.last]
+    _, first, last = wanted
+    return [row for row in rows if first <= row.sequence_nr <= last]

@@ -25,7 +25,7 @@ def layout_problem(database: Database[dict[str, Any]], collection: MongodbCollec
             return None
         return f"there is no collection {collection.name} in database {database.name}"
     try:
-        list(collection.rows(event))
+        collection.rows(event)
     except (AttributeError, KeyError, TypeError, ValueError) as e:
         return f"collection {collection.name} does not have layout {collection.layout}: {e!r}"
     return None

@@ -1,6 +1,6 @@
 """The `UnorderedStore` for MongoDB."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import chain
@@ -34,6 +34,9 @@ __all__ = ["MongodbStore"]
 
 _LISTED = 5_000
 """Keys in one page of a sweep; an entity has at least one."""
+
+_NUMBERS = (int, float)
+_NUMBER_LIMIT = 2**63
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -112,7 +115,11 @@ class MongodbStore:
             events = self._documents()
             found = events.find(wanted, {"_id": 0, time: 1, pid: 1, last: 1})
             found = found.sort(self._collection.time_index).limit(limit)
-            keys = [(_whole(one[time]), *self._key(one)) for one in found]
+            documents = list(found)
+        keys = [
+            (_whole(one[time]), entity, number)
+            for one, (entity, number) in zip(documents, self._keys(documents), strict=True)
+        ]
         return IndexRead(keys, keys[-1] if len(keys) == limit else None)
 
     def entities(self, after: str) -> EntitiesListed:
@@ -124,7 +131,7 @@ class MongodbStore:
                 {pid: {"$gt": after[1:]}} if after else {}, {"_id": 0, pid: 1, last: 1}
             )
             keys = list(found.sort(self._collection.entity_index).limit(_LISTED))
-            known = dict(map(self._key, keys))
+            known = dict(self._keys(keys))
             if len(keys) < _LISTED:
                 return EntitiesListed(list(known.items()), "")
             end = keys[-1][pid]  # it may have more keys, which the next page skips
@@ -139,6 +146,8 @@ class MongodbStore:
         # first, so that a missing event is known as deleted
         deleted = self._deleted(ranges) if thorough else {}
         responses = self._events.read(ranges, limits, thorough=thorough)
+        if not deleted:
+            return responses
         return [
             replace(response, deleted_to=deleted.get(wanted.persistence_id, 0))
             for wanted, response in zip(ranges, responses, strict=False)
@@ -169,14 +178,22 @@ class MongodbStore:
         self._stream.close()
         self._client.close()
 
-    def _key(self, document: Document) -> tuple[str, int]:
-        """Return a document's entity and last sequence number; without them it cannot be parked."""
+    def _keys(self, documents: Iterable[Document]) -> Iterator[tuple[str, int]]:
+        """Yield each entity and last sequence number; without them a document cannot be parked."""
         pid, last = self._collection.fields.persistence_id, self._collection.fields.last
-        entity, number = document.get(pid), document.get(last)
-        is_number = isinstance(number, int | float) and abs(number) < 2**63
-        if isinstance(entity, str) and usable_id(entity) == entity and is_number:
-            return entity, int(document[last])
-        raise OperatorError(
+        valid: set[str] = set()
+        for document in documents:
+            entity, number = document.get(pid), document.get(last)
+            if not isinstance(entity, str) or (entity not in valid and usable_id(entity) != entity):
+                raise self._invalid_key(document)
+            if not (isinstance(number, _NUMBERS) and abs(number) < _NUMBER_LIMIT):
+                raise self._invalid_key(document)
+            valid.add(entity)
+            yield entity, int(number)
+
+    def _invalid_key(self, document: Document) -> OperatorError:
+        pid, last = self._collection.fields.persistence_id, self._collection.fields.last
+        return OperatorError(
             f"journal {self.display_name}: {self._collection.name} has a document without a valid "
             f"id of at most {MAX_ID_BYTES} bytes in {pid}, or a number in {last}: "
             f"{shortened(str(dict(document)))}",

@@ -88,7 +88,7 @@ class S3Source(UnorderedSource):
             document = json.loads(found.body)
             numbered = enumerate(document["events"], append.first)
             pid = str(document["persistence_id"])
-            rows = (converted(pid, nr, partial(_row, pid, nr, one)) for nr, one in numbered)
+            rows = (converted(pid, nr, partial(_row, pid, nr), one) for nr, one in numbered)
             return [self.stored(row) for row in rows]
         except (KeyError, RecursionError, TypeError, ValueError) as e:
             raise OperatorError(

@@ -1,19 +1,28 @@
 """Convert a store's item to an event; one that cannot be converted is parked under its key."""
 
 from collections.abc import Callable
+from functools import partial
+from typing import TypeVar
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import shortened
 
-__all__ = ["converted", "unreadable"]
+__all__ = ["converted", "new_row", "unreadable"]
 
-_INT64 = range(-(2**63), 2**63)
+_Item = TypeVar("_Item")
+
+_MIN_INT64, _MAX_INT64 = -(2**63), 2**63 - 1
+
+new_row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, JournalRow)
+"""Builds a row from all its fields, twice as fast as its constructor; `converted` checks them."""
 
 
-def converted(persistence_id: str, number: int, convert: Callable[[], JournalRow]) -> JournalRow:
-    """Return the result of `convert`, or an `UnreadableRow` if it raises or gives wrong types."""
+def converted(
+    persistence_id: str, number: int, convert: Callable[[_Item], JournalRow], item: _Item
+) -> JournalRow:
+    """Return ``convert(item)``, or an `UnreadableRow` if that raises or gives wrong types."""
     try:
-        row = convert()
+        row = convert(item)
         _require_types(row)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as e:
         cause = f"it lacks {e}" if isinstance(e, KeyError) else str(e)
@@ -32,9 +41,11 @@ def _require_types(row: JournalRow) -> None:
     _, _, payload, tags, timestamp_ms, event_type, content_type, metadata, _ = row
     if payload is not None and not isinstance(payload, bytes):
         raise TypeError("its payload is of the wrong type")
-    # int() first: a range compares a subclass of int, such as BSON's Int64, one by one.
-    if not isinstance(timestamp_ms, int) or int(timestamp_ms) not in _INT64:
+    if not isinstance(timestamp_ms, int) or not _MIN_INT64 <= timestamp_ms <= _MAX_INT64:
         raise TypeError("its time is no 64-bit integer")
-    texts = [*tags, event_type or "", content_type or "", *(t for pair in metadata for t in pair)]
-    if not all(isinstance(text, str) for text in texts):
-        raise TypeError("a tag, its type or its metadata is not a string")
+    texts = [*tags, event_type or "", content_type or ""]
+    for pair in metadata:
+        texts += pair
+    for text in texts:
+        if not isinstance(text, str):
+            raise TypeError("a tag, its type or its metadata is not a string")

@@ -165,3 +165,31 @@ def test_the_start_of_a_long_entity_is_read_without_scanning_the_rest(
     assert [keys(one.rows) for one in read] == [[("p", 1), ("p", 2)], [("q", 2), ("q", 3)]]
     profile = journal.database["system.profile"].find({"op": "query"})
     assert 0 < sum(one["docsExamined"] for one in profile) < 10
+
+
+def test_entities_with_the_same_or_other_ranges_get_only_their_own_events(
+    journal: ActorTsSubject, store: MongodbStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("bridge.journals.mongodb.event_reader._MAX_CLAUSES", 2)
+    journal.commit(*((pid, nr) for pid in "abcd" for nr in (1, 2, 4)))
+    wanted = [("a", 1, 2), ("b", 2, 4), ("c", 1, 2), ("absent", 1, 2), ("d", 4, 4)]
+    read = store.read([EventRange(*one) for one in wanted], _LIMITS, thorough=False)
+    assert [keys(one.rows) for one in read] == [
+        [("a", 1), ("a", 2)],
+        [("b", 2), ("b", 4)],
+        [("c", 1), ("c", 2)],
+        [],
+    ]
+
+
+def test_ranges_that_end_inside_large_appends_stop_at_the_page_size(
+    mongodb: MongodbServer, mongodb_url: str
+) -> None:
+    journal, events = BridgeSubject(mongodb, mongodb_url), [Event(type="T", payload=b"x" * 600)] * 2
+    for pid in "abcd":
+        writer.append(journal.database, pid, events, expected_sequence_nr=0)
+    with closing(journal.make_store()) as store:
+        store.connect()
+        ranges = [EventRange(pid, 1, 1) for pid in "abcd"]
+        read = store.read(ranges, PageLimits(100, 1_000), thorough=False)
+    assert [keys(one.rows) for one in read] == [[("a", 1)], [("b", 1)]]
