@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import count
+from itertools import chain, count
 
 import structlog
 from cassandra import ReadFailure
@@ -10,8 +10,9 @@ from cassandra.cluster import ResponseFuture, Session
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
-from bridge.core.watermark.requests import EventRange, EventsRead
+from bridge.core.watermark.requests import EventRange, EventsRead, leading_ranges
 from bridge.errors import SetupError
+from bridge.journals.cassandra.grouped_reads import GroupedReads
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable, Slice
 from bridge.writer.cassandra_driver import bound
@@ -40,6 +41,7 @@ class CassandraEventReader:
         self._table = table
         self._serial = serial
         self._select = table.statement("events")
+        self._grouped = GroupedReads(session, table) if serial is None else None
         self._fetched = 50
 
     def read(self, ranges: Sequence[EventRange], limits: PageLimits) -> list[EventsRead]:
@@ -53,28 +55,47 @@ class CassandraEventReader:
         """
         responses: list[EventsRead] = []
         rows = size = 0
-        for start in range(0, len(ranges), _AT_ONCE):
-            for response in self._read_some(ranges[start : start + _AT_ONCE], limits):
-                responses.append(response)
-                rows += len(response.rows)
-                size += sum([len(row.payload or b"") for row in response.rows])
-                if rows >= limits.max_rows or size >= limits.max_bytes:
-                    return responses
+        with cassandra_errors("reading events"):
+            while len(responses) < len(ranges):
+                largest = 1
+                for response in self._read_next(ranges[len(responses) :], limits, rows):
+                    responses.append(response)
+                    sizes = [len(row.payload or b"") for row in response.rows]
+                    rows, size = rows + len(sizes), size + sum(sizes)
+                    # Fetch fewer rows at a time if they are large: all entities run concurrently.
+                    largest = max([largest, *sizes])
+                    self._fetched = max(
+                        1, min(_MAX_FETCH_SIZE, limits.max_bytes // _AT_ONCE // largest)
+                    )
+                    if rows >= limits.max_rows or size >= limits.max_bytes:
+                        return responses
         return responses
 
-    def _read_some(self, ranges: Sequence[EventRange], limits: PageLimits) -> Iterator[EventsRead]:
-        with cassandra_errors("reading events"):
-            deleted = [self._deleted_to(wanted.persistence_id) for wanted in ranges]
-            pending = [self._query(next(self._table.slices(wanted))) for wanted in ranges]
-            largest = 1
-            for wanted, first, deleted_to in zip(ranges, pending, deleted, strict=True):
-                response = self._collect(wanted, first, limits)
-                # Fetch fewer rows at a time if they are large: all entities run concurrently.
-                largest = max([largest, *(len(row.payload or b"") for row in response.rows)])
-                self._fetched = max(
-                    1, min(_MAX_FETCH_SIZE, limits.max_bytes // _AT_ONCE // largest)
-                )
-                yield replace(response, deleted_to=deleted_to) if deleted_to else response
+    def _read_next(
+        self, ranges: Sequence[EventRange], limits: PageLimits, rows_read: int
+    ) -> Iterator[EventsRead]:
+        """Yield responses for the first ranges: from grouped reads if possible, else singly."""
+        room = min(limits.max_rows - rows_read, _AT_ONCE * self._fetched)
+        fitting = leading_ranges(ranges, room)
+        grouped = self._grouped
+        complete = grouped.read(fitting, self._fetched, limits.max_bytes) if grouped else {}
+        some = ranges[: max(len(fitting), min(_AT_ONCE, room))]
+        others = [wanted for wanted in some if wanted not in complete]
+        singly = chain.from_iterable(
+            self._read_singly(others[start : start + _AT_ONCE], limits)
+            for start in range(0, len(others), _AT_ONCE)
+        )
+        for wanted in some:
+            yield EventsRead(complete[wanted], False) if wanted in complete else next(singly)
+
+    def _read_singly(
+        self, ranges: Sequence[EventRange], limits: PageLimits
+    ) -> Iterator[EventsRead]:
+        deleted = [self._deleted_to(wanted.persistence_id) for wanted in ranges]
+        pending = [self._query(next(self._table.slices(wanted))) for wanted in ranges]
+        for wanted, first, deleted_to in zip(ranges, pending, deleted, strict=True):
+            response = self._collect(wanted, first, limits)
+            yield replace(response, deleted_to=deleted_to) if deleted_to else response
 
     def _deleted_to(self, persistence_id: str) -> int:
         """Query this before the events, so that any event missing afterwards is known as

@@ -6,7 +6,7 @@ index only finds events sooner: the sweep finds any that it misses.
 
 import heapq
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from itertools import groupby, islice
 from operator import itemgetter
@@ -35,7 +35,7 @@ _BUCKET_SIZES_MS = (2**62, 24 * HOUR_MS, HOUR_MS, 60_000, 1_000, 1)
 """The bucket sizes that applications may use; the first stands for no buckets at all."""
 
 _SAMPLE_PERIOD_S = 2.0
-_FETCHED = 1_000
+_MIN_FETCHED = 1_000
 
 
 class TimeIndex:
@@ -51,31 +51,33 @@ class TimeIndex:
         """Return up to `limit` index keys after `after`, up to time `until_ms`."""
         start = after or (0, "", 0)
         with cassandra_errors("reading the index by time"):
-            later = (key for key in self._keys(start[0], until_ms) if key > start)
+            later = (key for key in self._keys(start[0], until_ms, limit) if key > start)
             keys = list(islice(later, limit))
         return IndexRead(keys, keys[-1] if len(keys) == limit else None)
 
-    def _lanes(self) -> Iterable[int | str]:
+    def _lanes(self) -> Collection[int | str]:
         return range(SLOTS)
 
-    def _keys(self, from_ms: int, until_ms: int) -> Iterator[IndexKey]:
+    def _keys(self, from_ms: int, until_ms: int, limit: int) -> Iterator[IndexKey]:
         """Yield keys sorted and deduplicated: partitions sort by time only, and tags overlap."""
         lanes = self._lanes()
+        # One round trip usually suffices: lanes are about equally full.
+        fetched = max(_MIN_FETCHED, limit * 6 // 5 // max(1, len(lanes)))
         size_ms = self._bucket_ms
         first_ms = max(from_ms, until_ms - _BUCKETS_BACK * size_ms) // size_ms * size_ms
         for bucket_ms in range(first_ms, until_ms + 1, size_ms):
-            pending = [self._query(lane, bucket_ms, from_ms, until_ms) for lane in lanes]
+            pending = [self._query(lane, bucket_ms, from_ms, until_ms, fetched) for lane in lanes]
             merged = heapq.merge(*map(self._results, pending), key=itemgetter(0))
             for _, of_one_time in groupby(merged, itemgetter(0)):
                 yield from sorted(set(of_one_time))
 
     def _query(
-        self, lane: int | str, bucket_ms: int, from_ms: int, until_ms: int
+        self, lane: int | str, bucket_ms: int, from_ms: int, until_ms: int, fetched: int
     ) -> ResponseFuture:
         partition = {"lane": lane, "bucket_ms": bucket_ms, "hour": bucket_ms // HOUR_MS}
         values = {**partition, "from_ms": from_ms, "until_ms": until_ms}
         statement = bound(self._session, self._table.statement("index"), values)
-        statement.fetch_size = _FETCHED
+        statement.fetch_size = fetched
         return self._session.execute_async(statement)
 
     def _results(self, pending: ResponseFuture) -> Iterator[IndexKey]:
@@ -112,7 +114,7 @@ class TagIndex(TimeIndex):
             elif tag not in self._tags:
                 self._leave_to_sweep(f"there are more than {_MAX_TAGS} tags")
 
-    def _lanes(self) -> Iterable[str]:
+    def _lanes(self) -> Collection[str]:
         if time.monotonic() >= self._sample_at_s:
             with self._ignoring_tombstones():
                 self._sample()

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from cassandra import ConsistencyLevel, ReadFailure
@@ -14,9 +15,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.core.watermark.requests import EventRange
 from bridge.errors import SetupError, UnavailableError
-from bridge.journals.cassandra.event_reader import CassandraEventReader
 from bridge.journals.cassandra.store import CassandraStore
-from bridge.journals.cassandra.table import Slice
 from bridge.journals.watermark.journal import WatermarkJournal
 from tests.contracts.journal_subject import APP, NAME, keys
 from tests.journals.cassandra.subject import ActorTsSubject
@@ -176,14 +175,16 @@ def test_an_unreadable_entity_blocks_no_other(
 ) -> None:
     """For example, its partition is corrupt."""
     journal.commit(("broken", 1), ("sound", 1))
-    of_slice = CassandraEventReader._of_slice
+    session = store._connected()
+    execute_async = session.execute_async
 
-    def failing(reader: CassandraEventReader, part: Slice, asked: Any) -> Any:
-        if part.persistence_id == "broken":
-            raise ReadFailure("corrupt", consistency=ConsistencyLevel.QUORUM)
-        return of_slice(reader, part, asked)
+    def failing(statement: Any) -> Any:
+        if b"broken" not in statement.values[0]:
+            return execute_async(statement)
+        failure = ReadFailure("corrupt", consistency=ConsistencyLevel.QUORUM)
+        return Mock(result=Mock(side_effect=failure))
 
-    monkeypatch.setattr(CassandraEventReader, "_of_slice", failing)
+    monkeypatch.setattr(session, "execute_async", failing)
 
     def read(*entities: str) -> Sequence[list[tuple[str, int]]]:
         ranges = [EventRange(pid, 1, 1) for pid in entities]

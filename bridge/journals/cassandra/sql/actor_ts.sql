@@ -10,6 +10,11 @@ SELECT persistence_id, sequence_nr, payload, tags, timestamp FROM {keyspace}.{ta
 WHERE persistence_id = :persistence_id AND partition_nr = :partition_nr
 AND sequence_nr >= :first AND sequence_nr <= :last
 
+-- name: events_of_entities
+SELECT persistence_id, sequence_nr, payload, tags, timestamp FROM {keyspace}.{table}
+WHERE persistence_id IN :entities AND partition_nr = :partition_nr
+AND sequence_nr >= :first AND sequence_nr <= :last LIMIT :most
+
 -- name: tags
 SELECT DISTINCT tag FROM {keyspace}.{index} LIMIT 500
 

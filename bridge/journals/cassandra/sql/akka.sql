@@ -18,6 +18,12 @@ event_manifest FROM {keyspace}.{table}
 WHERE persistence_id = :persistence_id AND partition_nr = :partition_nr
 AND sequence_nr >= :first AND sequence_nr <= :last
 
+-- name: events_of_entities
+SELECT persistence_id, sequence_nr, event, tags, toUnixTimestamp(timestamp), ser_manifest, ser_id,
+event_manifest FROM {keyspace}.{table}
+WHERE persistence_id IN :entities AND partition_nr = :partition_nr
+AND sequence_nr >= :first AND sequence_nr <= :last LIMIT :most
+
 -- name: tags
 SELECT DISTINCT tag_name, timebucket FROM {keyspace}.{index} LIMIT 500
 

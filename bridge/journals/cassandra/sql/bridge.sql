@@ -45,6 +45,11 @@ SELECT persistence_id, sequence_nr, payload, tags, timestamp_ms, event_type, con
 FROM {keyspace}.{table}
 WHERE persistence_id = :persistence_id AND sequence_nr >= :first AND sequence_nr <= :last
 
+-- name: events_of_entities
+SELECT persistence_id, sequence_nr, payload, tags, timestamp_ms, event_type, content_type, metadata
+FROM {keyspace}.{table}
+WHERE persistence_id IN :entities AND sequence_nr >= :first AND sequence_nr <= :last LIMIT :most
+
 -- name: index
 SELECT appended_ms, persistence_id, sequence_nr FROM {keyspace}.{table}_by_time
 WHERE hour = :hour AND slot = :lane AND appended_ms >= :from_ms AND appended_ms <= :until_ms
