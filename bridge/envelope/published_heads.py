@@ -59,9 +59,12 @@ class HeadRecords:
             for step in steps
             if step.row is not None and not (step.parking and step.parking.released)
         }
-        return [self._record(pid, PublishedHead.at(place)) for pid, place in heads.items()]
+        # Many entities have the same head: it is the sort key without the row's count.
+        distinct = {place[1:]: place for place in heads.values()}
+        values = {head: encode_head(PublishedHead.at(place)) for head, place in distinct.items()}
+        return [self._record(pid, values[place[1:]]) for pid, place in heads.items()]
 
-    def _record(self, persistence_id: str, head: PublishedHead) -> OutboundRecord:
+    def _record(self, persistence_id: str, value: bytes) -> OutboundRecord:
         key = persistence_id_bytes(persistence_id)
         partition = partition_of(key, self._topic.partitions)
-        return OutboundRecord(self._topic.name, partition, key, encode_head(head), _NOW, [])
+        return OutboundRecord(self._topic.name, partition, key, value, _NOW, [])

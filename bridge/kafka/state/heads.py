@@ -120,7 +120,8 @@ class KafkaHeads:
         keys = {persistence_id_bytes(pid): pid for pid in persistence_ids}
         with _usable():
             found = cache.get(list(keys))
-        return {keys[key]: decode_head(head) for key, head in found.items()}
+        decoded = {head: decode_head(head) for head in set(found.values())}
+        return {keys[key]: decoded[head] for key, head in found.items()}
 
     def close(self) -> None:
         self._end_tailing()
