@@ -49,7 +49,7 @@ _COLUMNS = (
 def main() -> None:
     """Measure each store, and print a Markdown table."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.stores", description=__doc__)
-    parser.add_argument("--rows", type=int, default=100_000, help="backlog; less on emulators")
+    parser.add_argument("--rows", type=int, default=50_000, help="backlog; less on emulators")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--store", action="append", choices=list(STORES), help="only these")
     parser.add_argument("--interleaved", action="store_true", help="mix the entities' events")
