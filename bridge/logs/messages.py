@@ -53,6 +53,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "events_found_late": "Events were found by a fallback scan and not by the usual one.",
     "clock_ahead": "A writer's clock is ahead of the store's.",
     "entity_waits_for_good": "An entity's events cannot be published until it is repaired.",
+    "entities_read_singly": "The server rejects queries for several entities; reading is slower.",
     "entity_cannot_be_read": "An entity's events cannot be read.",
     "number_used_twice": "Two events of an entity have the same sequence number.",
     "heads_are_read_anew": "The cache of published heads is rebuilt from its topic.",

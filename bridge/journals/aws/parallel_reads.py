@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Sequence
 
 from bridge.core.model.paging import PageLimits
-from bridge.core.watermark.requests import EventRange, EventsRead
+from bridge.core.watermark.requests import EventRange, EventsRead, leading_ranges
 from bridge.journals.aws.clients import AT_ONCE
 
 __all__ = ["read_in_groups"]
@@ -26,17 +26,9 @@ def read_in_groups(
     rows = size = 0
     while len(responses) < len(ranges) and rows < limits.max_rows and size < limits.max_bytes:
         room = limits.max_rows - rows
-        group = _fitting(ranges[len(responses) : len(responses) + AT_ONCE], room)
+        group = leading_ranges(ranges[len(responses) : len(responses) + AT_ONCE], room)
         for response in read(group, PageLimits(room, limits.max_bytes // len(group))):
             responses.append(response)
             rows += len(response.rows)
             size += sum(len(row.payload or b"") for row in response.rows)
     return responses
-
-
-def _fitting(ranges: Sequence[EventRange], room: int) -> Sequence[EventRange]:
-    for count, wanted in enumerate(ranges):
-        room -= wanted.last - wanted.first + 1
-        if count and room < 0:
-            return ranges[:count]
-    return ranges

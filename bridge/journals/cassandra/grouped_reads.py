@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, islice
 from operator import itemgetter
 
+import structlog
 from cassandra import InvalidRequest, ReadFailure
 from cassandra.cluster import ResponseFuture, Session
 
@@ -18,6 +19,8 @@ from bridge.journals.cassandra.table import CassandraTable
 from bridge.writer.cassandra_driver import bound
 
 __all__ = ["GroupedReads"]
+
+_log = structlog.get_logger("bridge.journals.cassandra")
 
 _MAX_ENTITIES = 20
 """Partitions in one query; each is a read that its coordinator must wait for."""
@@ -50,7 +53,8 @@ class GroupedReads:
         if not self._rejected:
             try:
                 return self._read(_groups(ranges, fetch_size), max_bytes)
-            except InvalidRequest:  # a guardrail may limit the partitions in a query
+            except InvalidRequest as e:  # a guardrail may limit the partitions in a query
+                _log.warning("entities_read_singly", error=str(e))
                 self._rejected = True
         return {}
 
