@@ -12,6 +12,7 @@ from bridge.core.relay.machine import RelayMachine, RelaySettings
 from bridge.envelope.dead_letters import ParkingRecords
 from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
+from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_health, open_journal
 from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import Brokers
@@ -36,6 +37,7 @@ from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.internal_topics import ensure_heads_topic, ensure_internal_topics
 from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.ports import RowFilter
+from bridge.relay.shard.prefetching_journal import PrefetchingJournal
 from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.reader import ShardReader
 from bridge.relay.shard.runtime import Inbox, Runtime
@@ -186,14 +188,13 @@ class KafkaShardFactory:
         clients = self._clients(shard)
         owned = Shard(shard, self._shards)
         rows = open_journal(config, journal, limits, shard, heads=clients.heads, only=owned)
-        until = self._step.until if self._step else None
         publisher, cursors = clients.publisher, clients.cursors
         internal = (cursor_topic, shard), (parked_topic_name(config.app, journal), shard)
         heads = None if self._heads is None else self._heads.identity
         return RelayDriver(
             machine,
             ShardReader(
-                rows if until is None else BoundedJournal(rows, until),
+                self._wrapped(rows),
                 RowEncoder(
                     names,
                     source,
@@ -241,6 +242,12 @@ class KafkaShardFactory:
             shard,
             self._observer,
         )
+
+    def _wrapped(self, journal: JournalReader) -> JournalReader:
+        if self._step is not None and self._step.until is not None:
+            return BoundedJournal(journal, self._step.until)
+        # A watermark reader schedules its own scans and pauses.
+        return journal if self._heads else PrefetchingJournal(journal, self._runtime)
 
     def _may_park(self) -> int:
         """Return how many events may be parked to wait for the registry; the others block.

@@ -120,7 +120,7 @@ class WindowReader:
 
     def _rows_of(self, keys: list[RawRow], position: WindowPosition) -> list[RawRow]:
         """Fetch rows in the cursor's snapshot, in which none has moved since."""
-        locations = {key[_LOCATION] for key in keys}
+        locations = {key[_LOCATION]: None for key in keys}  # in order, as neighbours share blocks
         query = self._queries.window_rows(position, keys[-1][:_LOCATION], locations)
         # Each partition has its own locations, so rows of other shards may come along.
         rows = fetch_all(self._catch_up, query, self._limits.max_rows)
