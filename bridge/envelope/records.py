@@ -105,9 +105,9 @@ A plain tuple, which Python unpacks twice as fast as a named one.
 
 _Targets = tuple[_Target, ...] | str
 
-_Usual = tuple[str, tuple[tuple[tuple[str, int]], ...], int, int, int]
-"""The one topic of a usual row: its name, `((topic, partition),)` for each partition, the largest
-record that needs no further check, and the first and the last timestamp that need none.
+_FastTarget = tuple[str, tuple[tuple[tuple[str, int]], ...], int, int, int]
+"""The topic of a row on the fast path: its name, `((topic, partition),)` for each partition, the
+largest record that needs no further check, and the range of timestamps that need none.
 """
 
 
@@ -165,24 +165,24 @@ class RowEncoder:
             topics: the settings of each of the rows' topics, or why the topic cannot be used.
         """
         prepared = {tags: self._targets(tags, topics) for tags in {row.tags for row in rows}}
-        usual = {tags: self._usual(targets, now_ms) for tags, targets in prepared.items()}
+        fast = {tags: self._fast_target(targets, now_ms) for tags, targets in prepared.items()}
         return [
             self._unreadable(row, prepared[row.tags])
             if type(row) is UnreadableRow
-            else self._encode_usual(row, usual[row.tags])
+            else self._encode_fast(row, fast[row.tags])
             or self._encode_any(row, prepared[row.tags], now_ms)
             for row in rows
         ]
 
-    def _usual(self, targets: _Targets, now_ms: int) -> _Usual | None:
+    def _fast_target(self, targets: _Targets, now_ms: int) -> _FastTarget | None:
         if self._formatter or isinstance(targets, str) or len(targets) != 1:
             return None
         facts, topic, singles, limit, _ = targets[0]
         first_ms, last_ms = facts.accepted_times(now_ms) if self._event_times else (1, _INT64_MAX)
         return topic, singles, min(limit, self._max_payload_bytes), first_ms, last_ms
 
-    def _encode_usual(
-        self, row: JournalRow, target: _Usual | None
+    def _encode_fast(
+        self, row: JournalRow, target: _FastTarget | None
     ) -> EncodedRow[OutboundRecord] | None:
         """Return what `_encode_any` would for a raw record to one topic, well within all limits."""
         # Unpacked once: this runs for every event, and each attribute costs.

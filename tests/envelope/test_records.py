@@ -255,6 +255,6 @@ _AROUND_A_DAY = st.sampled_from([FOREVER, _DAY_MS - 1, _DAY_MS, _DAY_MS + 1])
 )
 def test_the_fast_path_encodes_as_the_general_one(event, age_ms, topic, event_times):
     event = event._replace(tags=("a",), timestamp_ms=_NOW_MS - age_ms)
-    with patch.object(RowEncoder, "_usual", lambda *_: None):
+    with patch.object(RowEncoder, "_fast_target", lambda *_: None):
         expected = _encode(event, topic, event_times=event_times)
     assert _encode(event, topic, event_times=event_times) == expected

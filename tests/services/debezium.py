@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from http.client import HTTPConnection
 from typing import Any
-from urllib.parse import unquote, urlsplit
+from urllib.parse import SplitResult, unquote, urlsplit
 
 import psycopg
 
@@ -66,10 +66,7 @@ def outbox_connector(database_url: str, options: Mapping[str, str] | None = None
     unique = f"dbz_{uuid.uuid4().hex[:10]}"
     return {
         "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
-        "database.hostname": url.hostname or "127.0.0.1",
-        "database.port": str(url.port or 5432),
-        "database.user": unquote(url.username or "postgres"),
-        "database.password": unquote(url.password or ""),
+        **_login(url, 5432, "postgres"),
         "database.dbname": url.path.removeprefix("/"),
         "topic.prefix": unique,
         "plugin.name": "pgoutput",
@@ -88,10 +85,7 @@ def mariadb_outbox_connector(database_url: str, options: Mapping[str, str]) -> d
     unique = f"dbz_{uuid.uuid4().hex[:10]}"
     return {
         "connector.class": "io.debezium.connector.mariadb.MariaDbConnector",
-        "database.hostname": url.hostname or "127.0.0.1",
-        "database.port": str(url.port or 3306),
-        "database.user": unquote(url.username or "root"),
-        "database.password": unquote(url.password or ""),
+        **_login(url, 3306, "root"),
         "database.include.list": url.path.removeprefix("/"),
         "database.server.id": "1000",
         "topic.prefix": unique,
@@ -100,6 +94,15 @@ def mariadb_outbox_connector(database_url: str, options: Mapping[str, str]) -> d
         "schema.history.internal.file.filename": f"{unique}.history",
         **_ROUTING,
         **options,
+    }
+
+
+def _login(url: SplitResult, default_port: int, default_user: str) -> dict[str, str]:
+    return {
+        "database.hostname": url.hostname or "127.0.0.1",
+        "database.port": str(url.port or default_port),
+        "database.user": unquote(url.username or default_user),
+        "database.password": unquote(url.password or ""),
     }
 
 

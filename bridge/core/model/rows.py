@@ -1,12 +1,13 @@
 """Rows and pages as journal readers return them."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from bridge.core.model.positions import Position, SortKey
 
-__all__ = ["JournalRow", "Page", "RowKey", "UnreadableRow", "with_sort_key"]
+__all__ = ["JournalRow", "Page", "RowKey", "UnreadableRow", "new_row", "with_sort_key"]
 
 
 class RowKey(NamedTuple):
@@ -42,6 +43,10 @@ class JournalRow(NamedTuple):
     content_type: str | None
     metadata: tuple[tuple[str, str], ...]
     place: SortKey
+
+
+new_row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, JournalRow)
+"""Makes a row of all its fields, twice as fast as a named tuple's own constructor."""
 
 
 class UnreadableRow(JournalRow):

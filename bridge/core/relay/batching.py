@@ -23,6 +23,7 @@ enough on slow ones, where every oversized attempt costs a transaction time-out.
 """
 
 _CHUNK_STEPS = 125
+"""Steps in a chunk of the queue; few, because a chunk that crosses a limit is counted again."""
 
 
 class EncodedRow(NamedTuple, Generic[R]):
@@ -188,7 +189,7 @@ class Batcher(Generic[R]):
             # The first row always fits, because it cannot be split.
             if taken.has_room(chunk, self.limits) or (not taken.steps and len(chunk.steps) == 1):
                 taken.extend(chunk)
-            elif half := len(chunk.steps) // 2:
+            elif half := len(chunk.steps) // 2:  # the limit lies within: try its halves
                 self._chunks.extendleft((_Chunk(chunk.steps[half:]), _Chunk(chunk.steps[:half])))
             else:
                 self._chunks.appendleft(chunk)

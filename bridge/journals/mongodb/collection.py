@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import Any
 
-from bridge.core.model.rows import JournalRow
+from bridge.core.model.rows import JournalRow, new_row
 from bridge.core.watermark.requests import EventRange
 from bridge.journals.shared.row_mapper import manifest
-from bridge.journals.watermark.events import converted, new_row
+from bridge.journals.watermark.events import converted
 
 __all__ = ["Fields", "MongodbCollection"]
 

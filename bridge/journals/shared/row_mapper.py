@@ -18,7 +18,7 @@ from itertools import islice
 from typing import Any
 
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
-from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
 from bridge.errors import shortened
 from bridge.layouts import Layout, TagColumn
 
@@ -50,9 +50,6 @@ a metadata column, a JSON object of the headers follows, and then the metadata c
 _Tags = tuple[str, ...]
 _Metadata = tuple[tuple[str, str], ...]
 
-# A named tuple's own constructor is a Python function, twice as slow; this runs for every event.
-_row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, JournalRow)
-
 _MAX_CACHED = 10_000
 _MAX_CACHED_LENGTH = 1_000
 _INT64 = range(-(2**63), 2**63)
@@ -82,7 +79,7 @@ def row_maker(shape: Layout | None) -> RowMaker:
             ):
                 tags = tags_of(tags) if tags else ()
                 metadata = metadata_of(metadata) if metadata else ()
-                return _row(
+                return new_row(
                     (pid, number, payload, tags, timestamp, event_type, media_type, metadata, place)
                 )
         except _BAD_VALUE:
@@ -228,7 +225,7 @@ def _metadata_parser(shape: Layout | None) -> Callable[[str], _Metadata]:
     if shape is not None and shape.headers and shape.metadata:
         parse = _headers_and_metadata
     one_member: Callable[[str], Any] = _ONE_PLAIN_MEMBER.fullmatch
-    # An event id or a trace context is usually all there is; matching it is five times as fast.
+    # An event id or a trace context is usually all there is; matching it is faster than parsing.
     return lambda text: (found.groups(),) if (found := one_member(text)) else parse(text)
 
 

@@ -1,20 +1,16 @@
 """Convert a store's item to an event; one that cannot be converted is parked under its key."""
 
 from collections.abc import Callable
-from functools import partial
 from typing import TypeVar
 
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.errors import shortened
 
-__all__ = ["converted", "new_row", "unreadable"]
+__all__ = ["converted", "unreadable"]
 
 _Item = TypeVar("_Item")
 
 _MIN_INT64, _MAX_INT64 = -(2**63), 2**63 - 1
-
-new_row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, JournalRow)
-"""Builds a row from all its fields, twice as fast as its constructor; `converted` checks them."""
 
 
 def converted(

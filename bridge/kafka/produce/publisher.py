@@ -153,7 +153,7 @@ class KafkaPublisher:
                 callback = self._offset_callback((topic, partition))
             while True:
                 try:
-                    # The client is slow to parse keywords. The sixth is an alias of the fifth.
+                    # Keywords are slower. None is `on_delivery`, another name for `callback`.
                     produce(topic, value, key, partition, callback, None, timestamp_ms, headers)
                     break
                 except BufferError:

@@ -54,7 +54,7 @@ class PrefetchingJournal:
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
-        self._wait()  # an error raised here would be taken for a problem of this entity
+        self._wait()  # `read` raises a failure: from here, it would be blamed on this entity
         return self._journal.read_entity(persistence_id, first, last)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:

@@ -6,11 +6,10 @@ from bridge.journals.mysql.db.row_fetcher import RowFetcher
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.row_mapper import RawRow
+from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
 
 __all__ = ["MysqlBackfill"]
 
-_SORT_KEY = 9
 _ORDERS = {False: "time, exact_pid, nr", True: "exact_pid, nr"}
 _KEYSETS = {False: "%(after_0)s, %(after_1)s, %(after_2)s", True: "%(after_0)s, %(after_1)s"}
 
@@ -41,9 +40,9 @@ class MysqlBackfill:
 
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
             nonlocal number
-            _, number, time = raw[_SORT_KEY:]
+            _, number, time = raw[SORT_KEY:]
             place = raw[:2] if position.by_entity else (time, *raw[:2])
-            return self._rows.make((*raw[:_SORT_KEY], *place), payload)
+            return self._rows.make((*raw[:SORT_KEY], *place), payload)
 
         rows, more = self._rows.page(statement, {"after": number}, limits, make)
         if rows:

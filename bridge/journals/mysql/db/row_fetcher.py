@@ -12,11 +12,9 @@ from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements
 from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.row_mapper import RawRow, RowMaker
+from bridge.journals.shared.row_mapper import SORT_KEY, RawRow, RowMaker
 
 __all__ = ["RowFetcher", "decoded", "reading_statements"]
-
-_SORT_KEY = 9
 
 
 def reading_statements(
@@ -73,7 +71,7 @@ class RowFetcher:
         def raw_rows() -> Iterator[RawRow]:
             nonlocal content
             for row in found:
-                pid, nr, payload, size, tags, time, kind, media, metadata = row[:_SORT_KEY]
+                pid, nr, payload, size, tags, time, kind, media, metadata = row[:SORT_KEY]
                 texts = 0
                 # Spelled out, because this runs for every event.
                 if tags is not None:
@@ -91,12 +89,12 @@ class RowFetcher:
                 elif payload is None:
                     content = Content(0, texts, None, tags, kind, media, metadata)
                 size += texts + len(pid)
-                yield (pid, nr, payload, size, tags, time, kind, media, metadata, *row[_SORT_KEY:])
+                yield (pid, nr, payload, size, tags, time, kind, media, metadata, *row[SORT_KEY:])
 
         return take_page(raw_rows(), make, lambda _: content, limits)
 
     def _content(self, raw: RawRow, limits: EventLimits) -> Content | None:
-        ordering, *number = raw[_SORT_KEY:]
+        ordering, *number = raw[SORT_KEY:]
         params: dict[str, Any]
         if ordering is not None:
             statement, params = self._sql.get("read", "content_by_id"), {"id": ordering}

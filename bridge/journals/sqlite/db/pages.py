@@ -16,14 +16,13 @@ from bridge.core.model.positions import BackfillPosition, SequencePosition
 from bridge.core.model.rows import JournalRow
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.page_builder import FetchContent, take_page
-from bridge.journals.shared.row_mapper import RawRow, RowMaker
+from bridge.journals.shared.row_mapper import SORT_KEY, RawRow, RowMaker
 from bridge.journals.sqlite.db.large_rows import LargeRows, small_values_only
 from bridge.journals.sqlite.db.lookups import entity_lookup, place_params
 from bridge.journals.sqlite.db.table import SqliteTable
 
 __all__ = ["SqlitePageReader"]
 
-_SORT_KEY = 9
 _ORDERS = {False: "time, id_bytes, nr", True: "id_bytes, nr"}
 
 
@@ -61,9 +60,9 @@ class SqlitePageReader:
 
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
             nonlocal number
-            _, number, time = raw[_SORT_KEY:]
+            _, number, time = raw[SORT_KEY:]
             place = raw[:2] if position.by_entity else (time, *raw[:2])
-            return self._make((*raw[:_SORT_KEY], *place), payload)
+            return self._make((*raw[:SORT_KEY], *place), payload)
 
         rows, more = self._page("backfill_page", {"after": number}, make)
         self._backfill_number = number
