@@ -16,7 +16,7 @@ _CURSOR: Final = "positions are kept in the relay's transactions, never in group
 _DEADLINE: Final = "the relay's commit deadlines are built on it; bridge sets it"
 _SIZE: Final = "bridge sets it from the topics' limits, else small records fail beside a large one"
 _GROUP: Final = "it decides which relay owns a shard; bridge sets it"
-_BATCHING: Final = "the relay flushes before each commit; waiting only adds latency"
+_BATCHING: Final = "the relay flushes before each commit, which overrides it"
 _CALLBACK: Final = "it is set by program code, not by configuration"
 _MOCK: Final = "the mock cluster neither fences nor hides aborted records"
 

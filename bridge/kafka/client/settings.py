@@ -20,6 +20,9 @@ METADATA_PROPAGATION_MS = 5_000
 BATCH_SHARE = 0.8
 """Share of ``max.message.bytes`` that a batch may fill: framing and headers need the rest."""
 
+LINGER_MS = 50
+"""Makes a large transaction fewer requests. It delays no commit, whose flush sends at once."""
+
 HEARTBEAT_MS = 100
 
 POLL_INTERVAL_MS = 60_000
@@ -98,7 +101,7 @@ class KafkaSettings:
             "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS,
             "enable.idempotence": True,
             "acks": "all",
-            "linger.ms": 0,
+            "linger.ms": LINGER_MS,
             "batch.size": int(batch_bytes * BATCH_SHARE),
             "batch.num.messages": 100_000,
             "message.max.bytes": _HUGE,  # sizes are checked earlier, against each topic's limit
