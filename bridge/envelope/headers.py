@@ -4,9 +4,12 @@ https://github.com/cloudevents/spec/blob/v1.0.2/cloudevents/bindings/kafka-proto
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import date
 from functools import lru_cache
+from itertools import chain
+from operator import itemgetter
+from typing import NamedTuple
 
 from bridge.core.model.murmur2 import murmur2
 from bridge.core.model.rows import JournalRow
@@ -21,10 +24,13 @@ __all__ = [
     "TIME_INDEX",
     "TRANSACTION_HEADER",
     "TYPE_INDEX",
+    "Entity",
     "Envelope",
     "Header",
     "HeaderFactory",
     "HeaderNameError",
+    "HeaderParts",
+    "Kind",
     "ReservedHeaderError",
     "encode_nul_values",
     "unreserved_metadata",
@@ -92,14 +98,24 @@ class HeaderNameError(ReservedHeaderError):
 
 # Plain tuples, which Python unpacks twice as fast as named ones.
 
-_Entity = tuple[bytes, int, Header, Header, bool]
+Entity = tuple[bytes, int, Header, Header, bool]
 """Shared by the records of one persistence id: the key, Kafka's hash of it (non-negative), the
 headers ``ce_subject`` and ``ce_partitionkey``, and whether the id holds U+0000."""
 
-_Kind = tuple[Header, tuple[Header, ...], int, bool]
+Kind = tuple[Header, tuple[Header, ...], int, bool]
 """Shared by events of equal type, content type and tags: ``ce_type``, the remaining headers, their
 size, and whether a value holds U+0000.
 """
+
+_HAS_NUL = itemgetter(-1)
+
+
+class HeaderParts(NamedTuple):
+    """For each of some rows, the cached parts of its headers, and an upper bound on their size."""
+
+    entities: list[Entity]
+    kinds: list[Kind]
+    sizes: list[int]
 
 
 class HeaderFactory:
@@ -108,44 +124,81 @@ class HeaderFactory:
     def __init__(self, source: str) -> None:
         self._source = ("ce_source", source)
         self._entity = lru_cache(_MAX_ENTITIES)(_entity)
-        self._kinds: dict[tuple[str | None, str | None, tuple[str, ...]], _Kind] = {}
+        self._kinds: dict[tuple[str | None, str | None, tuple[str, ...]], Kind] = {}
         self._second_text = lru_cache(_MAX_KINDS)(_second_text)
         self._name_size = lru_cache(_MAX_NAMES)(_name_size)
         self._last_time = (0, self._time(0))
 
     def envelope(self, row: JournalRow) -> "Envelope":
         """Return a row's key and headers. Raises UnicodeEncodeError or ReservedHeaderError."""
-        # Unpacked once: this runs for every event, and each attribute costs.
-        persistence_id, number, _, tags, timestamp_ms, event_type, content_type, metadata, _ = row
-        key, key_hash, subject, partition_key, nul_in_id = self._entity(persistence_id)
-        kind_key = (event_type, content_type, tags)
-        type_header, rest, size, has_nul = self._kinds.get(kind_key) or self._kind(kind_key)
-        last_ms, time_header = self._last_time
-        if timestamp_ms != last_ms:  # the events of a transaction often share their time
-            time_header = self._time(timestamp_ms)
-            self._last_time = (timestamp_ms, time_header)
-        digits = str(number)
-        headers = [
-            _SPEC_VERSION,
-            ("ce_id", f"{persistence_id}/{digits}"),
-            self._source,
-            type_header,
-            subject,
-            time_header,
-            ("ce_sequence", digits.zfill(20)),
-            partition_key,
-            *rest,
-            *metadata,
-        ]
-        size += 3 * len(key)
+        entity = self._entity(row.persistence_id)
+        kind_key = (row.event_type, row.content_type, row.tags)
+        kind = self._kinds.get(kind_key) or self._kind(kind_key)
+        [headers] = self.headers((row,), (entity,), (kind,))
+        key, key_hash, _, _, nul_in_id = entity
+        _, _, size, nul_in_kind = kind
+        metadata_size, nul_in_metadata = self._measure(row.metadata)
+        if nul_in_id or nul_in_kind or nul_in_metadata:
+            headers = encode_nul_values(headers)
+        return key, key_hash, headers, size + 3 * len(key) + metadata_size
+
+    def parts(self, rows: Sequence[JournalRow]) -> HeaderParts | None:
+        """Check and measure the headers of many rows; None if some row needs `envelope`."""
+        ids, _, _, tags, _, event_types, content_types, metadata, _ = zip(*rows, strict=True)
+        try:
+            entities = list(map(self._entity, ids))
+            kind_keys = zip(event_types, content_types, tags, strict=True)
+            kinds = [self._kinds.get(key) or self._kind(key) for key in kind_keys]
+            measured = list(map(self._measure, metadata)) if any(metadata) else []
+        except (UnicodeEncodeError, ReservedHeaderError):
+            return None
+        if any(map(_HAS_NUL, chain(entities, kinds, measured))):
+            return None
+        sizes = [kind[2] + 3 * len(entity[0]) for entity, kind in zip(entities, kinds, strict=True)]
+        if measured:
+            sizes = [size + more for size, (more, _) in zip(sizes, measured, strict=True)]
+        return HeaderParts(entities, kinds, sizes)
+
+    def headers(
+        self, rows: Sequence[JournalRow], entities: Sequence[Entity], kinds: Sequence[Kind]
+    ) -> list[list[Header]]:
+        """Build the headers of rows from their `parts`; never raises, and is thread-safe."""
+        found: list[list[Header]] = []
+        source, (last_ms, time_header) = self._source, self._last_time
+        for row, entity, kind in zip(rows, entities, kinds, strict=True):
+            # Unpacked once: this runs for every event, and each attribute costs.
+            persistence_id, number, _, _, timestamp_ms, _, _, metadata, _ = row
+            _, _, subject, partition_key, _ = entity
+            type_header, rest, _, _ = kind
+            if timestamp_ms != last_ms:  # the events of a transaction often share their time
+                last_ms, time_header = timestamp_ms, self._time(timestamp_ms)
+            digits = str(number)
+            found.append(
+                [
+                    _SPEC_VERSION,
+                    ("ce_id", f"{persistence_id}/{digits}"),
+                    source,
+                    type_header,
+                    subject,
+                    time_header,
+                    ("ce_sequence", digits.zfill(20)),
+                    partition_key,
+                    *rest,
+                    *metadata,
+                ]
+            )
+        self._last_time = (last_ms, time_header)
+        return found
+
+    def _measure(self, metadata: Iterable[tuple[str, str]]) -> tuple[int, bool]:
+        """Return the size of the metadata's headers, and whether a value holds U+0000."""
+        size, has_nul = 0, False
         for name, value in metadata:
             size += self._name_size(name) + len(value if value.isascii() else value.encode())
             has_nul = has_nul or "\0" in value
-        if has_nul or nul_in_id:
-            headers = encode_nul_values(headers)
-        return key, key_hash, headers, size
+        return size, has_nul
 
-    def _kind(self, key: tuple[str | None, str | None, tuple[str, ...]]) -> _Kind:
+    def _kind(self, key: tuple[str | None, str | None, tuple[str, ...]]) -> Kind:
         event_type, content_type, tags = key
         type_header = ("ce_type", event_type or DEFAULT_EVENT_TYPE)
         rest: tuple[tuple[str, str], ...] = (("ce_tags", json.dumps(tags, ensure_ascii=False)),)
@@ -167,7 +220,7 @@ class HeaderFactory:
         return ("bridge_timestamp_ms", str(timestamp_ms))
 
 
-def _entity(persistence_id: str) -> _Entity:
+def _entity(persistence_id: str) -> Entity:
     key = persistence_id.encode()
     subject, partition_key = ("ce_subject", persistence_id), ("ce_partitionkey", persistence_id)
     return key, murmur2(key) & 0x7FFFFFFF, subject, partition_key, 0 in key

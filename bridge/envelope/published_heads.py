@@ -6,7 +6,7 @@ from bridge.core.model.cursor import TopicIdentity
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.published_head import PublishedHead
-from bridge.core.relay.batching import BatchStep
+from bridge.core.relay.batching import BatchStep, EncodedBlock
 from bridge.envelope.avro_object import AvroObject
 from bridge.envelope.parked_codec import persistence_id_bytes
 from bridge.envelope.records import OutboundRecord, TopicFacts
@@ -55,9 +55,10 @@ class HeadRecords:
         Parking an event advances the head too, so releasing it does not.
         """
         heads = {
-            step.row.persistence_id: step.row.place
-            for step in steps
-            if step.row is not None and not (step.parking and step.parking.released)
+            row.persistence_id: row.place
+            for encoded, _, _, parking in steps
+            if encoded is not None and not (parking and parking.released)
+            for row in (encoded.rows if isinstance(encoded, EncodedBlock) else (encoded,))
         }
         # Many entities have the same head: it is the sort key without the row's count.
         distinct = {place[1:]: place for place in heads.values()}

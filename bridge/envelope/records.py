@@ -3,10 +3,12 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
+from operator import attrgetter
+from typing import NamedTuple
 
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
-from bridge.core.relay.batching import EncodedRow
+from bridge.core.relay.batching import Encoded, EncodedBlock, EncodedRow
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.formatter import Formatter
 from bridge.envelope.headers import (
@@ -17,6 +19,7 @@ from bridge.envelope.headers import (
     HeaderNameError,
     ReservedHeaderError,
 )
+from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.outbound import OutboundRecord, new_record
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import shortened
@@ -34,6 +37,7 @@ SEND_TIME = 0
 
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
+_TAGS = attrgetter("tags")
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +100,8 @@ _row: Callable[[tuple[object, ...]], EncodedRow[OutboundRecord]] = partial(
 )
 
 
+_Tags = tuple[str, ...]
+
 _Target = tuple[TopicFacts, str, tuple[tuple[tuple[str, int]], ...], int, bool]
 """A topic prepared for many rows: its settings and name, `((topic, partition),)` for each
 partition, the maximum record size, and whether it limits timestamps.
@@ -105,10 +111,19 @@ A plain tuple, which Python unpacks twice as fast as a named one.
 
 _Targets = tuple[_Target, ...] | str
 
-_FastTarget = tuple[str, tuple[tuple[tuple[str, int]], ...], int, int, int]
-"""The topic of a row on the fast path: its name, `((topic, partition),)` for each partition, the
-largest record that needs no further check, and the range of timestamps that need none.
-"""
+
+class _BlockTarget(NamedTuple):
+    """The topic of rows that may go into a block.
+
+    Attributes:
+        partitions: (topic, partition) for each partition.
+        max_bytes, first_ms, last_ms: the sizes and the timestamps that need no further check.
+    """
+
+    partitions: tuple[tuple[str, int], ...]
+    max_bytes: int
+    first_ms: int
+    last_ms: int
 
 
 class RowEncoder:
@@ -122,6 +137,7 @@ class RowEncoder:
         stored_in: where a release reads an event again; appended to the reason for parking it.
         event_times: give records the event time as their timestamp, not the time of publishing.
         formatter: rewrites the raw records; None publishes them as they are.
+        block_rows: the size of a block. One unusual row makes so many take the slow path.
     """
 
     def __init__(
@@ -134,7 +150,9 @@ class RowEncoder:
         stored_in: str | None = None,
         event_times: bool = True,
         formatter: Formatter | None = None,
+        block_rows: int = 250,
     ) -> None:
+        self._block_rows = block_rows
         self._formatter = formatter
         self._event_times = event_times
         self._limits = limits
@@ -164,45 +182,72 @@ class RowEncoder:
         Args:
             topics: the settings of each of the rows' topics, or why the topic cannot be used.
         """
-        prepared = {tags: self._targets(tags, topics) for tags in {row.tags for row in rows}}
-        fast = {tags: self._fast_target(targets, now_ms) for tags, targets in prepared.items()}
+        return self._encode_each(rows, self._prepare(rows, topics), now_ms)
+
+    def encode_page(
+        self,
+        rows: Sequence[JournalRow],
+        topics: Mapping[str, TopicFacts | str],
+        now_ms: int,
+    ) -> list[Encoded[OutboundRecord]]:
+        """Like `encode`, but return ordinary rows in blocks, which is much faster."""
+        prepared = self._prepare(rows, topics)
+        targets = {tags: self._block_target(found, now_ms) for tags, found in prepared.items()}
+        encoded: list[Encoded[OutboundRecord]] = []
+        for at in range(0, len(rows), self._block_rows):
+            some = rows[at : at + self._block_rows]
+            block = self._encode_block(some, targets)
+            encoded += self._encode_each(some, prepared, now_ms) if block is None else [block]
+        return encoded
+
+    def _prepare(
+        self, rows: Sequence[JournalRow], topics: Mapping[str, TopicFacts | str]
+    ) -> dict[_Tags, _Targets]:
+        return {tags: self._targets(tags, topics) for tags in set(map(_TAGS, rows))}
+
+    def _block_target(self, targets: _Targets, now_ms: int) -> _BlockTarget | None:
+        if self._formatter or isinstance(targets, str) or len(targets) != 1:
+            return None
+        facts, _, singles, limit, _ = targets[0]
+        times = facts.accepted_times(now_ms) if self._event_times else (1, _INT64_MAX)
+        partitions = tuple(partition for (partition,) in singles)
+        return _BlockTarget(partitions, min(limit, self._max_payload_bytes), *times)
+
+    def _encode_block(
+        self, rows: Sequence[JournalRow], targets: Mapping[_Tags, _BlockTarget | None]
+    ) -> EncodedBlock[OutboundRecord] | None:
+        """Return a block if each row is a raw record for one topic, well within all limits."""
+        _, _, payloads, tags, times, *_ = zip(*rows, strict=True)
+        distinct = set(tags)
+        used = {one: target for one in distinct if (target := targets[one])}
+        if len(used) < len(distinct) or not all(payloads) or UnreadableRow in map(type, rows):
+            return None
+        if (parts := self._headers.parts(rows)) is None:
+            return None
+        entities, kinds, header_sizes = parts
+        sizes = [
+            _OVERHEAD + len(entity[0]) + len(payload) + size
+            for entity, payload, size in zip(entities, payloads, header_sizes, strict=True)
+        ]
+        largest, first_ms, last_ms = max(sizes), min(times), max(times)
+        for target in used.values():
+            if largest > target.max_bytes or first_ms < target.first_ms or last_ms > target.last_ms:
+                return None
+        choices = [used[one].partitions for one in tags]
+        partitions = [of[entity[1] % len(of)] for entity, of in zip(entities, choices, strict=True)]
+        sent_ms = times if self._event_times else [SEND_TIME] * len(rows)
+        records = LazyRecords(self._headers, rows, entities, kinds, partitions, sent_ms)
+        return EncodedBlock(rows, records, sizes, partitions)
+
+    def _encode_each(
+        self, rows: Sequence[JournalRow], prepared: Mapping[_Tags, _Targets], now_ms: int
+    ) -> list[EncodedRow[OutboundRecord]]:
         return [
             self._unreadable(row, prepared[row.tags])
             if type(row) is UnreadableRow
-            else self._encode_fast(row, fast[row.tags])
-            or self._encode_any(row, prepared[row.tags], now_ms)
+            else self._encode_one(row, prepared[row.tags], now_ms)
             for row in rows
         ]
-
-    def _fast_target(self, targets: _Targets, now_ms: int) -> _FastTarget | None:
-        if self._formatter or isinstance(targets, str) or len(targets) != 1:
-            return None
-        facts, topic, singles, limit, _ = targets[0]
-        first_ms, last_ms = facts.accepted_times(now_ms) if self._event_times else (1, _INT64_MAX)
-        return topic, singles, min(limit, self._max_payload_bytes), first_ms, last_ms
-
-    def _encode_fast(
-        self, row: JournalRow, target: _FastTarget | None
-    ) -> EncodedRow[OutboundRecord] | None:
-        """Return what `_encode_any` would for a raw record to one topic, well within all limits."""
-        # Unpacked once: this runs for every event, and each attribute costs.
-        persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, place = row
-        if target is None or payload is None:
-            return None
-        topic, singles, limit, first_ms, last_ms = target
-        try:
-            key, key_hash, headers, size = self._headers.envelope(row)
-        except (UnicodeEncodeError, ReservedHeaderError):
-            return None
-        size += _OVERHEAD + len(key) + len(payload)
-        if size > limit or not first_ms <= timestamp_ms <= last_ms:
-            return None
-        partition = key_hash % len(singles)
-        sent_ms = timestamp_ms if self._event_times else SEND_TIME
-        records = (new_record((topic, partition, key, payload, sent_ms, headers)),)
-        return _row(
-            (persistence_id, sequence_nr, place, records, size, singles[partition], None, row)
-        )
 
     def _tags_problem(self, tags: tuple[str, ...]) -> str | None:
         if len(tags) > self._limits.tags:
@@ -242,7 +287,7 @@ class RowEncoder:
             targets.append((facts, name, singles, limit, self._event_times and facts.limits_time))
         return tuple(targets)
 
-    def _encode_any(
+    def _encode_one(
         self, row: JournalRow, targets: _Targets, now_ms: int
     ) -> EncodedRow[OutboundRecord]:
         persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, place = row

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 
-from bridge.core.relay.batching import EncodedRow
+from bridge.core.relay.batching import Encoded
 from bridge.core.relay.missing_markers import TransactionId
 from bridge.envelope.headers import TRANSACTION_HEADER, Header
 from bridge.envelope.records import OutboundRecord
@@ -59,7 +59,7 @@ def with_transaction_header(
 
 
 def records_with_transaction_header(
-    rows: Iterable[EncodedRow[OutboundRecord]], begins: Header, begun: set[tuple[str, int]]
+    rows: Iterable[Encoded[OutboundRecord]], begins: Header, begun: set[tuple[str, int]]
 ) -> list[OutboundRecord]:
     """Apply `with_transaction_header` to many rows, with a fast path for begun partitions."""
     found: list[OutboundRecord] = []

@@ -2,17 +2,18 @@
 
 import collections
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import chain, islice
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import GapsPosition, Position, WatermarkPosition
-from bridge.core.relay.batching import EncodedRow
+from bridge.core.model.rows import JournalRow
+from bridge.core.relay.batching import Encoded, EncodedBlock
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.headers import LATE_HEADER
 from bridge.envelope.records import OutboundRecord
@@ -90,9 +91,10 @@ class RelayActivity(ShardObserver):
     def committed(self, commit: CommitReport) -> None:
         shard = commit.after.shard
         labels = (self._journal, shard)
-        for topic, count in collections.Counter(map(attrgetter("topic"), _records(commit))).items():
+        rows = [step.row for step in commit.steps if step.row is not None]
+        for topic, count in _records_by_topic(rows).items():
             self._records.labels(*labels, topic).inc(count)
-        late = sum(LATE_HEADER in r.headers for r in _records(commit)) if commit.may_be_late else 0
+        late = _late_records(rows) if commit.may_be_late else 0
         filled, expired = _closed_gaps(commit.before.position, commit.after.position)
         for metric, more, count in (
             (self._transactions, ("committed",), 1),
@@ -105,8 +107,8 @@ class RelayActivity(ShardObserver):
             if count:
                 metric.labels(*labels, *more).inc(count)
         self._duration.labels(*labels).observe(commit.duration_ms / 1000)
-        if (first := next(_rows(commit), None)) is not None and first.source is not None:
-            latency_ms = commit.after.committed_at_ms - first.source.timestamp_ms
+        if rows and (first := _first_source(rows[0])) is not None:
+            latency_ms = commit.after.committed_at_ms - first.timestamp_ms
             self._latency.labels(*labels).observe(max(0, latency_ms) / 1000)
         before = self.commits.get(shard)
         self.commits[shard] = LastCommit(
@@ -124,13 +126,19 @@ class RelayActivity(ShardObserver):
             self._fenced.labels(self._journal, shard).inc()
 
 
-def _rows(commit: CommitReport) -> Iterator[EncodedRow[OutboundRecord]]:
-    return filter(None, map(attrgetter("row"), commit.steps))
+def _records_by_topic(rows: Iterable[Encoded[OutboundRecord]]) -> collections.Counter[str]:
+    """Count without a loop in Python: this runs for every record that is published."""
+    partitions = chain.from_iterable(map(attrgetter("partitions"), rows))
+    return collections.Counter(map(itemgetter(0), partitions))
 
 
-def _records(commit: CommitReport) -> Iterator[OutboundRecord]:
-    """Iterate without a loop in Python: this runs for every record that is published."""
-    return chain.from_iterable(map(attrgetter("records"), _rows(commit)))
+def _late_records(rows: Iterable[Encoded[OutboundRecord]]) -> int:
+    singles = (row for row in rows if not isinstance(row, EncodedBlock))  # a block is never late
+    return sum(LATE_HEADER in record.headers for row in singles for record in row.records)
+
+
+def _first_source(row: Encoded[OutboundRecord]) -> JournalRow | None:
+    return row.rows[0] if isinstance(row, EncodedBlock) else row.source
 
 
 def _closed_gaps(before: Position, after: Position) -> tuple[int, int]:

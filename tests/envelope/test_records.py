@@ -1,15 +1,13 @@
 """Row → records: copies, partitions, times, sizes, and what cannot be sent."""
 
-from unittest.mock import patch
-
 import pytest
 from aiokafka.record.default_records import DefaultRecordBatchBuilder
 from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.core.model.murmur2 import partition_of
-from bridge.core.model.rows import JournalRow
-from bridge.core.relay.batching import EncodedRow
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.relay.batching import EncodedBlock, EncodedRow, single_rows
 from bridge.envelope.headers import APPENDED_HEADER_BYTES
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts, exact_size, mark_late
 from bridge.envelope.topic_names import TopicNames
@@ -237,11 +235,18 @@ def test_topics_of_rows_are_those_of_all_their_tags() -> None:
 
 
 _AROUND_A_DAY = st.sampled_from([FOREVER, _DAY_MS - 1, _DAY_MS, _DAY_MS + 1])
+_NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
+_TOPICS = {"shop.a": facts("shop.a"), "shop.b": facts("shop.b", partitions=5)}
 
 
 @given(
-    event=_EVENTS,
-    age_ms=st.sampled_from([0, _DAY_MS, -_DAY_MS, _NOW_MS]),
+    events=st.lists(
+        st.tuples(
+            _EVENTS, st.sampled_from("ab"), st.sampled_from([0, 0, _DAY_MS, -_DAY_MS, _NOW_MS])
+        ),
+        min_size=1,
+        max_size=4,
+    ),
     topic=st.builds(
         facts,
         st.just("shop.a"),
@@ -253,8 +258,53 @@ _AROUND_A_DAY = st.sampled_from([FOREVER, _DAY_MS - 1, _DAY_MS, _DAY_MS + 1])
     ),
     event_times=st.booleans(),
 )
-def test_the_fast_path_encodes_as_the_general_one(event, age_ms, topic, event_times):
-    event = event._replace(tags=("a",), timestamp_ms=_NOW_MS - age_ms)
-    with patch.object(RowEncoder, "_fast_target", lambda *_: None):
-        expected = _encode(event, topic, event_times=event_times)
-    assert _encode(event, topic, event_times=event_times) == expected
+def test_blocks_hold_what_single_rows_would(events, topic, event_times):
+    rows = [one._replace(tags=(tag,), timestamp_ms=_NOW_MS - age) for one, tag, age in events]
+    encoder = RowEncoder(_NAMES, "/shop/orders", event_times=event_times, block_rows=2)
+    topics = {**_TOPICS, "shop.a": topic}
+    expected = encoder.encode(rows, topics, _NOW_MS)
+    assert single_rows(encoder.encode_page(rows, topics, _NOW_MS)) == expected
+
+
+def _ordinary(number):
+    metadata = (("id", "é" * number),) if number % 2 else ()
+    return JournalRow(
+        f"é-{number}", number, b"{}", ("ab"[number % 2],), _NOW_MS - number // 2,
+        f"Type{number % 3}", None, metadata, (number,),
+    )  # fmt: skip
+
+
+def test_ordinary_rows_of_several_topics_share_a_block_that_can_be_cut():
+    rows, encoder = list(map(_ordinary, range(9))), RowEncoder(_NAMES, "/shop/orders")
+    expected = encoder.encode(rows, _TOPICS, _NOW_MS)
+    [block] = encoder.encode_page(rows, _TOPICS, _NOW_MS)
+    assert [*block[:4], *block[4:]] == expected
+    assert block.records[-1] == expected[-1].records[0]
+    assert (block.size, block.place) == (sum(one.size for one in expected), (8,))
+
+
+@pytest.mark.parametrize(
+    "odd",
+    [
+        UnreadableRow.of(_ordinary(2), "it is broken"),
+        _ordinary(2)._replace(payload=None),
+        _ordinary(2)._replace(payload=b"x" * 2_000_000),
+        _ordinary(2)._replace(tags=()),
+        _ordinary(2)._replace(tags=("a", "b")),
+        _ordinary(2)._replace(timestamp_ms=0),
+        _ordinary(2)._replace(persistence_id="a\0"),
+        _ordinary(2)._replace(persistence_id="\udc80"),
+        _ordinary(2)._replace(event_type="a\0"),
+        _ordinary(2)._replace(event_type="\udc80"),
+        _ordinary(2)._replace(metadata=(("id", "a\0"),)),
+        _ordinary(2)._replace(metadata=(("id", "\udc80"),)),
+        _ordinary(2)._replace(metadata=(("ce_id", "1"),)),
+    ],
+    ids=lambda _: "",
+)
+def test_only_the_rows_near_an_unusual_one_are_encoded_singly(odd):
+    rows = [_ordinary(0), _ordinary(1), odd, _ordinary(3), _ordinary(4)]
+    encoder = RowEncoder(_NAMES, "/shop/orders", block_rows=2)
+    page = encoder.encode_page(rows, _TOPICS, _NOW_MS)
+    assert list(map(type, page)) == [EncodedBlock, EncodedRow, EncodedRow, EncodedBlock]
+    assert single_rows(page) == encoder.encode(rows, _TOPICS, _NOW_MS)

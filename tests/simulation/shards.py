@@ -105,7 +105,7 @@ class SimShards:
         published = MemoryHeads(self.link, HEADS, self._heads_partitions(shard))
         reader = ShardReader(
             JournalLink(self._journal(shard, published), self.network),
-            RowEncoder(names, "/shop/orders", late=self.late),
+            RowEncoder(names, "/shop/orders", late=self.late, block_rows=3),
             TopicCatalog(topics, names, "shop--", 50, self.shards),
             parking,
             parked,
@@ -138,7 +138,7 @@ class SimShards:
             None if self.membership is None else _Held(self.membership, shard),
             transaction_max_ms=12.0,
             runtime=self.runtime,
-            chunk_steps=2,
+            chunk_rows=2,
             heads=heads,
             loaded_head_ends=published.take_recalled_ends,
         )

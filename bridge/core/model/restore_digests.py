@@ -5,14 +5,14 @@ seconds since, the cursor carries these digests.
 """
 
 import zlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
 from bridge.core.model.cursor import Cursor, EventDigest, LastEvents
 from bridge.core.model.positions import WatermarkPosition
 from bridge.core.model.rows import JournalRow, RowKey
-from bridge.core.relay.batching import BatchStep
+from bridge.core.relay.batching import BatchStep, EncodedBlock
 from bridge.errors import shortened
 
 __all__ = ["KEPT_EVENTS", "is_witnessed", "last_events_after", "sign_of_restore"]
@@ -26,8 +26,7 @@ def last_events_after(cursor: Cursor, steps: Sequence[BatchStep[Any]]) -> LastEv
 
     Stores without an order get none: a writer there may overwrite the events of a failed append.
     """
-    taken = (s for s in reversed(steps) if s.row and not (s.parking and s.parking.released))
-    newest = [_digest_of(step) for step in islice(taken, KEPT_EVENTS)]
+    newest = list(islice(_newest_digests(steps), KEPT_EVENTS))
     if not newest or isinstance(cursor.position, WatermarkPosition):
         return cursor.last_events
     older = cursor.last_events.events if cursor.last_events else ()
@@ -79,13 +78,16 @@ def sign_of_restore(
     )
 
 
-def _digest_of(step: BatchStep[Any]) -> EventDigest:
-    row = step.row
-    if row is None:
-        raise ValueError("a step without a row has no digest")
-    # An operator corrects a parked event in the journal: its content proves nothing.
-    digest = None if step.parking or row.source is None else _digest(row.source)
-    return EventDigest(row.persistence_id, row.sequence_nr, digest)
+def _newest_digests(steps: Sequence[BatchStep[Any]]) -> Iterator[EventDigest]:
+    """Yield the digests of the rows that were newly read from the journal, from the last one."""
+    for row, _, _, parking in reversed(steps):
+        if isinstance(row, EncodedBlock):
+            for source in reversed(row.rows):
+                yield EventDigest(source.persistence_id, source.sequence_nr, _digest(source))
+        elif row is not None and not (parking and parking.released):
+            # An operator corrects a parked event in the journal: its content proves nothing.
+            digest = None if parking or row.source is None else _digest(row.source)
+            yield EventDigest(row.persistence_id, row.sequence_nr, digest)
 
 
 def _digest(row: JournalRow) -> int:

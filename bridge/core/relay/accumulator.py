@@ -7,7 +7,7 @@ from typing import Any, Generic, TypeVar
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import RowKey
-from bridge.core.relay.batching import Batch, Batcher, BatchStep, EncodedRow
+from bridge.core.relay.batching import Batch, Batcher, BatchStep, EncodedBlock, EncodedRow
 from bridge.core.relay.dedupe import DedupeResult, DedupeWindow
 from bridge.core.relay.effects import PageRead, ParkedRead
 from bridge.core.relay.parked_entities import ParkedEntities, ParkingEncoder
@@ -20,7 +20,7 @@ R = TypeVar("R")
 
 _NOTHING_LOST: Mapping[str, int] = {}
 
-# Called for every row. A named tuple's own constructor is a Python function, twice as slow.
+# Called for many rows. A named tuple's own constructor is a Python function, twice as slow.
 _step: Callable[[tuple[object, ...]], BatchStep[Any]] = partial(tuple.__new__, BatchStep)
 
 
@@ -115,30 +115,54 @@ class Accumulator(Generic[R]):
     def accept(self, page: PageRead[R]) -> None:
         """Queue the rows of a page, up to the first that must not be published."""
         steps: list[BatchStep[R]] = []
-        # Bound once: this runs for every event, and each lookup costs.
-        observe, window, expected = self._dedupe.observe, page.window, DedupeResult.NEXT
-        parked, lost, late = self._parking.keys, self._lost, page.late
-        for row in page.rows:
-            persistence_id, sequence_nr, _, _, _, _, problem, _ = row
-            result = observe(persistence_id, sequence_nr)
-            if (
-                result is expected
-                and problem is None
-                and persistence_id not in parked
-                and (not lost or sequence_nr > lost.get(persistence_id, 0))
-                and (not late or (persistence_id, sequence_nr) not in late)
-            ):
-                steps.append(_step((row, window, None, None)))
-                continue
-            step = self._handle_irregular(row, result, page)
+        for encoded in page.rows:
+            if isinstance(encoded, EncodedBlock):
+                self._accept_block(encoded, page, steps)
+            else:
+                self._accept_row(encoded, page, steps)
             if self.halt is not None:
                 break
-            if step is not None:
-                steps.append(step)
         else:
             if steps:
                 steps[-1] = steps[-1]._replace(end=page.end)
         self._queue(steps)
+
+    def _accept_block(
+        self, block: EncodedBlock[R], page: PageRead[R], steps: list[BatchStep[R]]
+    ) -> None:
+        """Add one step for the regular rows at the block's start, and one for each other row."""
+        regular = 0 if self._is_affected(block, page) else self._dedupe.observe_next(block.rows)
+        if regular == len(block.rows):
+            steps.append(BatchStep(block, page.window, None))
+            return
+        if regular:
+            steps.append(BatchStep(block[:regular], page.window, None))
+        for row in block[regular:]:
+            self._accept_row(row, page, steps)
+            if self.halt is not None:
+                break
+
+    def _is_affected(self, block: EncodedBlock[R], page: PageRead[R]) -> bool:
+        """Return whether an entity of the block is parked, or has late or lost events."""
+        parked, lost = self._parking.keys, self._lost
+        return bool(parked or lost or page.late) and any(
+            row[0] in parked or row[0] in lost or row[:2] in page.late for row in block.rows
+        )
+
+    def _accept_row(self, row: EncodedRow[R], page: PageRead[R], steps: list[BatchStep[R]]) -> None:
+        # Unpacked once: in some formats this runs for every event, and each attribute costs.
+        persistence_id, sequence_nr, _, _, _, _, problem, _ = row
+        result = self._dedupe.observe(persistence_id, sequence_nr)
+        if (
+            result is DedupeResult.NEXT
+            and problem is None
+            and persistence_id not in self._parking.keys
+            and (not self._lost or sequence_nr > self._lost.get(persistence_id, 0))
+            and (not page.late or (persistence_id, sequence_nr) not in page.late)
+        ):
+            steps.append(_step((row, page.window, None, None)))
+        elif (step := self._handle_irregular(row, result, page)) is not None:
+            steps.append(step)
 
     def release(self, request: ReleaseRequest, read: ParkedRead[R]) -> bool:
         """Queue a parked entity's events for release; return whether the request is complete.
@@ -196,7 +220,7 @@ class Accumulator(Generic[R]):
         head = self._dedupe.head(row.persistence_id)
         order_from = row.sequence_nr if ordered or head is None else head + 1
         step = self._parking.park(row, max(order_from, lost + 1), page)
-        if step.row is not None and step.row.problem is not None:
+        if isinstance(step.row, EncodedRow) and step.row.problem is not None:
             self.halt = self._unsendable(step.row.problem)
             return None
         return step

@@ -5,7 +5,7 @@ not accept a transaction in time, its rows are retried in smaller ones.
 """
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Generic, NamedTuple, TypeVar
 
@@ -13,7 +13,17 @@ from bridge.core.model.parking import ParkingChange
 from bridge.core.model.positions import Position, SortKey
 from bridge.core.model.rows import JournalRow
 
-__all__ = ["Batch", "BatchLimits", "BatchStep", "Batcher", "EncodedRow", "rows_taken"]
+__all__ = [
+    "Batch",
+    "BatchLimits",
+    "BatchStep",
+    "Batcher",
+    "Encoded",
+    "EncodedBlock",
+    "EncodedRow",
+    "rows_taken",
+    "single_rows",
+]
 
 R = TypeVar("R")
 
@@ -48,6 +58,52 @@ class EncodedRow(NamedTuple, Generic[R]):
 
 
 @dataclass(frozen=True, slots=True)
+class EncodedBlock(Generic[R]):
+    """Consecutive rows that can all be sent, with one record each; never empty.
+
+    Most rows travel in blocks, because objects for each row would cost more than sending it.
+
+    Attributes:
+        records: may be built anew each time that they are read.
+        sizes, partitions: bytes and (topic, partition) of each record.
+    """
+
+    rows: Sequence[JournalRow]
+    records: Sequence[R]
+    sizes: Sequence[int]
+    partitions: Sequence[tuple[str, int]]
+
+    @property
+    def place(self) -> SortKey:
+        """The sort key of the last row."""
+        return self.rows[-1].place
+
+    @property
+    def size(self) -> int:
+        """Bytes of all records."""
+        return sum(self.sizes)
+
+    def __getitem__(self, part: slice) -> "EncodedBlock[R]":
+        return EncodedBlock(
+            self.rows[part], self.records[part], self.sizes[part], self.partitions[part]
+        )
+
+    def __iter__(self) -> Iterator[EncodedRow[R]]:
+        columns = zip(self.rows, self.records, self.sizes, self.partitions, strict=True)
+        for row, record, size, partition in columns:
+            key = row.persistence_id, row.sequence_nr
+            yield EncodedRow(*key, row.place, (record,), size, (partition,), None, row)
+
+
+Encoded = EncodedRow[R] | EncodedBlock[R]
+
+
+def single_rows(encoded: Iterable[Encoded[R]]) -> list[EncodedRow[R]]:
+    """Replace each block by its rows."""
+    return [row for one in encoded for row in (one if isinstance(one, EncodedBlock) else (one,))]
+
+
+@dataclass(frozen=True, slots=True)
 class BatchLimits:
     """Upper bounds of one transaction; the first row of a batch always fits."""
 
@@ -73,7 +129,7 @@ class BatchLimits:
 
 
 class BatchStep(NamedTuple, Generic[R]):
-    """One row and the position after it.
+    """One row or one block of rows, and the position after it.
 
     Attributes:
         row: None if the step only advances the cursor.
@@ -82,7 +138,7 @@ class BatchStep(NamedTuple, Generic[R]):
         parking: the step's change to a parked entity; usually None.
     """
 
-    row: EncodedRow[R] | None
+    row: Encoded[R] | None
     window: Position
     end: Position | None
     parking: ParkingChange | None = None
@@ -93,6 +149,12 @@ class BatchStep(NamedTuple, Generic[R]):
         if self.end is not None:
             return self.end
         return self.window if self.row is None else self.window.after_row(self.row.place)
+
+    @property
+    def row_count(self) -> int:
+        """The number of its rows."""
+        row = self.row
+        return len(row.rows) if isinstance(row, EncodedBlock) else int(row is not None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +194,17 @@ class _Chunk(Generic[R]):
         self.records += more.records
         self.size += more.size
         self.partitions |= more.partitions
+
+    def halves(self) -> "list[_Chunk[R]]":
+        """Return two chunks with the same rows; none if this is a single row."""
+        steps = self.steps
+        if half := len(steps) // 2:
+            return [_Chunk(steps[:half]), _Chunk(steps[half:])]
+        [step] = steps
+        if isinstance(block := step.row, EncodedBlock) and (half := len(block.rows) // 2):
+            first = BatchStep(block[:half], step.window, None)
+            return [_Chunk([first]), _Chunk([step._replace(row=block[half:])])]
+        return []
 
 
 class Batcher(Generic[R]):
@@ -186,11 +259,12 @@ class Batcher(Generic[R]):
         taken: _Chunk[R] = _Chunk([])
         while self._chunks:
             chunk = self._chunks.popleft()
-            # The first row always fits, because it cannot be split.
-            if taken.has_room(chunk, self.limits) or (not taken.steps and len(chunk.steps) == 1):
+            if taken.has_room(chunk, self.limits):
                 taken.extend(chunk)
-            elif half := len(chunk.steps) // 2:  # the limit lies within: try its halves
-                self._chunks.extendleft((_Chunk(chunk.steps[half:]), _Chunk(chunk.steps[:half])))
+            elif halves := chunk.halves():  # the limit lies within
+                self._chunks.extendleft(reversed(halves))
+            elif not taken.steps:  # the first row always fits, because it cannot be split
+                taken.extend(chunk)
             else:
                 self._chunks.appendleft(chunk)
                 break
@@ -212,5 +286,4 @@ class Batcher(Generic[R]):
 
 def rows_taken(steps: Iterable[BatchStep[R]]) -> int:
     """Count the rows newly read from the journal; released rows were counted when parked."""
-    rows = [step.parking for step in steps if step.row is not None]
-    return len(rows) - sum([change.released for change in rows if change is not None])
+    return sum([step.row_count for step in steps if not (step.parking and step.parking.released)])

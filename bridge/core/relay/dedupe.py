@@ -5,7 +5,10 @@ entity's event n+1 before n, a downstream duplicate filter must not drop n. Both
 sequence number at or below the entity's last one; only the numbers seen so far distinguish them.
 """
 
+from collections.abc import Sequence
 from enum import Enum
+
+from bridge.core.model.rows import JournalRow
 
 __all__ = ["DedupeResult", "DedupeWindow"]
 
@@ -56,11 +59,7 @@ class DedupeWindow:
 
     def observe(self, persistence_id: str, sequence_nr: int) -> DedupeResult:
         """Classify a row, and remember it whatever the result."""
-        run = self._young.get(persistence_id)
-        if run is not None and run.head + 1 == sequence_nr:  # nearly always
-            run.head = sequence_nr
-            return _NEXT
-        run = run or self._promote(persistence_id)
+        run = self._young.get(persistence_id) or self._promote(persistence_id)
         if run is None:
             self._remember(persistence_id, _Run(sequence_nr))
             return _NEXT
@@ -68,6 +67,19 @@ class DedupeWindow:
             run.advance(sequence_nr)
             return _NEXT
         return run.classify_old(sequence_nr)
+
+    def observe_next(self, rows: Sequence[JournalRow]) -> int:
+        """Observe rows up to the first that is not `NEXT`, excluding it; return their number."""
+        for count, row in enumerate(rows):
+            persistence_id, sequence_nr = row[0], row[1]
+            run = self._young.get(persistence_id)
+            if run is not None and run.head + 1 == sequence_nr:  # nearly always
+                run.head = sequence_nr
+            elif (head := self.head(persistence_id)) is None or sequence_nr > head:
+                self.observe(persistence_id, sequence_nr)
+            else:
+                return count
+        return len(rows)
 
     def _promote(self, persistence_id: str) -> "_Run | None":
         run = self._old.pop(persistence_id, None)

@@ -12,7 +12,7 @@ from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import RowKey
-from bridge.core.relay.batching import Batch, EncodedRow
+from bridge.core.relay.batching import Batch, Encoded, EncodedRow
 from bridge.errors import BridgeError
 
 __all__ = [
@@ -231,7 +231,7 @@ class PageRead(Generic[R]):
         late, stalled, rests, checkpoint, pending, blocked: as in `Page`.
     """
 
-    rows: Sequence[EncodedRow[R]]
+    rows: Sequence[Encoded[R]]
     window: Position
     end: Position
     drained: bool

@@ -266,7 +266,9 @@ def _as_headers(metadata: dict[str, Any]) -> _Metadata:
 
 def manifest(payload: bytes | None) -> str | None:
     """Return the type of an adapted (``_t``) or custom-serialized event; None for a plain one."""
-    if payload is None or not (b'"_t"' in payload or b'"__serialized__"' in payload):
+    if payload is None or b'"_' not in payload:  # one search rules out most payloads
+        return None
+    if b'"_t"' not in payload and b'"__serialized__"' not in payload:
         return None
     try:
         event = json.loads(payload)

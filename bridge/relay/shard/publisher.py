@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import islice
 
 from bridge.core.model.restore_digests import last_events_after
 from bridge.core.relay.batching import BatchStep, rows_taken
@@ -53,7 +52,7 @@ class ShardPublisher:
         recovery: recovers the transactions of earlier producers.
         ownership: None without a group; then a rival is detected by its cursors.
         transaction_max_ms: after this time a transaction is committed with the records sent so far.
-        chunk_steps: the steps to produce between two checks of the clock.
+        chunk_rows: the rows to produce between two checks of the clock.
         fence_wait_ms: how long a rival may take to commit its first cursor.
         heads: builds the records of published heads, for orderings that use them.
         loaded_head_ends: returns, once, the offsets up to which the reader has loaded the heads.
@@ -70,7 +69,7 @@ class ShardPublisher:
         transaction_max_ms: float,
         runtime: Runtime,
         fence_wait_ms: float = 5_000.0,
-        chunk_steps: int = 500,
+        chunk_rows: int = 500,
         heads: HeadRecords | None = None,
         loaded_head_ends: Callable[[], Mapping[PartitionId, int]] = dict,
     ) -> None:
@@ -86,7 +85,7 @@ class ShardPublisher:
         self._transaction_max_ms = transaction_max_ms
         self._runtime = runtime
         self._fence_wait_ms = fence_wait_ms
-        self._chunk_steps = chunk_steps
+        self._chunk_rows = chunk_rows
         self._heads = heads
         self._hurried = False
 
@@ -173,7 +172,7 @@ class ShardPublisher:
         begins, begun = transaction_header(self._transaction), set[tuple[str, int]]()
         steps = effect.batch.steps
         sent = 0
-        for chunk in _chunks(steps, self._chunk_steps):
+        for chunk in _chunks(steps, self._chunk_rows):
             rows = [step.row for step in chunk if step.row is not None]
             records = records_with_transaction_header(rows, begins, begun)
             if failure := self.publisher.send(records):
@@ -229,8 +228,12 @@ class ShardPublisher:
 
 
 def _chunks(
-    steps: Sequence[BatchStep[OutboundRecord]], size: int
+    steps: Sequence[BatchStep[OutboundRecord]], rows: int
 ) -> Iterator[Sequence[BatchStep[OutboundRecord]]]:
-    remaining = iter(steps)
-    while chunk := list(islice(remaining, size)):
-        yield chunk
+    """Cut the steps after each one that brings a chunk to this many rows."""
+    start = count = 0
+    for end, step in enumerate(steps, start=1):
+        count += step.row_count
+        if count >= rows or end == len(steps):
+            yield steps[start:end]
+            start, count = end, 0

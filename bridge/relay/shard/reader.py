@@ -6,7 +6,7 @@ from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
 from bridge.core.model.parking import ReleaseRequest
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
-from bridge.core.relay.batching import EncodedRow
+from bridge.core.relay.batching import Encoded, single_rows
 from bridge.core.relay.effects import (
     Attached,
     AttachJournal,
@@ -181,11 +181,13 @@ class ShardReader:
             owns = self._shard.owns
             found = [row for row in found if owns(row[0])]
         rows, topics, batch_bytes = self._encode(found, read_at_ms)
+        kept = len(found)
         if self._row_filter is not None:
-            rows = self._row_filter.filter_rows(rows)
+            rows = self._row_filter.filter_rows(single_rows(rows))
+            kept = len(rows)
         return PageRead(
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
-            passed=page.skipped + len(page.rows) - len(rows), late=page.late,
+            passed=page.skipped + len(page.rows) - kept, late=page.late,
             stalled=page.stalled, rests=page.rests, checkpoint=page.checkpoint,
             pending=page.pending, blocked=page.blocked,
         )  # fmt: skip
@@ -201,17 +203,17 @@ class ShardReader:
         except OperatorError as e:  # the entity stays parked, and the others continue
             problem = e.what
         rows, topics, batch_bytes = self._encode(found, self._wall_ms())
-        return ParkedRead(rows, more, problem, topics, batch_bytes)
+        return ParkedRead(single_rows(rows), more, problem, topics, batch_bytes)
 
     def _encode(
         self, found: Sequence[JournalRow], now_ms: int
-    ) -> tuple[list[EncodedRow[OutboundRecord]], list[TopicIdentity], int]:
+    ) -> tuple[Sequence[Encoded[OutboundRecord]], list[TopicIdentity], int]:
         """Return the encoded rows, their topics, and the largest batch that all topics accept."""
         lists = self._encoder.topic_lists(found)
         topics = self._catalog.usable_together(lists)
         names = {name for names in lists for name in names}
         limits = [f.max_message_bytes for n in names if not isinstance(f := topics[n], str)]
-        rows = self._encoder.encode(found, topics, now_ms)
+        rows = self._encoder.encode_page(found, topics, now_ms)
         smallest = min([self._batch_bytes, self._parking.batch_bytes, *limits])
         return rows, [*self._catalog.identities(names), *self._heads], smallest
 

@@ -1,0 +1,73 @@
+"""Rows in blocks give the same transactions as the same rows one by one."""
+
+from dataclasses import replace
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from bridge.core.model.positions import SequencePosition
+from bridge.core.model.rows import JournalRow, RowKey
+from bridge.core.relay.accumulator import Accumulator
+from bridge.core.relay.batching import BatchLimits, EncodedBlock, rows_taken, single_rows
+from bridge.core.relay.effects import PageRead
+from bridge.core.relay.settings import RelaySettings
+
+_START, _END = SequencePosition(0), SequencePosition(1_000)
+_KEYS = st.builds(RowKey, st.sampled_from("abcdef"), st.integers(1, 6))
+
+
+class _LateMarker:
+    def mark_late(self, row):
+        return row._replace(records=(f"{row.records[0]} late",))
+
+
+def _block(keys):
+    rows = [JournalRow(*key, b"", (), 0, None, None, (), (at + 1,)) for at, key in enumerate(keys)]
+    records = [f"{key.persistence_id}/{key.sequence_nr}" for key in keys]
+    partitions = [(key.persistence_id, 0) for key in keys]
+    return EncodedBlock(rows, records, [10 * key.sequence_nr for key in keys], partitions)
+
+
+def _transactions(encoded, settings, late=(), lost=None):
+    accumulator = Accumulator(settings, _LateMarker())
+    accumulator.load((), lost or {})
+    accumulator.reset(_START)
+    accumulator.accept(PageRead(encoded, _START, _END, True, (), 1, late=late))
+    found = []
+    while (batch := accumulator.take()) is not None:
+        rows = single_rows(step.row for step in batch.steps)
+        found.append((rows, rows_taken(batch.steps), batch.steps[-1].position))
+    return found, str(accumulator.halt), accumulator.duplicates_dropped, accumulator.late
+
+
+def _settings(limits, **more):
+    return replace(RelaySettings("shop", "orders", "relay", limits, 20), **more)
+
+
+@given(
+    keys=st.lists(_KEYS, min_size=1, max_size=20),
+    block_rows=st.integers(1, 9),
+    limits=st.builds(BatchLimits, st.integers(1, 12), st.integers(1, 400), st.integers(1, 6)),
+    on_inversion=st.sampled_from(["stop", "late"]),
+    max_heads=st.sampled_from([1, 100]),
+    late=st.sets(_KEYS, max_size=1),
+    lost=st.dictionaries(st.sampled_from("af"), st.integers(1, 3), max_size=1),
+)
+def test_blocks_change_no_transaction(
+    keys, block_rows, limits, on_inversion, max_heads, late, lost
+):
+    whole = _block(keys)
+    blocks = [whole[at : at + block_rows] for at in range(0, len(keys), block_rows)]
+    settings = _settings(limits, on_inversion=on_inversion, max_heads=max_heads)
+    expected = _transactions(list(whole), settings, late, lost)
+    assert _transactions(blocks, settings, late, lost) == expected
+
+
+def test_a_limit_cuts_a_block_and_only_its_last_part_ends_the_page():
+    block = _block([RowKey("a", number) for number in range(1, 8)])
+    found, *_ = _transactions([block], _settings(BatchLimits(3, 1_000, 10)))
+    assert [(taken, position) for _, taken, position in found] == [
+        (3, SequencePosition(3)),
+        (3, SequencePosition(6)),
+        (1, _END),
+    ]
