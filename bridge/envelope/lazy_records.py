@@ -11,7 +11,8 @@ from bridge.envelope.outbound import OutboundRecord, new_record
 
 __all__ = ["LazyRecords"]
 
-_FIRST, _SECOND, _PAYLOAD = itemgetter(0), itemgetter(1), attrgetter("payload")
+_TOPIC, _PARTITION = itemgetter(0), itemgetter(1)
+_KEY, _PAYLOAD = itemgetter(0), attrgetter("payload")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +38,8 @@ class LazyRecords(Sequence[OutboundRecord]):
         return len(self.rows)
 
     def __iter__(self) -> Iterator[OutboundRecord]:
-        topics, numbers = map(_FIRST, self.partitions), map(_SECOND, self.partitions)
-        keys, values = map(_FIRST, self.entities), map(_PAYLOAD, self.rows)
+        topics, numbers = map(_TOPIC, self.partitions), map(_PARTITION, self.partitions)
+        keys, values = map(_KEY, self.entities), map(_PAYLOAD, self.rows)
         headers = self.factory.headers(self.rows, self.entities, self.kinds)
         fields = zip(topics, numbers, keys, values, self.timestamps_ms, headers, strict=True)
         return map(new_record, fields)
@@ -49,7 +50,9 @@ class LazyRecords(Sequence[OutboundRecord]):
     def __getitem__(self, at: slice) -> "LazyRecords": ...
     def __getitem__(self, at: int | slice) -> "OutboundRecord | LazyRecords":
         if isinstance(at, int):
-            return list(self)[at]
+            index = range(len(self))[at]
+            [record] = self[index : index + 1]
+            return record
         return replace(
             self,
             rows=self.rows[at],

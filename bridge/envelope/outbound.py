@@ -21,4 +21,4 @@ class OutboundRecord(NamedTuple):
 
 
 new_record: Callable[[tuple[object, ...]], OutboundRecord] = partial(tuple.__new__, OutboundRecord)
-"""Makes a record of its fields, twice as fast as a named tuple's own constructor."""
+"""Creates a record from its fields, twice as fast as a named tuple's own constructor."""

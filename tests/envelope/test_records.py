@@ -280,6 +280,7 @@ def test_ordinary_rows_of_several_topics_share_a_block_that_can_be_cut():
     [block] = encoder.encode_page(rows, _TOPICS, _NOW_MS)
     assert [*block[:4], *block[4:]] == expected
     assert block.records[-1] == expected[-1].records[0]
+    assert list(reversed(block.records)) == [one.records[0] for one in reversed(expected)]
     assert (block.size, block.place) == (sum(one.size for one in expected), (8,))
 
 

@@ -46,7 +46,7 @@ class JournalRow(NamedTuple):
 
 
 new_row: Callable[[tuple[object, ...]], JournalRow] = partial(tuple.__new__, JournalRow)
-"""Makes a row of all its fields, twice as fast as a named tuple's own constructor."""
+"""Creates a row from all its fields, twice as fast as a named tuple's own constructor."""
 
 
 class UnreadableRow(JournalRow):

@@ -64,7 +64,7 @@ class EncodedBlock(Generic[R]):
     Most rows travel in blocks, because objects for each row would cost more than sending it.
 
     Attributes:
-        records: may be built anew each time that they are read.
+        records: may be rebuilt each time that they are read.
         sizes, partitions: bytes and (topic, partition) of each record.
     """
 

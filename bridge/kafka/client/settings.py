@@ -21,7 +21,7 @@ BATCH_SHARE = 0.8
 """Share of ``max.message.bytes`` that a batch may fill: framing and headers need the rest."""
 
 LINGER_MS = 50
-"""Makes a large transaction fewer requests. It delays no commit, whose flush sends at once."""
+"""Sends a large transaction in fewer requests. A commit is not delayed: it flushes first."""
 
 HEARTBEAT_MS = 100
 
