@@ -27,6 +27,7 @@ from benchmarks.harness.servers import POSTGRES, Database, start_database, start
 from benchmarks.harness.sides import SIDES
 from benchmarks.harness.trial import open_trial
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.relay.process.malloc_tuning import disable_fastbins
 from tests.services import KafkaBroker
 
 __all__: list[str] = []
@@ -109,6 +110,7 @@ def _deploy_loop(pipeline: Pipeline) -> Iterator[Publisher]:
 def _loop(pipeline: Pipeline, skipped: int) -> None:
     """Publish the table in its physical order, fetching a page ahead; then wait to be stopped."""
     gc.disable()
+    disable_fastbins()  # as the relay does
     settings = KafkaSettings(pipeline.bootstrap_servers, {})
     producer = Producer(settings.producer(uuid.uuid4().hex, _BATCH_BYTES))
     producer.init_transactions()

@@ -15,6 +15,7 @@ from bridge.kafka.factory import kafka_topics, topic_names
 from bridge.logs import configure_logging
 from bridge.relay.factory import assemble_relay
 from bridge.relay.process.gc_tuning import tune_gc
+from bridge.relay.process.malloc_tuning import disable_fastbins
 from bridge.relay.shard.observer import CommitReport, ShardObserver
 
 __all__ = ["Timed", "time_relay"]
@@ -56,6 +57,7 @@ class _TimedRelay(ShardObserver):
 
     def run(self) -> Timed:
         tune_gc()
+        disable_fastbins()
         self._relay.run()
         if self._published != self._rows:
             raise RuntimeError(f"{self._published} rows were published instead of {self._rows}")

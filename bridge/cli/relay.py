@@ -28,8 +28,11 @@ __all__ = ["relay"]
 @pass_state
 def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
     """Publish a journal's events until SIGTERM or SIGINT."""
+    from bridge.relay.process.malloc_tuning import disable_fastbins
+
     stop = StopRequest()
     stop.listen()
+    disable_fastbins()
     with logged_end():
         name = state.journal(journal)
         if until_caught_up:
