@@ -213,6 +213,8 @@ class Nemesis:
         witnesses = {cursor.identity.witness for cursor in oracle.cursors}
         if not witnesses or witnesses & self._backup_witnesses:
             return False
+        if len(oracle.cursors) < self._shards and self._may_hide_a_cursor():
+            return False  # a shard without a cursor detects a restore only by the others' cursors
         # A restore takes longer than any transaction may be open: no commit is under way any more.
         self._targets.broker.advance(_TRANSACTION_MS)
         if len(oracle.cursors) < self._shards:
@@ -222,3 +224,7 @@ class Nemesis:
         self._backup.__exit__(None, None, None)
         database.crash()
         return True
+
+    def _may_hide_a_cursor(self) -> bool:
+        """Return whether a deposed leader answers for a partition of the cursor topic."""
+        return any(topic.endswith("--cursors") for topic, _ in self._targets.broker.deposed)

@@ -34,6 +34,7 @@ _ONCE_FAILED = {
     "the first heads were left open where no cursor named their topic": _plain(3805),
     "a slow beginner took its predecessor's new witness for a restore": _plain(4099),
     "a fenced relay took a deposed leader's empty partition for a lost cursor": _plain(2332),
+    "a restore was injected while a deposed leader hid the only cursor": Plan.of_seed(2865),
 }
 """Worlds that found a fault, by the fault."""
 
