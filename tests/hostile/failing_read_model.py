@@ -65,6 +65,10 @@ class ReadModel:
         """Count the events that wait."""
         return int(self._rows("SELECT count(*) FROM bridge_projection_dead_letters")[0][0])
 
+    def passed(self) -> int:
+        """Count the events that are applied or wait."""
+        return self.applied() + self.dead_letters()
+
     def _rows(self, query: str) -> Sequence[Any]:
         with self._engine.connect() as connection:
             return connection.exec_driver_sql(query).all()

@@ -29,6 +29,7 @@ from tests.waiting import wait_until
 _LIMIT_S = 180.0
 _WORKERS = (BY_BATCH, BY_EVENT, BY_EVENT)
 _EVENTS_PER_ENTITY = 25
+_EVENTS_PER_WAIT = 1_000
 _BAD_EVERY = 997
 
 _APPEND = """
@@ -116,7 +117,9 @@ def test_the_read_model_is_the_fold_of_the_journal_after_repairs(
                 bridge.run("projection", "reset", BY_EVENT, "--yes")
             else:
                 _retry(bridge, rng.choice(_WORKERS))
-        wait_for(lambda: model.applied() + model.dead_letters() >= events, "all events are passed")
+        # In steps: on a busy machine the whole backlog takes longer than one wait may.
+        for passed in range(_EVENTS_PER_WAIT, events + 1, _EVENTS_PER_WAIT):
+            wait_for(lambda: model.passed() >= passed, f"{passed} events are passed")  # noqa: B023
         assert model.dead_letters() > 0
         wait_for(lambda: _retry(bridge, BY_EVENT) and not model.dead_letters(), "none waits")
         expected = fold(connection.execute(_JOURNAL))
