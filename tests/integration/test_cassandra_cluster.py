@@ -77,11 +77,14 @@ def test_an_append_that_failed_for_its_writer_and_was_applied_is_delivered_once(
         profile = session.get_execution_profile(EXEC_PROFILE_DEFAULT)
         # Briefly: nodes drop requests that have been queued for long.
         impatient = patch.object(profile, "request_timeout", 0.2)
-        with impatient, nodes.paused(), pytest.raises(UnavailableError):
-            CASSANDRA.append(session, [second])
-        wait_until(
-            lambda: second in stage.stored(), _LIMIT_S, "the nodes apply what they were sent"
-        )
+
+        def fails_and_is_stored() -> bool:
+            with impatient, nodes.paused(), pytest.raises(UnavailableError):
+                CASSANDRA.append(session, [second])
+            return second in stage.stored()
+
+        # Cassandra may also discard an append that timed out, so repeat it.
+        wait_until(fails_and_is_stored, _LIMIT_S, "the nodes apply what they were sent")
         stage.wait_for([second], _LIMIT_S)
         with pytest.raises(SequenceConflictError):
             CASSANDRA.append(session, [second])
