@@ -102,6 +102,8 @@ def test_the_changelog_knows_the_version() -> None:
         (tidy.public_names_violations, "bridge.relay", '"""Doc."""\nx = 1'),
         (tidy.forbidden_words, "README.md", f"fine\n# {'todo'.upper()} later"),
         (tidy.version_violations, "0.2.0", "## [0.1.0]\n0.2.0 is near"),
+        (tidy.version_violations, "0.1.0", "## [Unreleased]\n## [0.1.0] - 2026-01-01"),
+        (tidy.version_violations, "0.1.0", "## [0.1.0] - Unreleased\n## [0.1.0] - 2026-01-01"),
     ],
 )
 def test_a_violation_is_found(rule: Rule, module: str, source: str) -> None:

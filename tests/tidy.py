@@ -211,10 +211,14 @@ def forbidden_words(name: str, text: str) -> list[str]:
 
 
 def version_violations(version: str, changelog: str) -> list[str]:
-    """A version that the changelog does not know, while nothing is announced as unreleased."""
+    """A changelog whose newest section is not this version's, or that has a version twice.
+
+    Changes under a heading without a number would ship under the number of the last release.
+    """
     headings = re.findall(r"^## \[([^\]]+)\]", changelog, re.MULTILINE)
-    known = version in headings or "Unreleased" in headings
-    return [] if known else [f"CHANGELOG.md knows neither {version} nor Unreleased"]
+    if headings[:1] != [version]:
+        return [f"CHANGELOG.md does not begin with a section for {version}"]
+    return [f"CHANGELOG.md has {name} twice" for name in headings if headings.count(name) > 1]
 
 
 def import_cycles(sources: Mapping[str, str]) -> list[str]:
