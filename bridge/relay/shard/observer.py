@@ -47,6 +47,9 @@ class ShardObserver:
     def failed(self, shard: int, failure: Failed, *, in_transaction: bool) -> None:
         """Handle a failed effect."""
 
+    def switched_over(self, shard: int) -> None:
+        """Handle a switch-over to a database that provably holds all that the cursor covers."""
+
 
 @dataclass(frozen=True, slots=True)
 class ShardReport:
