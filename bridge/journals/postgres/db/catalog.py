@@ -140,7 +140,9 @@ def indexes(conn: Connection, oid: int) -> list[Index]:
 
 def sequence(conn: Connection, table: JournalTable) -> SequenceSettings | None:
     """Return the settings of the ordering column's sequence, if it exists."""
-    return _one(conn, SequenceSettings, "sequence", schema=table.schema, sequence=table.sequence)
+    return _one(
+        conn, SequenceSettings, "sequence", schema=table.sequence_schema, sequence=table.sequence
+    )
 
 
 def missing_privileges(conn: Connection, oid: int, wanted: Sequence[str]) -> list[str]:

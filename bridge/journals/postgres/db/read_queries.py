@@ -218,12 +218,12 @@ def backfill_condition(table: JournalTable) -> sql.Composable:
     if table.reader is not None:
         app, journal = table.reader
         return sql.SQL(load(_FILE)["is_backfill_wal"]).format(
-            before=parameter_safe(table.schema, BEFORE_TABLE),
+            before=parameter_safe(table.home, BEFORE_TABLE),
             app=sql.Literal(app),
             journal=sql.Literal(journal),
         )
     return sql.SQL(load(_FILE)[f"is_backfill_{table.install}"]).format(
-        outbox=parameter_safe(table.schema, table.read_table),
+        outbox=parameter_safe(table.read_schema, table.read_table),
         txid=sql.Identifier(table.txid_column),
         once=_once(table),
     )
@@ -238,7 +238,7 @@ def _once(table: JournalTable) -> sql.Composable:
     """Return the condition that the outbox row aliased `copied` is its event's first copy."""
     if table.install != "outbox":
         return sql.SQL("")
-    purged = parameter_safe(table.schema, PURGED_TABLE)
+    purged = parameter_safe(table.home, PURGED_TABLE)
     return sql.SQL(load(_FILE)["once_outbox"]).format(purged=purged)
 
 

@@ -11,6 +11,7 @@ from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import Position, WindowPosition
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.state import StateChange
+from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
@@ -28,7 +29,12 @@ class PostgresState:
     def __init__(self, relay: tuple[str, str], table: JournalTable) -> None:
         self.relay = relay
         self.display_name = table.display_name
-        self._schema = table.schema
+        self._table = table
+
+    def locate(self, conn: _Conn) -> JournalTable:
+        """Find the schema of bridge's objects after connecting, and return the table with it."""
+        self._table = located(conn, self._table)
+        return self._table
 
     def identity(self, conn: _Conn, _: JournalIdentity | None) -> JournalIdentity:
         if conn.execute("SELECT pg_is_in_recovery()").fetchone() == (True,):
@@ -97,9 +103,9 @@ class PostgresState:
         statement = compose(
             "relay_state",
             name,
-            state=parameter_safe(self._schema, STATE_TABLE),
-            purged=parameter_safe(self._schema, PURGED_TABLE),
-            schema_text=sql.Literal(self._schema.replace("%", "%%")),
+            state=parameter_safe(self._table.home, STATE_TABLE),
+            purged=parameter_safe(self._table.home, PURGED_TABLE),
+            schema_text=sql.Literal(self._table.home.replace("%", "%%")),
         )
         app, journal = self.relay
         cursor = conn.execute(statement.encode(), {"app": app, "journal": journal, **values})

@@ -12,6 +12,7 @@ __all__ = [
     "COLUMNS_INDEX",
     "FUNCTIONS",
     "INSERT_TRIGGER",
+    "MAX_NAME_BYTES",
     "PURGED_TABLE",
     "STATE_TABLE",
     "UPDATE_TRIGGER",
@@ -42,7 +43,7 @@ FUNCTIONS: Mapping[Install | None, Mapping[str, str]] = {
 """For each install, its triggers and their functions."""
 COLUMNS_INDEX = "bridge_columns_position"
 
-_MAX_NAME_BYTES = 63
+MAX_NAME_BYTES = 63
 _DOLLAR_QUOTE = "$bridge$"
 
 
@@ -53,11 +54,13 @@ class JournalTable:
     Attributes:
         install: how a third-party table gets its order; None for layout `bridge`, and for a table
             that is read by its own ids or from the WAL.
-        schema: of the table and of all objects that bridge adds.
+        schema: of the table.
         table: the table that the application writes to.
         by_id: rows are read by the ids in `ordering_column`, not by transaction snapshots.
         columns: the configured columns; None: those of the layout.
         reader: the (app, journal) that reads the WAL instead of the table.
+        own_schema: the schema of bridge's objects; None if they are in the table's schema. Only
+            the database knows it: see `home.located`.
 
     Raises:
         ConfigError: `install` does not fit the layout, or a name is invalid.
@@ -70,6 +73,7 @@ class JournalTable:
     by_id: bool = False
     columns: Layout | None = None
     reader: tuple[str, str] | None = None
+    own_schema: str | None = None
 
     def __post_init__(self) -> None:
         if self.shape is None:
@@ -121,8 +125,23 @@ class JournalTable:
         return self.shape is not None and self.reader is not None
 
     @property
+    def home(self) -> str:
+        """The schema of bridge's objects."""
+        return self.own_schema or self.schema
+
+    @property
+    def read_schema(self) -> str:
+        """The schema of `read_table`."""
+        return self.home if self.install == "outbox" else self.schema
+
+    @property
+    def sequence_schema(self) -> str:
+        """The schema of `sequence`."""
+        return self.home if self.install else self.schema
+
+    @property
     def read_table(self) -> str:
-        """Name of the table that the relay reads, in `schema`."""
+        """Name of the table that the relay reads."""
         return "bridge_outbox" if self.install == "outbox" else self.table
 
     @property
@@ -143,7 +162,7 @@ class JournalTable:
 
     @property
     def sequence(self) -> str:
-        """Name of the sequence of `ordering_column`, in `schema`."""
+        """Name of the sequence of `ordering_column`."""
         if self.install == "columns":
             return "bridge_columns_ordering_seq"
         return f"{self.read_table}_{self.id_column}_seq"
@@ -180,8 +199,8 @@ class Relation:
 
 
 def _require_valid(name: str) -> None:
-    if not name or "\0" in name or len(name.encode()) > _MAX_NAME_BYTES or _DOLLAR_QUOTE in name:
+    if not name or "\0" in name or len(name.encode()) > MAX_NAME_BYTES or _DOLLAR_QUOTE in name:
         raise ConfigError(
             f"{name!r} cannot be a table or schema name here",
-            f"use 1 to {_MAX_NAME_BYTES} bytes without NUL and without {_DOLLAR_QUOTE}",
+            f"use 1 to {MAX_NAME_BYTES} bytes without NUL and without {_DOLLAR_QUOTE}",
         )

@@ -78,7 +78,7 @@ def read_source(table: JournalTable) -> sql.Composable:
     shape = _third_party(table)
     source = _fill(
         "outbox_source",
-        outbox=_quoted(table.schema, table.read_table),
+        outbox=_quoted(table.read_schema, table.read_table),
         usable_id=usable_id("raw.persistence_id"),
         binary_payload="binary_payload" if shape.binary_payload else _NO_BYTES,
         wanted=_fill("first_copy", purged=_purged(table)) if shape.identity else "true",
@@ -90,7 +90,7 @@ def read_source(table: JournalTable) -> sql.Composable:
 
 def known_keys(table: JournalTable) -> sql.Composable:
     """Return the `event_key` of all copies, purged or not; none in format 1."""
-    outbox = _quoted(table.schema, table.read_table)
+    outbox = _quoted(table.read_schema, table.read_table)
     keys = _fill("known_keys", outbox=outbox, purged=_purged(table))
     return sql.SQL(_optional(keys, "event_key", "purged_key"))
 
@@ -216,7 +216,7 @@ def _third_party(table: JournalTable) -> Layout:
 
 
 def _purged(table: JournalTable) -> str:
-    return _quoted(table.schema, PURGED_TABLE)
+    return _quoted(table.home, PURGED_TABLE)
 
 
 def _fill(name: str, **values: str) -> str:

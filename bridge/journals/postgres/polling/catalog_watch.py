@@ -80,8 +80,8 @@ class CatalogWatch:
 
     def _require_fit(self) -> None:
         """Report the cause if the catalog version cannot even be queried."""
-        state = catalog.relation(self._conn, self._table.schema, STATE_TABLE)
-        schema = catalog.schema(self._conn, self._table.schema)
+        state = catalog.relation(self._conn, self._table.home, STATE_TABLE)
+        schema = catalog.schema(self._conn, self._table.home)
         readable = state and not catalog.missing_privileges(self._conn, state.oid, ["SELECT"])
         if not (readable and schema and schema.may_use) and (problem := self._problem()):
             raise problem
@@ -109,11 +109,12 @@ class CatalogWatch:
 
 def _version_statement(table: JournalTable, oids: list[int]) -> bytes:
     names = Names(table)
-    others = [table.read_table, PURGED_TABLE] if table.install == "outbox" else []
+    ours = [table.read_table, PURGED_TABLE] if table.install == "outbox" else []
+    others = [names.own(name) for name in ours]
     if table.shape is not None and isinstance(table.shape.tags, TagTable):
-        others.append(table.shape.tags.table)
+        others.append(sql.Identifier(table.schema, table.shape.tags.table))
     relations = sql.SQL(", ").join(
-        sql.SQL("to_regclass({})").format(names.function(name).as_string(None)) for name in others
+        sql.SQL("to_regclass({})").format(name.as_string(None)) for name in others
     )
     values = {"oid": sql.Literal(oids[0] if oids else 0), "oids": sql.Literal(oids)}
     if table.by_id:  # ordering gaps adapts to a changed sequence by itself

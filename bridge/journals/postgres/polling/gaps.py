@@ -53,6 +53,7 @@ class PostgresGaps:
         self.display_name = table.display_name
         self._url = url
         self._table = table
+        self._limits = limits
         self._label = f"bridge relay {app}/{name}"
         self._state = PostgresState((app, name), table)
         self._witness = Witness(self._state, token, shard)
@@ -65,11 +66,12 @@ class PostgresGaps:
 
     def connect(self) -> None:
         self._conn = conn = connect(self._url, self._label)
-        self._queries = self._queries.on(conn)
         self._barrier.reset()
         with database_errors(f"opening journal {self.display_name}"):
+            self._table = self._state.locate(conn)
+            self._queries = ReadQueries(self._table, self._limits).on(conn)
             self._watch = CatalogWatch(conn, self._table)
-            sequence = relation(conn, self._table.schema, self._table.sequence)
+            sequence = relation(conn, self._table.sequence_schema, self._table.sequence)
             self._sequence = sequence.oid if sequence else 0
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:

@@ -46,7 +46,12 @@ class PostgresHealth(JournalHealth):
         self._conn: Connection[TupleRow] | None = None
         # A transaction that has only allocated an id keeps a gap open too.
         self._ids = [table.sequence] if table.by_id else []
-        self._names: dict[str, sql.Composable] = {
+
+    @property
+    def _names(self) -> dict[str, sql.Composable]:
+        """Valid within `_session`, which finds the schema of bridge's objects."""
+        table = self._table
+        return {
             "table": with_parameters(read_source(table)),
             "journal": with_parameters(journal_source(table)),
             "txid": parameter_safe(table.txid_column),
@@ -69,31 +74,33 @@ class PostgresHealth(JournalHealth):
             return self._checkpoints.problem(conn, position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        text, params = self._rows_after(position)
-        statement = compose(_FILE, "lag", rows=sql.SQL(text), limit=sql.Literal(limit))
         with self._session() as conn:
+            text, params = self._rows_after(position)
+            statement = compose(_FILE, "lag", rows=sql.SQL(text), limit=sql.Literal(limit))
             found = conn.execute(statement.encode(), params).fetchone()
         rows, oldest_ms, newest_ms = found or (0, None, None)
         return Lag(rows, rows >= limit, oldest_ms, newest_ms)
 
     def blockers(self) -> Sequence[Blocker]:
         with self._session() as conn:
-            oids = relation_oids(conn, self._table.schema, [self._table.read_table, *self._ids])
+            oids = relation_oids(
+                conn, self._table.read_schema, [self._table.read_table, *self._ids]
+            )
             rows = conn.execute(load(_FILE)["blockers"].encode(), {"oids": oids}).fetchall()
         return [Blocker(*row) for row in rows]
 
     def outbox(self, limit: int) -> OutboxSize | None:
         if self._table.install != "outbox":
             return None
-        statement = compose(
-            _FILE,
-            "outbox",
-            table=self._names["table"],
-            table_text=self._named(self._table.read_table),
-            purged_text=self._named(PURGED_TABLE),
-            state=parameter_safe(self._table.schema, STATE_TABLE),
-        )
         with self._session() as conn:
+            statement = compose(
+                _FILE,
+                "outbox",
+                table=self._names["table"],
+                table_text=self._named(self._table.read_table),
+                purged_text=self._named(PURGED_TABLE),
+                state=parameter_safe(self._table.home, STATE_TABLE),
+            )
             found = conn.execute(
                 statement.encode(), {"limit": limit, "key": CHECKPOINT_KEY}
             ).fetchone()
@@ -113,16 +120,16 @@ class PostgresHealth(JournalHealth):
         )
         if self._table.reader is not None:
             by_order = "(SELECT 1)"  # such a table has no column that shows which rows are new
-        newest_first = sql.SQL(by_order).format(**self._names)
-        statement = compose(
-            _FILE,
-            "tag_lists",
-            tag_list=tag_list,
-            newest_first=newest_first,
-            invalid=sql.SQL(invalid_text("tag_list")),
-            **self._names,
-        )
         with self._session() as conn:
+            newest_first = sql.SQL(by_order).format(**self._names)
+            statement = compose(
+                _FILE,
+                "tag_lists",
+                tag_list=tag_list,
+                newest_first=newest_first,
+                invalid=sql.SQL(invalid_text("tag_list")),
+                **self._names,
+            )
             params = {"rows": row_limit, "max_bytes": _MAX_TAG_BYTES}
             lists = conn.execute(statement.encode(), params).fetchall()
         return distinct_tags(self._table.shape, (text for (text,) in lists), tag_limit)
@@ -134,7 +141,7 @@ class PostgresHealth(JournalHealth):
 
     def _named(self, table: str) -> sql.Literal:
         """Return a table's quoted name as a string literal, for ``::regclass``."""
-        return sql.Literal(parameter_safe(self._table.schema, table).as_string(None))
+        return sql.Literal(parameter_safe(self._table.home, table).as_string(None))
 
     def _rows_after(self, position: Position | None) -> _Fragment:
         match position:
@@ -202,6 +209,8 @@ class PostgresHealth(JournalHealth):
             database_errors(f"querying journal {self._table.display_name}"),
             self._conn.transaction(),
         ):
+            # Each time: this connection outlives `bridge init` and `bridge uninstall`.
+            self._table = self._state.locate(self._conn)
             yield self._conn
 
 

@@ -97,15 +97,16 @@ class PostgresJournal:
         self._conn = conn = connect(self._url, self._label)
         self._catch_up = catch_up = connect(self._url, f"{self._label} catch-up")
         with database_errors(f"opening journal {self._table.display_name}"):
+            self._table = self._state.locate(conn)
             identity = self._witness.establish(conn, cursor.identity if cursor else None)
             self._watch = CatalogWatch(conn, self._table)
-            self._queries = self._queries.on(conn)
+            self._queries = ReadQueries(self._table, self._limits).on(conn)
             if self._table.install == "outbox":
                 if self._checkpoints is not None:
                     self._checkpoints.register(conn, identity.system, cursor)
                 # A number that the trigger assigns is always new: SQL drops such second copies.
                 if self._table.shape is not None and self._table.shape.sequence_nr:
-                    purged = PostgresPurgedEvents(conn, self._table.schema)
+                    purged = PostgresPurgedEvents(conn, self._table.home)
                     self._duplicates = DuplicateFilter(purged)
             self._barrier.reset()
             self._own_window = None

@@ -111,11 +111,11 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
         """Checked for each purge, because `bridge init` may upgrade the tables at any time."""
         if self._table.shape is None or self._table.shape.identity is None:
             return False
-        purged = sql.Identifier(self._table.schema, PURGED_TABLE).as_string(None)
+        purged = sql.Identifier(self._table.home, PURGED_TABLE).as_string(None)
         return conn.execute(self._sql("has_keys"), {"purged": purged}).fetchone() == (True,)
 
     def _sql(self, name: str, **more: sql.Composable) -> str:
-        schema = self._table.schema
+        schema = self._table.home
         return compose(
             "outbox",
             name,
@@ -129,6 +129,7 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
         with database_errors(f"purging the outbox of journal {self._table.display_name}"):
             if self._conn is None:
                 self._conn = connect(self._url, self._label)
+                self._table = self._rows.locate(self._conn)
             yield self._conn
 
 

@@ -29,6 +29,7 @@ from bridge.journals.ports.verify import (
 )
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import (
@@ -71,7 +72,6 @@ class PostgresSource:
         self._max_payload_bytes = max_payload_bytes
         self.has_outbox = table.install == "outbox"
         self._read_tags = tag_reader(table.shape)
-        self._journal = journal_source(table)
         self._cursor = cursor
         self._numbers = count()
         for position in (cursor.position, cursor.origin) if cursor else ():
@@ -86,6 +86,8 @@ class PostgresSource:
                     "give the URL of the primary",
                     code="database-not-primary",
                 )
+            self._table = located(self._conn, table)
+            self._journal = journal_source(self._table)
             self._begin()
             on_failure.pop_all()
 
@@ -177,7 +179,10 @@ class PostgresSource:
         parts = {"journal": stored_source(table), "compared": compared, "stored": stored}
         if table.shape is None or table.shape.sequence_nr:
             return self._part("numbered_rows", **parts)
-        ours = {"outbox": sql.Identifier(table.schema, table.read_table), "purged": self._purged}
+        ours = {
+            "outbox": sql.Identifier(table.read_schema, table.read_table),
+            "purged": self._purged,
+        }
         names = {key: sql.Literal(name.as_string(None)) for key, name in ours.items()}
         [(has_keys,)] = self._stream(compose(_FILE, "has_keys", **names))  # format 1 has none
         number = self._part("number_by_key", **ours) if has_keys else sql.SQL("NULL::bigint")
@@ -314,7 +319,7 @@ class PostgresSource:
 
     @property
     def _purged(self) -> sql.Identifier:
-        return sql.Identifier(self._table.schema, PURGED_TABLE)
+        return sql.Identifier(self._table.home, PURGED_TABLE)
 
 
 def _position_and_origin(cursor: Cursor | None) -> tuple[Position | None, Position | None]:

@@ -41,7 +41,7 @@ def rows_without_number(conn: Connection, table: JournalTable) -> int:
     statement = compose(
         "state",
         "rows_without_number",
-        purged=sql.Identifier(table.schema, PURGED_TABLE),
+        purged=sql.Identifier(table.home, PURGED_TABLE),
         stored=stored_source(table),
         keys=known_keys(table),
     )
@@ -58,14 +58,14 @@ def bypassed_query(table: JournalTable, limit: int) -> str:
 def aged_rows(table: JournalTable) -> sql.Composable:
     """Return the journal with the column `after_install`; needs an alias."""
     source = stored_source if table.install == "outbox" else journal_source
-    state = sql.Identifier(table.schema, STATE_TABLE)
+    state = sql.Identifier(table.home, STATE_TABLE)
     parts = {"journal": source(table, "xmin", "cmin"), "table_text": sql.Literal(table.table)}
     return sql.SQL(compose("state", "aged_rows", state=state, **parts))
 
 
 def missing_condition(table: JournalTable) -> sql.Composable:
     """Return the condition that the trigger has not seen the row named `j`."""
-    read_table = sql.Identifier(table.schema, table.read_table)
-    purged = sql.Identifier(table.schema, PURGED_TABLE)
+    read_table = sql.Identifier(table.read_schema, table.read_table)
+    purged = sql.Identifier(table.home, PURGED_TABLE)
     name = f"missing_in_{table.install}"
     return sql.SQL(compose("state", name, read_table=read_table, purged=purged))

@@ -62,7 +62,7 @@ def check_column_sources(
     for column in columns:
         if column.name not in {table.txid_column, table.ordering_column}:
             continue
-        display_name = f"column {column.name} of {table.schema}.{table.read_table}"
+        display_name = f"column {column.name} of {table.read_schema}.{table.read_table}"
         if column.generated or column.identity:
             yield error(
                 f"{display_name} is a generated or identity column", f"drop it and {_AGAIN}"
@@ -145,7 +145,7 @@ def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> 
 
 def check_sequence(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Check that the sequence rises with each insert, in any session."""
-    display_name = f"sequence {table.schema}.{table.sequence}"
+    display_name = f"sequence {table.sequence_schema}.{table.sequence}"
     found = catalog.sequence(conn, table)
     if found is None:
         named = "the id's own sequence has to have this name"
@@ -162,7 +162,7 @@ def check_sequence(conn: Connection, table: JournalTable) -> Iterator[Finding]:
 
 def check_allocation(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Report ids that the inserting transaction did not allocate, in a journal read by id."""
-    sequence = catalog.relation(conn, table.schema, table.sequence)
+    sequence = catalog.relation(conn, table.sequence_schema, table.sequence)
     if not table.by_id or sequence is None:
         return
     found = allocation(conn, table, sequence.oid)
@@ -198,7 +198,7 @@ def check_indexes(conn: Connection, table: JournalTable, oid: int) -> Iterator[F
         if any(index.valid for index in fitting):
             continue
         state = f"INVALID ({fitting[0].name})" if fitting else "missing"
-        display_name = f"{table.schema}.{table.read_table} ({', '.join(columns)})"
+        display_name = f"{table.read_schema}.{table.read_table} ({', '.join(columns)})"
         yield error(f"{'unique ' if unique else ''}index on {display_name} is {state}", _AGAIN)
 
 
@@ -206,14 +206,14 @@ def check_purge(
     conn: Connection, table: JournalTable, outbox: CatalogRelation
 ) -> Iterator[Finding]:
     """Check the privileges for purging the outbox; the relay also works without them."""
-    display_name = f"{table.schema}.{PURGED_TABLE}"
-    purged = catalog.relation(conn, table.schema, PURGED_TABLE)
+    display_name = f"{table.home}.{PURGED_TABLE}"
+    purged = catalog.relation(conn, table.home, PURGED_TABLE)
     if purged is None:
         yield error(f"table {display_name} does not exist", _AGAIN)
         return
     yield from check_relation(conn, display_name, purged, ["SELECT"])
     lacking = {
-        f"{table.schema}.{table.read_table}": catalog.missing_privileges(
+        f"{table.read_schema}.{table.read_table}": catalog.missing_privileges(
             conn, outbox.oid, ["DELETE"]
         ),
         display_name: catalog.missing_privileges(conn, purged.oid, ["INSERT", "UPDATE"]),
@@ -233,14 +233,14 @@ def check_ids(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     statement = compose(
         "state",
         "has_foreign_ids",
-        read_table=sql.Identifier(table.schema, table.read_table),
+        read_table=sql.Identifier(table.read_schema, table.read_table),
         txid=txid,
     )
     row = conn.execute(statement.encode()).fetchone()
     if row is not None and row[0]:
         yield error(
-            f"{table.schema}.{table.read_table} holds rows with transaction ids of another server: "
-            "it was restored from a dump",
+            f"{table.read_schema}.{table.read_table} holds rows with transaction ids of another "
+            "server: it was restored from a dump",
             "run `bridge init` again, then `bridge cursors reanchor`",
         )
 

@@ -179,7 +179,7 @@ def _outbox(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
 
 
 def _identity(names: Names, table: str, kind: str, key_column: str | None) -> list[str]:
-    relation, index = names.function(table), sql.Identifier(f"{table}_identity")
+    relation, index = names.own(table), sql.Identifier(f"{table}_identity")
     text = sql.Literal(relation.as_string(None))
     statements = [
         names.install(f"{kind}_identity", index_name=index),
@@ -209,7 +209,7 @@ def _columns(names: Names, shape: Layout, members: Sequence[Relation]) -> list[s
 
 
 def _trigger(names: Names, trigger: str, event: str, *, deferred: bool = False) -> list[str]:
-    function = names.function(FUNCTIONS[names.table.install][trigger])
+    function = names.own(FUNCTIONS[names.table.install][trigger])
     create = names.install(
         "create_trigger",
         kind=sql.SQL("CONSTRAINT TRIGGER" if deferred else "TRIGGER"),
@@ -232,16 +232,13 @@ def _trigger(names: Names, trigger: str, event: str, *, deferred: bool = False) 
 def _grants(names: Names, relay_role: str) -> list[str]:
     role = sql.Identifier(relay_role)
     table = names.table
-    readable = dict.fromkeys(
-        [*_application_tables(table), table.read_table, *([table.sequence] * table.by_id)]
-    )
+    readable = _application_relations(table)
+    if table.install == "outbox":
+        readable.append(names.own(table.read_table))
     purge = ("grant_delete", "grant_purged") if names.table.install == "outbox" else ()
     return [
         names.install("grant_schema", role=role),
-        *(
-            names.install("grant_read", relation=names.function(name), role=role)
-            for name in readable
-        ),
+        *(names.install("grant_read", relation=name, role=role) for name in readable),
         *(names.install(statement, role=role) for statement in purge),
         names.install("grant_state", role=role),
     ]
@@ -250,17 +247,18 @@ def _grants(names: Names, relay_role: str) -> list[str]:
 def _revokes(names: Names, relay_role: str) -> list[str]:
     role = sql.Identifier(relay_role)
     table = names.table
-    kept = [*_application_tables(table), *([table.sequence] * table.by_id)] if table.shape else []
+    kept = _application_relations(table) if table.shape else []
     return [
-        *(names.remove("revoke_read", relation=names.function(name), role=role) for name in kept),
+        *(names.remove("revoke_read", relation=name, role=role) for name in kept),
         names.remove("revoke_schema", role=role),
     ]
 
 
-def _application_tables(table: JournalTable) -> list[str]:
-    """Return the journal's table and its tag table."""
+def _application_relations(table: JournalTable) -> list[sql.Identifier]:
+    """Return the relations that the relay reads in the table's schema."""
     tags = table.shape.tags if table.shape else None
-    return [table.table, *([tags.table] if isinstance(tags, TagTable) else [])]
+    names = [table.table, *([tags.table] if isinstance(tags, TagTable) else [])]
+    return [sql.Identifier(table.schema, name) for name in names + [table.sequence] * table.by_id]
 
 
 def _drops(names: Names, drop_events: bool) -> list[str]:
@@ -268,7 +266,7 @@ def _drops(names: Names, drop_events: bool) -> list[str]:
         return names.remove("drop_trigger", trigger=sql.Identifier(name))
 
     def function(name: str) -> str:
-        return names.remove("drop_function", function=names.function(name))
+        return names.remove("drop_function", function=names.own(name))
 
     match names.table.install:
         case None:

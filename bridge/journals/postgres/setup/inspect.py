@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import CatalogRelation, Connection
+from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable, Relation
 from bridge.journals.postgres.setup.checks import (
     check_allocation,
@@ -40,7 +41,7 @@ def inspect(conn: Connection, table: JournalTable) -> Inspection:
     """Check everything that the relay depends on, as the current role, without changing
     anything.
     """
-    return Inspection(tuple(_findings(conn, table)))
+    return Inspection(tuple(_findings(conn, located(conn, table))))
 
 
 def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
@@ -95,11 +96,11 @@ def _check_server(conn: Connection) -> Iterator[Finding]:
 
 
 def _check_state(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    state = catalog.relation(conn, table.schema, STATE_TABLE)
+    state = catalog.relation(conn, table.home, STATE_TABLE)
     if state is None:
-        yield error(f"table {table.schema}.{STATE_TABLE} does not exist", _INIT)
+        yield error(f"table {table.home}.{STATE_TABLE} does not exist", _INIT)
         return
-    yield from check_relation(conn, f"{table.schema}.{STATE_TABLE}", state, _STATE_PRIVILEGES)
+    yield from check_relation(conn, f"{table.home}.{STATE_TABLE}", state, _STATE_PRIVILEGES)
     if not table.untouched and not catalog.missing_privileges(conn, state.oid, ["SELECT"]):
         yield from _check_record(conn, table)
 
@@ -109,7 +110,7 @@ def _check_record(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     for journal, record in records.items():
         if table.install == "outbox" and record["install"] == "outbox" and journal != table.table:
             yield error(
-                f"{table.schema}.{table.read_table} belongs to table {journal}, not {table.table}",
+                f"{table.home}.{table.read_table} belongs to table {journal}, not {table.table}",
                 "name that table, or move the journal to a schema of its own",
             )
     own = records.get(table.table)
@@ -174,8 +175,8 @@ def _check_partitions(
 
 
 def _check_read_table(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    display_name = f"{table.schema}.{table.read_table}"
-    found = catalog.relation(conn, table.schema, table.read_table)
+    display_name = f"{table.read_schema}.{table.read_table}"
+    found = catalog.relation(conn, table.read_schema, table.read_table)
     if found is None:
         yield error(f"table {display_name} does not exist", _INIT)
         return

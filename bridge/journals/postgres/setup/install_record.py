@@ -188,7 +188,7 @@ def _statement(table: JournalTable, name: str, **more: sql.Composable) -> str:
         "trigger_names": sql.Literal(list(functions)),
         "function_names": sql.Literal(list(functions.values())),
         "column_names": sql.Literal([column for column in copied if column]),
-        "schema_text": sql.Literal(table.schema),
+        "schema_text": sql.Literal(table.home),
     }
     names = Names(table)
     objects = sql.SQL(names.fill("record", "objects", **values))

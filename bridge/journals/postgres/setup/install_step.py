@@ -26,11 +26,11 @@ class Names:
     def __init__(self, table: JournalTable) -> None:
         self.table = table
         journal = sql.Identifier(table.schema, table.table)
-        sequence = sql.Identifier(table.schema, table.sequence)
-        state = sql.Identifier(table.schema, STATE_TABLE)
+        sequence = sql.Identifier(table.sequence_schema, table.sequence)
+        state = sql.Identifier(table.home, STATE_TABLE)
         txid = sql.Identifier(table.txid_column)
-        read_table = sql.Identifier(table.schema, table.read_table)
-        purged = sql.Identifier(table.schema, PURGED_TABLE)
+        read_table = sql.Identifier(table.read_schema, table.read_table)
+        purged = sql.Identifier(table.home, PURGED_TABLE)
         self._values: dict[str, sql.Composable] = {
             "schema": sql.Identifier(table.schema),
             "journal": journal,
@@ -60,8 +60,9 @@ class Names:
     def remove(self, name: str, **more: sql.Composable) -> str:
         return self.fill("uninstall", name, **more)
 
-    def function(self, name: str) -> sql.Identifier:
-        return sql.Identifier(self.table.schema, name)
+    def own(self, name: str) -> sql.Identifier:
+        """Return the qualified name of one of bridge's objects."""
+        return sql.Identifier(self.table.home, name)
 
 
 def _text(name: sql.Composable) -> sql.Literal:

@@ -11,6 +11,7 @@ from psycopg.rows import TupleRow
 from bridge.journals.ports.findings import Inspection
 from bridge.journals.ports.journal import Installer
 from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
@@ -65,7 +66,7 @@ class PostgresInstaller(Installer):
 
     def bypassed(self, limit: int) -> int:
         with self._connection() as conn:
-            return bypassed_rows(conn, self._table, limit)
+            return bypassed_rows(conn, located(conn, self._table), limit)
 
     @contextmanager
     def _connection(self, timeout_s: float | None = None) -> Iterator[Connection[TupleRow]]:

@@ -64,7 +64,6 @@ def execute(
 def _transaction(
     conn: Connection, table: JournalTable, step: InstallStep, retry: LockRetry
 ) -> None:
-    names = (table.table, table.read_table, STATE_TABLE)
     blockers: list[_Holder] = []
     for _ in retry.attempts():
         try:
@@ -72,7 +71,8 @@ def _transaction(
                 conn.execute(statement.encode())
         except (errors.LockNotAvailable, errors.QueryCanceled, errors.DeadlockDetected):
             conn.rollback()
-            oids = relation_oids(conn, table.schema, names)
+            oids = relation_oids(conn, table.schema, [table.table])
+            oids += relation_oids(conn, table.home, [table.read_table, STATE_TABLE])
             blockers = _lasting(blockers, _holders(conn, "lock_holders", oids))
         except BaseException:
             conn.rollback()

@@ -110,9 +110,9 @@ def uninstall(
 
 def installed(conn: Connection, table: JournalTable) -> dict[str, dict[str, object]]:
     """Return the installations that the schema's `bridge_state` records, by journal table."""
-    if catalog.relation(conn, table.schema, STATE_TABLE) is None:
+    if catalog.relation(conn, table.home, STATE_TABLE) is None:
         return {}
-    state = sql.Identifier(table.schema, STATE_TABLE)
+    state = sql.Identifier(table.home, STATE_TABLE)
     rows = conn.execute(compose("state", "installs", state=state).encode()).fetchall()
     return {str(journal): json.loads(value) for journal, value in rows}
 

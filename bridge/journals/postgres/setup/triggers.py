@@ -100,7 +100,7 @@ def _function(names: Names, name: str, body: str, settings: dict[str, str]) -> s
     return compose(
         "trigger",
         "function",
-        function=names.function(name),
+        function=names.own(name),
         settings=sql.SQL("".join(f" SET {key} = '{value}'" for key, value in settings.items())),
         body=sql.SQL(f"{quote}\n{body}\n{quote}"),
     )

@@ -4,6 +4,9 @@
 -- name: installs
 SELECT journal, value FROM {state} WHERE app = '' AND key = 'install'
 
+-- name: has_key
+SELECT EXISTS (SELECT FROM {state} WHERE (app, journal, key) = ({key}))
+
 -- name: has_rows
 SELECT EXISTS (SELECT FROM {relation})
 

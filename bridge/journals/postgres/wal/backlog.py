@@ -7,6 +7,7 @@ from bridge.core.model.positions import Position, WalPosition
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.durability import DurabilityBarrier
+from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.decoding import Decoder
@@ -35,6 +36,7 @@ def pending_rows(
         database_errors(f"reading the write-ahead log for journal {table.display_name}"),
         closing(connect(url, label)) as conn,
     ):
+        table = located(conn, table)
         names, slot = require_slot(conn, table)
         start = position if isinstance(position, WalPosition) else WalPosition(slot.began)
         now = slot_status(conn, names)

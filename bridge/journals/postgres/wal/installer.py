@@ -119,7 +119,7 @@ def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:
 
 def _is_intact(conn: Connection[TupleRow], table: JournalTable, names: WalNames) -> bool:
     """Return whether the slot can deliver everything that was written since its creation."""
-    if catalog.relation(conn, table.schema, STATE_TABLE) is None:
+    if catalog.relation(conn, table.home, STATE_TABLE) is None:
         return False
     slot = recorded(conn, names)
     return slot is not None and damage(slot, slot_status(conn, names)) is None

@@ -94,6 +94,8 @@ class WalJournal:
         self.close()
         conn, catch_up = self._connect(""), self._connect(" catch-up")
         with database_errors(f"opening journal {self._table.display_name}"):
+            self._table = self._state.locate(conn)
+            self._queries = ReadQueries(self._table, self._limits)
             try:
                 identity = self._witness.establish(conn, cursor.identity if cursor else None)
             except OperatorError:

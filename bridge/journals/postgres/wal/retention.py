@@ -85,14 +85,16 @@ class WalRetention:
 
     def _query_slot(self) -> tuple[WalNames, SlotStatus]:
         with self._errors():
-            names, slot = require_slot(self._live(), self._table)
-            now = slot_status(self._live(), names)
+            conn = self._live()
+            names, slot = require_slot(conn, self._table)
+            now = slot_status(conn, names)
         require_retained(self._table.display_name, slot, now, WalPosition(now.confirmed or 0))
         return names, now
 
     def _live(self) -> Connection[TupleRow]:
         if self._conn is None:
             self._conn = connect(self._url, self._label)
+            self._table = self._state.locate(self._conn)
         return self._conn
 
     def _errors(self) -> AbstractContextManager[None]:

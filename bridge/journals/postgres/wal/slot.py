@@ -117,14 +117,14 @@ class WalNames:
     def __init__(self, table: JournalTable, slot: str) -> None:
         self.slot = slot
         app, journal = reader_of(table)
-        before = sql.Identifier(table.schema, BEFORE_TABLE)
+        before = sql.Identifier(table.home, BEFORE_TABLE)
         read = sql.Identifier(table.schema, table.table)
         self._values: dict[str, sql.Composable] = {
             "app": sql.Literal(app),
             "journal": sql.Literal(journal),
             "before": before,
             "before_text": sql.Literal(before.as_string(None)),
-            "state": sql.Identifier(table.schema, STATE_TABLE),
+            "state": sql.Identifier(table.home, STATE_TABLE),
             "table": read,
             "source": journal_source(table),
             "table_text": sql.Literal(read.as_string(None)),

@@ -74,7 +74,7 @@ class PostgresWalSource(PostgresSource):
         place = position if isinstance(position, WalPosition) else WalPosition(0)
         return self._part(
             "state_by_log",
-            before=sql.Identifier(self._table.schema, BEFORE_TABLE),
+            before=sql.Identifier(self._table.home, BEFORE_TABLE),
             app=sql.Literal(app),
             journal=sql.Literal(journal),
             backfill=self._backfill(position, origin),
