@@ -14,10 +14,11 @@ from bridge.journals.memory import snapshot as memory_journal
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.memory.snapshot import MemoryJournal
 from bridge.journals.shared import witness
+from bridge.relay.shard.publisher import ShardPublisher
 from bridge.relay.shard.reader import ShardReader
 from tests.simulation.mutation import Mutation
 
-__all__ = ["JOURNAL_MUTATIONS"]
+__all__ = ["JOURNAL_MUTATIONS", "any_shard_starts_first"]
 
 _RESTORE = frozenset({"restore"})
 _STARTS = {
@@ -95,7 +96,11 @@ def _witness_driven_out() -> AbstractContextManager[object]:
 
 
 def _begins_on_a_restored_journal() -> AbstractContextManager[object]:
-    return patch.object(ShardReader, "_require_siblings_accept", lambda reader: None)  # noqa: ARG005
+    return patch.object(ShardReader, "_require_siblings_accept", lambda *_: None)
+
+
+def any_shard_starts_first() -> AbstractContextManager[object]:
+    return patch.object(ShardPublisher, "_sibling", lambda publisher: publisher._siblings.any())
 
 
 JOURNAL_MUTATIONS = (

@@ -214,7 +214,7 @@ class Nemesis:
         if not witnesses or witnesses & self._backup_witnesses:
             return False
         if len(oracle.cursors) < self._shards and self._may_hide_a_cursor():
-            return False  # a shard without a cursor detects a restore only by the others' cursors
+            self._counts["restore_behind_a_deposed_leader"] += 1
         # A restore takes longer than any transaction may be open: no commit is under way any more.
         self._targets.broker.advance(_TRANSACTION_MS)
         if len(oracle.cursors) < self._shards:

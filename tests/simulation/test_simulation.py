@@ -11,6 +11,7 @@ from functools import cache
 import pytest
 
 from tests.simulation.all_mutations import MUTATIONS
+from tests.simulation.journal_mutations import any_shard_starts_first
 from tests.simulation.mutation import Mutation
 from tests.simulation.plan import FAULTS, Plan
 from tests.simulation.shrinking import shrink
@@ -22,21 +23,44 @@ def _plain(seed: int) -> Plan:
     return Plan.of_seed(seed).with_plain_projection()
 
 
+_HIDDEN_CURSOR = Plan.of_seed(2865)
+_HIDDEN_RESTORE = "restore_behind_a_deposed_leader"
+
 _ONCE_FAILED = {
-    "a relay without a cursor drove out the witness of its successor": Plan(
-        95, 121, frozenset({"takeover", "lost_answer"}), relays=1, writers=2, entities=4
+    "a relay without a cursor drove out the witness of its successor": (
+        Plan(95, 121, frozenset({"takeover", "lost_answer"}), relays=1, writers=2, entities=4),
+        {"takeover", "lost_answer"},
     ),
-    "an overtaken relay took its successor's parked entities for a lost cursor": _plain(2911),
+    "an overtaken relay took its successor's parked entities for a lost cursor": (
+        _plain(2911),
+        {"takeover", "poison"},
+    ),
     "a long backlog was taken for a projection that stands still": pytest.param(
-        _plain(3808), marks=pytest.mark.slow
+        _plain(3808), {"crash", "events_applied"}, marks=pytest.mark.slow
     ),
-    "a heartbeat made the simulated member forget to join again": _plain(4435),
-    "the first heads were left open where no cursor named their topic": _plain(3805),
-    "a slow beginner took its predecessor's new witness for a restore": _plain(4099),
-    "a fenced relay took a deposed leader's empty partition for a lost cursor": _plain(2332),
-    "a restore was injected while a deposed leader hid the only cursor": Plan.of_seed(2865),
+    "a heartbeat made the simulated member forget to join again": (_plain(4435), {"cut_off"}),
+    "the first heads were left open where no cursor named their topic": (
+        _plain(3805),
+        {"lost_marks", "unmarked"},
+    ),
+    "a slow beginner took its predecessor's new witness for a restore": (
+        _plain(4099),
+        {"slow", "takeover"},
+    ),
+    "a fenced relay took a deposed leader's empty partition for a lost cursor": (
+        _plain(2332),
+        {"stale_leader", "takeover"},
+    ),
+    "new shards started on a restored database while a deposed leader hid the only cursor": (
+        _HIDDEN_CURSOR,
+        {"restore", "stale_leader"},
+    ),
+    "the same, with the restore at that very moment": (
+        Plan(219, 300, frozenset({"restore", "stale_leader", "slow", "crash"}), 3, 2, 4, shards=3),
+        {_HIDDEN_RESTORE, "stale_leader"},
+    ),
 }
-"""Worlds that found a fault, by the fault."""
+"""Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 
 _FIRST_SEEDS = {
     "commits-during-a-reset": 38,
@@ -78,9 +102,18 @@ def test_the_guarantees_hold(seeds: range) -> None:
     assert [(r.failure, r.plan.command) for r in results if r.failure] == []
 
 
-@pytest.mark.parametrize("plan", _ONCE_FAILED.values(), ids=_ONCE_FAILED)
-def test_worlds_that_once_failed_hold(plan: Plan) -> None:
-    assert run_plan(plan).failure is None, plan.command
+@pytest.mark.parametrize(("plan", "faults"), _ONCE_FAILED.values(), ids=_ONCE_FAILED)
+def test_worlds_that_once_failed_hold(plan: Plan, faults: set[str]) -> None:
+    result = run_plan(plan)
+    assert result.failure is None, plan.command
+    assert {fault for fault in faults if not result.counts[fault]} == set(), plan.command
+
+
+def test_a_hidden_cursor_hides_a_restore_if_any_shard_may_start_first() -> None:
+    with any_shard_starts_first():
+        result = run_plan(_HIDDEN_CURSOR)
+    assert result.counts[_HIDDEN_RESTORE] == 1
+    assert "written to a restored database" in str(result.failure)
 
 
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.name)

@@ -197,7 +197,8 @@ class World:
             self._look_at_life(process)
 
     def _look_at_life(self, process: SimProcess) -> None:
-        if not self.oracle.restored and any(map(self._is_groundless, process.errors)):
+        needs_operator = any(isinstance(error, OperatorError) for error in process.errors)
+        if needs_operator and not self.oracle.restored:
             raise InvariantError(f"{process.name} stopped for no reason: {process.errors}")
         if process.fiber.done:
             self._scheduler.kill(process)
@@ -206,13 +207,6 @@ class World:
             since_ms = max(process.stopped_at_ms, process.frozen_until_ms)
             if self._scheduler.now_ms - since_ms > _STOP_LIMIT_MS:
                 raise InvariantError(f"{process.name} does not stop")
-
-    def _is_groundless(self, error: BaseException | None) -> bool:
-        """Return whether the error may come from a deposed leader, which a shard without a cursor
-        cannot detect for other shards.
-        """
-        misled = "stale_leader" in self._plan.faults and self._plan.shards > 1
-        return isinstance(error, OperatorError) and not (misled and error.code == "cursor-lost")
 
     # --- the end ----------------------------------------------------------------------------
 

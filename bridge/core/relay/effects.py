@@ -74,10 +74,14 @@ class ReadCursor:
 
 @dataclass(frozen=True, slots=True)
 class AttachJournal:
-    """Check that the cursor belongs to this journal, and find the position to read from."""
+    """Check that the cursor belongs to this journal, and find the position to read from.
+
+    Without a cursor, the journal must accept `sibling`, another shard's cursor, if there is one.
+    """
 
     generation: int
     cursor: Cursor | None
+    sibling: Cursor | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -262,7 +262,7 @@ class RelayMachine(Generic[R]):
             case Phase.LOADING_CURSOR:
                 return ReadCursor()
             case Phase.ATTACHING:
-                return self._begin(AttachJournal(self._generation, self.cursor))
+                return self._begin(AttachJournal(self._generation, self.cursor, self._sibling))
             case Phase.CHECKING_TOPICS:
                 cursor = self._held_cursor()
                 fresh = cursor.committed_at_ms == 0 and self._sibling is None

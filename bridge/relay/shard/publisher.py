@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from bridge.core.model.cursor import Cursor
 from bridge.core.model.restore_digests import last_events_after
 from bridge.core.relay.batching import BatchStep, rows_taken
 from bridge.core.relay.effects import (
@@ -43,6 +44,11 @@ from bridge.relay.shard.transaction_recovery import TransactionRecovery
 __all__ = ["ShardPublisher"]
 
 _FENCE_PAUSE_MS = 250.0
+
+_FIRST_SHARD_WAIT_MS = 5_000.0
+"""How long a new shard waits for shard 0's first cursor before it reports that, and retries."""
+
+_FIRST_SHARD_PAUSE_MS = 100.0
 
 
 class ShardPublisher:
@@ -155,9 +161,28 @@ class ShardPublisher:
             # A successor may have just written both. Then the cursor is not lost, and our first
             # commit will be fenced.
             cursor = self._cursors.latest()
-        sibling = self._siblings.any() if cursor is None else None
+        sibling = self._sibling() if cursor is None else None
         lost = {pid: runs[-1][1] for pid, runs in ledger.lost.items()}
         return CursorRead(cursor, parked, sibling, lost)
+
+    def _sibling(self) -> Cursor | None:
+        """Return another shard's cursor. Only shard 0 may start without one.
+
+        An empty partition proves nothing, because a deposed leader may have responded, and only the
+        partition's own writer can test that. So shard 0 always starts first: once it has confirmed
+        that it has no cursor, no shard has one.
+        """
+        deadline_ms = self._runtime.clock_ms() + _FIRST_SHARD_WAIT_MS
+        while (found := self._siblings.any()) is None and self._recovery.shard.number > 0:
+            if self._hurried or self._runtime.clock_ms() >= deadline_ms:
+                raise UnavailableError(
+                    f"shard {self._recovery.shard.number} has no cursor, and waits for the first "
+                    "cursor of shard 0",
+                    "if this lasts, see the log of the relay that runs shard 0",
+                    code="kafka-unavailable",
+                )
+            self._runtime.pause(_FIRST_SHARD_PAUSE_MS)
+        return found
 
     def _publish(
         self, effect: Publish[OutboundRecord], prefetch: Callable[[], None]

@@ -91,7 +91,7 @@ class ShardReader:
         try:
             match effect:
                 case AttachJournal():
-                    return self._attach(effect.cursor)
+                    return self._attach(effect.cursor, effect.sibling)
                 case CheckTopics():
                     return self._check_topics(effect)
                 case ReadPage():
@@ -113,10 +113,10 @@ class ShardReader:
         if self._schema_ids:
             self._schema_ids.close()
 
-    def _attach(self, cursor: Cursor | None) -> Attached:
+    def _attach(self, cursor: Cursor | None, sibling: Cursor | None) -> Attached:
         self._catalog.forget()
         if cursor is None:
-            self._require_siblings_accept()
+            self._require_siblings_accept(sibling)
             return self._journal.attach(None)
         if self._routing is not None:
             require_same_routing(cursor, self._routing)
@@ -124,9 +124,9 @@ class ShardReader:
         require_last_events(self._journal, cursor, attached, self._parked.follow)
         return attached
 
-    def _require_siblings_accept(self) -> None:
+    def _require_siblings_accept(self, sibling: Cursor | None) -> None:
         """Refuse to start on a restored database that the other shards' cursors reject."""
-        sibling = self._siblings.any()
+        sibling = self._siblings.any() or sibling  # a deposed leader may hide it now
         while sibling is not None:
             try:
                 self._journal.attach(sibling)

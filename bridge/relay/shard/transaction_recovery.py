@@ -73,6 +73,7 @@ class TransactionRecovery:
         heads: the heads topic, if there is one.
 
     Attributes:
+        shard: the shard whose transactions it recovers.
         guard: knows every end offset that the producer relies on.
     """
 
@@ -91,7 +92,7 @@ class TransactionRecovery:
         self._cursors = cursors
         self._tails = tails
         self._internal = internal
-        self._shard = shard
+        self.shard = shard
         self._runtime = runtime
         self._checked_topics: Sequence[TopicIdentity] = ()
         self.guard = StaleReadGuard(tails)
@@ -115,7 +116,7 @@ class TransactionRecovery:
         ]
         known = [cursor, *(entry.record for entry in invisible_cursors)]
         topics = {topic.name: topic for c in known if c is not None for topic in c.topics}
-        ends = self._ends(self._shard.places(topics.values()))
+        ends = self._ends(self.shard.places(topics.values()))
         if isinstance(ends, Failed):
             return ends
         self._checked_topics = tuple(topics.values())
@@ -182,7 +183,7 @@ class TransactionRecovery:
         if topics == self._checked_topics:
             return None
         added = [topic for topic in topics if topic not in self._checked_topics]
-        ends = self._ends(self._shard.places(added))
+        ends = self._ends(self.shard.places(added))
         if isinstance(ends, Failed):
             return ends
         self._checked_topics = topics
