@@ -14,10 +14,16 @@ __all__ = [
 ]
 
 journal_option = click.option(
-    "--journal", metavar="NAME", help="The journal; required if several are configured."
+    "--journal",
+    metavar="NAME",
+    envvar="BRIDGE_JOURNAL",
+    help="The journal (or BRIDGE_JOURNAL); required if several are configured.",
 )
 journals_option = click.option(
-    "--journal", metavar="NAME", help="Only this journal. Default: all journals."
+    "--journal",
+    metavar="NAME",
+    envvar="BRIDGE_JOURNAL",
+    help="Only this journal (or BRIDGE_JOURNAL). Default: all journals.",
 )
 json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 dry_run_option = click.option(

@@ -8,11 +8,20 @@ from bridge.config.key_paths import fields_at, is_text, known_paths, type_at
 from bridge.config.problems import KeyPath, Problem, suggestion
 from bridge.config.yaml_source import Source, parse_value
 
-__all__ = ["PREFIX", "read_environment", "variable_name"]
+__all__ = ["PREFIX", "WITHOUT_URL", "read_environment", "variable_name"]
 
 PREFIX: Final = "BRIDGE_"
+WITHOUT_URL: Final = "BRIDGE_JOURNALS_WITHOUT_URL"
+"""Lists the journals, separated by commas, to whose databases this process does not connect."""
+
 _SEPARATOR: Final = "__"
-_RESERVED: Final = ("BRIDGE_CONFIG", "BRIDGE_CACHE", "BRIDGE_LOG_LEVEL")
+_RESERVED: Final = (
+    "BRIDGE_CONFIG",
+    "BRIDGE_CACHE",
+    "BRIDGE_JOURNAL",
+    "BRIDGE_LOG_LEVEL",
+    WITHOUT_URL,
+)
 _RESERVED_PREFIX: Final = "BRIDGE_TEST_"
 # Kubernetes sets these in every pod of a namespace with a Service whose name begins with "bridge".
 _SERVICE_LINK: Final = re.compile(

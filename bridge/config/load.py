@@ -5,10 +5,11 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from bridge.config.env_source import read_environment
+from bridge.config.env_source import WITHOUT_URL, read_environment
 from bridge.config.models import Config
-from bridge.config.problems import KeyPath, config_error
+from bridge.config.problems import KeyPath, Problem, config_error, suggestion
 from bridge.config.validation_errors import explain
+from bridge.config.without_url import NO_URL, PartialConfig
 from bridge.config.yaml_source import Source, read_yaml
 from bridge.errors import ConfigError
 
@@ -37,14 +38,20 @@ def load_config(path: Path | None, environ: Mapping[str, str]) -> Config:
         )
     if path is not None and not file.values and file.problems:
         raise config_error(problems)  # nothing was read, so other problems would be noise
-    unexpanded = [one for one in file.unexpanded if one.path not in environment.origins]
+    values = _merged(file.values, environment.values)
+    without_url = _journals_without_url(environ, values, problems)
+    urls = [("journals", name, key) for name in without_url for key in ("url", "url_file")]
+    unused = {*urls, *environment.origins}
+    unexpanded = [one for one in file.unexpanded if one.path not in unused]
     problems += unexpanded
     origins: dict[KeyPath, str] = file.origins | environment.origins
     for key, origin in list(origins.items()):
         if key[:-1] == ("kafka", "property_files"):
             origins.setdefault(("kafka", "properties", key[-1]), origin)
+    if without_url:
+        values = _merged(values, {"journals": {name: {"url": NO_URL} for name in without_url}})
     try:
-        config = Config.model_validate(_merged(file.values, environment.values))
+        config = (PartialConfig if without_url else Config).model_validate(values)
     except ValidationError as error:
         # A value that still holds ${VAR} is invalid for that reason alone.
         known = {one.path for one in unexpanded}
@@ -53,6 +60,21 @@ def load_config(path: Path | None, environ: Mapping[str, str]) -> Config:
         # Not chained: the validation error keeps the input, secrets included.
         raise config_error(problems)
     return config.with_origins(origins)
+
+
+def _journals_without_url(
+    environ: Mapping[str, str], values: Mapping[str, object], problems: list[Problem]
+) -> list[str]:
+    """Return the journals that `WITHOUT_URL` lists, and add a problem for each unknown name."""
+    journals = values.get("journals")
+    known = list(map(str, journals)) if isinstance(journals, dict) else []
+    listed = environ.get(WITHOUT_URL, "").replace(",", " ").split()
+    problems += [
+        Problem(f"unknown journal; {suggestion(name, known)}", (), f"environment {WITHOUT_URL}")
+        for name in listed
+        if name not in known
+    ]
+    return [name for name in listed if name in known]
 
 
 def _merged(base: Mapping[str, object], over: Mapping[str, object]) -> dict[str, object]:

@@ -24,9 +24,16 @@ nameOverride: ""
 fullnameOverride: ""
 # Added to every object and pod.
 commonLabels: {}
+# Leaves runAsUser, runAsGroup and fsGroup out, so that OpenShift assigns them.
+openshift: false
 
-# ---- Pod settings. They apply to all pods. `relay`, `init`, `test` and each projection can set them
-# ---- again: mappings are merged, the five lists marked "appended" grow, anything else is replaced.
+# Shared with a parent chart.
+global: {}
+#  imageRegistry: mirror.example.com  # replaces the registry of every `image.repository`
+#  imagePullSecrets: [mirror]
+
+# ---- Pod settings. They apply to all pods. `relay`, `init`, `test`, `maintenance` and each projection
+# ---- can set them again: mappings are merged, lists marked "appended" grow, anything else is replaced.
 
 image:
   # Build it with `make image` and push it to your registry.
@@ -49,6 +56,13 @@ envFrom: []
 extraVolumes: []
 # Appended.
 extraVolumeMounts: []
+# Containers that run beside bridge, in Jobs too, such as a database proxy. They need Kubernetes 1.29.
+# Without a securityContext, they get the one below. Appended.
+sidecars: []
+# Containers that run before bridge, after the sidecars have started. Appended.
+initContainers: []
+# The size limit of /tmp, such as 1Gi. Default: none.
+tmpSizeLimit: ""
 resources:
   requests:
     cpu: 100m
@@ -57,7 +71,7 @@ resources:
     memory: 1Gi
 podAnnotations: {}
 podLabels: {}
-# Any uid works. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+# Any uid works.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -92,6 +106,15 @@ readinessProbe:
   periodSeconds: 5
   timeoutSeconds: 5
   failureThreshold: 2
+deploymentAnnotations: {}
+# Default: rollingUpdate with maxSurge 1 and maxUnavailable 0.
+strategy: {}
+
+# The lists marked "appended", for only the pods that connect to one journal's database: its relays,
+# its init Job, its test pod and a maintenance Job. Other pods then run without that journal's URL.
+journals: {}
+#  orders:
+#    secretMounts: [orders-db]
 
 # ---- Workloads
 
@@ -120,6 +143,19 @@ init:
 
 # The pod of `helm test`, which runs `journal-bridge check --connect`.
 test: {}
+
+# A Job that runs one command. It is not part of the release; render it for kubectl:
+#   helm template ... --set maintenance.args='cursors show' --show-only templates/maintenance.yaml
+maintenance:
+  # Arguments of journal-bridge: a list, or a string that is split at spaces.
+  args: []
+  # The command's default journal, whose secrets the Job gets. Default: the only one.
+  journal: ""
+  # Adds the settings of `init`, and connects with the journal's `urlFile` there.
+  asOwner: false
+  # Uses this projection's image and settings instead of the relays'.
+  projection: ""
+  # activeDeadlineSeconds: 3600
 
 # ---- Other objects
 

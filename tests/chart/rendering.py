@@ -22,11 +22,13 @@ def run(*command, stdin=None):
     return done.stdout
 
 
-def template(base="minimal", values=None, *, helm="helm", release="shop", namespace="prod"):
+def template(
+    base="minimal", values=None, *, helm="helm", release="shop", namespace="prod", flags=()
+):
     """Render ci/BASE-values.yaml, overridden by `values`."""
     files = ["-f", CHART / "ci" / f"{base}-values.yaml"] if base else []
     done = subprocess.run(
-        [helm, "template", release, CHART, "--namespace", namespace, *files, "-f", "-"],
+        [helm, "template", release, CHART, "--namespace", namespace, *files, "-f", "-", *flags],
         input=json.dumps(values or {}),
         capture_output=True,
         text=True,
@@ -70,13 +72,17 @@ class Release:
 
         for mount in container["volumeMounts"]:
             volume, target = volumes[mount["name"]], root / mount["mountPath"].lstrip("/")
-            target.mkdir(parents=True)
             files = {}
             if "configMap" in volume:
                 files = self.one("ConfigMap", volume["configMap"]["name"])["data"]
             elif "secret" in volume:
                 url = f"postgresql://{volume['secret']['secretName']}@db/shop"
                 files = {"url": url, "password": "x", "ca.crt": "x"}
+            if items := volume.get("configMap", {}).get("items"):
+                files = {item["path"]: files[item["key"]] for item in items}
+            if "subPath" in mount:
+                target, files = target.parent, {target.name: files[mount["subPath"]]}
+            target.mkdir(parents=True)
             for name, text in files.items():
                 (target / name).write_text(relocated(text))
         environ = {one["name"]: relocated(one.get("value", "x")) for one in container["env"]}

@@ -66,7 +66,8 @@ def test_helm_3_and_4_render_the_same(base):
 @pytest.mark.parametrize("base", BASES)
 @pytest.mark.parametrize("version", [OLDEST_KUBERNETES, NEWEST_KUBERNETES])
 def test_built_in_kinds_are_strictly_valid(tmp_path, base, version):
-    objects = [one for one in Release(base).objects if not is_custom(one)]
+    values = {"maintenance": {"args": "status"}, "initContainers": [{"name": "a", "image": "b"}]}
+    objects = [one for one in Release(base, values).objects if not is_custom(one)]
     path = tmp_path / "objects.yaml"
     YAML(typ="safe").dump_all(objects, path)
     output = run("kubernetes-validate", "--strict", "-k", version, path)

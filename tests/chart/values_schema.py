@@ -50,6 +50,8 @@ PROBE = section(
     timeoutSeconds=integer(1),
     failureThreshold=integer(1),
 )
+CONTAINERS = list_of({"type": "object", "required": ["name", "image"]})
+PODS = {"type": ["integer", "string"], "minimum": 0, "pattern": "^[0-9]+%$"}
 # The API server validates the inside of Kubernetes' own structures.
 POD_SETTINGS = {
     "image": IMAGE,
@@ -60,6 +62,9 @@ POD_SETTINGS = {
     "envFrom": list_of(OBJECT),
     "extraVolumes": list_of(OBJECT),
     "extraVolumeMounts": list_of(OBJECT),
+    "sidecars": CONTAINERS,
+    "initContainers": CONTAINERS,
+    "tmpSizeLimit": {"type": "string", "pattern": "^([0-9]+(\\.[0-9]+)?([KMGT]i|[kMGT])?)?$"},
     "resources": section(requests=OBJECT, limits=OBJECT, claims=list_of(OBJECT)),
     "podAnnotations": STRING_MAP,
     "podLabels": STRING_MAP,
@@ -76,6 +81,16 @@ POD_SETTINGS = {
     "readinessProbe": PROBE,
 }
 POD = {key: {"$ref": f"#/definitions/{key}"} for key in POD_SETTINGS}
+APPENDED = "secretMounts env envFrom extraVolumes extraVolumeMounts sidecars initContainers"
+DEPLOYMENT = {
+    "deploymentAnnotations": STRING_MAP,
+    "strategy": section(
+        type=one_of("RollingUpdate", "Recreate"),
+        rollingUpdate=section(maxSurge=PODS, maxUnavailable=PODS),
+    ),
+}
+# `--set` reads a word of digits as a number.
+WORD = {"type": ["string", "integer"]}
 # An image of the user's has no default tag.
 OWN_IMAGE = IMAGE | {
     "required": ["repository"],
@@ -114,14 +129,18 @@ def values_schema():
         nameOverride=STRING,
         fullnameOverride=STRING,
         commonLabels=STRING_MAP,
+        openshift=BOOLEAN,
         **POD,
-        relay=section(replicas=integer(0), **POD),
+        **DEPLOYMENT,
+        journals=by_name(section(**{key: POD[key] for key in APPENDED.split()})),
+        relay=section(replicas=integer(0), **POD, **DEPLOYMENT),
         projections=by_name(
             section(
                 ["target", "image"],
                 target={"type": "string", "pattern": "^[^:]+:[^:]+$"},
                 replicas=integer(0),
                 **POD | {"image": OWN_IMAGE},
+                **DEPLOYMENT,
             )
         ),
         init=section(
@@ -132,11 +151,16 @@ def values_schema():
             **POD,
         ),
         test=section(**POD),
-        serviceAccount=section(create=BOOLEAN, name=STRING, annotations=STRING_MAP),
-        podDisruptionBudget=section(
-            enabled=BOOLEAN,
-            maxUnavailable={"type": ["integer", "string"], "minimum": 0, "pattern": "^[0-9]+%$"},
+        maintenance=section(
+            args={"type": ["string", "array"], "items": WORD},
+            journal=WORD,
+            asOwner=BOOLEAN,
+            projection=WORD,
+            activeDeadlineSeconds=integer(1),
+            **POD,
         ),
+        serviceAccount=section(create=BOOLEAN, name=STRING, annotations=STRING_MAP),
+        podDisruptionBudget=section(enabled=BOOLEAN, maxUnavailable=PODS),
         networkPolicy=section(enabled=BOOLEAN, ingressFrom=list_of(OBJECT), egress=list_of(OBJECT)),
         podMonitor=section(
             enabled=BOOLEAN,

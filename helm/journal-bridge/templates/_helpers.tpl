@@ -8,7 +8,8 @@
 {{- end }}
 
 {{- define "journal-bridge.fullname" -}}
-{{- $name := include "journal-bridge.name" . }}
+{{- /* A parent chart's alias is our name. Labels may hold its camelCase and _, object names not. */}}
+{{- $name := regexReplaceAll "([a-z0-9])([A-Z])" (include "journal-bridge.name" .) "${1}-${2}" | lower | replace "_" "-" }}
 {{- $default := ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) }}
 {{- include "journal-bridge.shorten" (default $default .Values.fullnameOverride) }}
 {{- end }}
@@ -61,6 +62,32 @@ labels:
 {{/* The Prometheus `job` label of the release's pods. */}}
 {{- define "journal-bridge.job" -}}
 {{ .Release.Namespace }}/{{ include "journal-bridge.fullname" . }}
+{{- end }}
+
+{{/* The entries of a ConfigMap for the Avro schemas. */}}
+{{- define "journal-bridge.schemaFiles" -}}
+{{- $files := dict }}
+{{- range $type, $schema := .Values.schemas }}
+{{- $_ := set $files (printf "%s.avsc" (trimSuffix ".avsc" $type)) (ternary $schema (toJson $schema) (kindIs "string" $schema)) }}
+{{- end }}
+{{- toYaml $files }}
+{{- end }}
+
+{{/* Fail unless all names are journals. Takes (list $ VALUE NAMES), where VALUE is a format for a name. */}}
+{{- define "journal-bridge.requireJournals" -}}
+{{- $journals := (first .).Values.config.journals | default dict }}
+{{- range $name := last . }}
+{{- if not (hasKey $journals $name) }}
+{{- fail (printf "%s is not in config.journals (%s)" (printf (index $ 1) $name) (keys $journals | sortAlpha | join ", ")) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The variables that replace a journal's URL by its owner's, as JSON. Takes (list JOURNAL URL_FILE). */}}
+{{- define "journal-bridge.ownerEnv" -}}
+{{- $prefix := printf "BRIDGE_JOURNALS__%s__" (first . | upper | replace "-" "_") }}
+{{- $env := list (dict "name" (print $prefix "URL") "value" "null") (dict "name" (print $prefix "URL_FILE") "value" (last .)) }}
+{{- toJson (ternary list $env (empty (last .))) }}
 {{- end }}
 
 {{/* Annotations of an object that the init Jobs need: the release's own do not exist yet. */}}

@@ -1,11 +1,11 @@
 {{/*
 The templates here take a workload, a dict of:
   root       the chart's context
-  component  relay, projection, init or test
+  component  relay, projection, init, test or maintenance
   selector   labels that distinguish its pods from the others of that component
-  values     its section of the values, which overrides the shared pod settings
+  journal    the journal to whose database it connects (optional)
+  values     sections of the values that override the shared pod settings; later ones win
   args       arguments of journal-bridge
-  env        variables that override the shared ones (optional)
 */}}
 
 {{- define "journal-bridge.selector" -}}
@@ -13,13 +13,11 @@ The templates here take a workload, a dict of:
 {{- toYaml (merge $labels (dict "app.kubernetes.io/component" .component) .selector) }}
 {{- end }}
 
-{{/* The shared pod settings with the workload's overrides, as JSON. */}}
+{{/* The shared pod settings with those of the workload's journal and its own, as JSON. */}}
 {{- define "journal-bridge.podSettings" -}}
 {{- $settings := omit .root.Values "config" "schemas" "extraObjects" | deepCopy }}
-{{- $own := .values | default dict | deepCopy }}
-{{- if .env }}
-{{- $_ := set $own "env" (concat .env ($own.env | default list)) }}
-{{- end }}
+{{- $appended := list "secretMounts" "env" "envFrom" "extraVolumes" "extraVolumeMounts" "sidecars" "initContainers" }}
+{{- range $own := prepend .values (get (.root.Values.journals | default dict) (.journal | default "")) | compact | deepCopy }}
 {{- /* The shared tag and digest belong to the shared repository, the digest to the shared tag. */}}
 {{- with $own.image }}
 {{- if .repository }}{{ $_ := unset $settings.image "tag" }}{{ end }}
@@ -27,20 +25,86 @@ The templates here take a workload, a dict of:
 {{- end }}
 {{- range $key, $value := $own }}
 {{- $shared := get $settings $key }}
-{{- if has $key (list "secretMounts" "env" "envFrom" "extraVolumes" "extraVolumeMounts") }}
+{{- if has $key $appended }}
 {{- $value = concat ($shared | default list) $value }}
 {{- else if and (kindIs "map" $value) (kindIs "map" $shared) }}
 {{- $value = mergeOverwrite $shared $value }}
 {{- end }}
 {{- $_ := set $settings $key $value }}
 {{- end }}
+{{- end }}
 {{- toJson $settings }}
 {{- end }}
 
-{{/* The container's variables. Takes (list $ SETTINGS). Defaults go here so that `config` stays verbatim. */}}
-{{- define "journal-bridge.env" -}}
+{{/* A list without the entries whose name occurs again later, as JSON: Kubernetes refuses those. */}}
+{{- define "journal-bridge.lastByName" -}}
+{{- $seen := dict }}
+{{- $kept := list }}
+{{- range reverse (. | default list) }}
+{{- if not (hasKey $seen .name) }}
+{{- $_ := set $seen .name true }}
+{{- $kept = prepend $kept . }}
+{{- end }}
+{{- end }}
+{{- toJson $kept }}
+{{- end }}
+
+{{/* A security context without null values, and on OpenShift without ids. Takes (list $ CONTEXT). */}}
+{{- define "journal-bridge.securityContext" -}}
+{{- $assigned := ternary (list "runAsUser" "runAsGroup" "fsGroup") list (not (empty (first .).Values.openshift)) }}
+{{- $context := dict }}
+{{- range $key, $value := last . }}
+{{- if not (or (kindIs "invalid" $value) (has $key $assigned)) }}
+{{- $_ := set $context $key $value }}
+{{- end }}
+{{- end }}
+{{- toYaml $context }}
+{{- end }}
+
+{{/* An image's reference. Takes (list $ IMAGE). */}}
+{{- define "journal-bridge.image" -}}
+{{- $root := first . }}
+{{- $image := last . }}
+{{- $repository := $image.repository }}
+{{- with ($root.Values.global | default dict).imageRegistry }}
+{{- $registry := printf "%s/" (trimSuffix "/" .) }}
+{{- if not (hasPrefix $registry $repository) }}
+{{- /* The first part of a name is a registry if it has a dot or a port, or is localhost. */}}
+{{- $repository = print $registry (regexReplaceAll `^([^/]*[.:][^/]*|localhost)/` $repository "") }}
+{{- end }}
+{{- end }}
+{{- if $image.digest }}
+{{- printf "%s@%s" $repository $image.digest }}
+{{- else }}
+{{- printf "%s:%s" $repository ($image.tag | default $root.Chart.AppVersion) }}
+{{- end }}
+{{- end }}
+
+{{/* Sidecars, then init containers, as JSON. Takes (list $ SETTINGS). */}}
+{{- define "journal-bridge.initContainers" -}}
 {{- $root := first . }}
 {{- $settings := last . }}
+{{- $containers := list }}
+{{- range $settings.sidecars }}
+{{- if semverCompare "<1.29.0-0" $root.Capabilities.KubeVersion.Version }}
+{{- fail (printf "sidecars need Kubernetes 1.29 or newer, not %s" $root.Capabilities.KubeVersion.Version) }}
+{{- end }}
+{{- /* A native sidecar starts before bridge, stops after it, and lets a Job end. */}}
+{{- $containers = append $containers (set . "restartPolicy" "Always") }}
+{{- end }}
+{{- $containers = concat $containers ($settings.initContainers | default list) }}
+{{- range $containers }}
+{{- $context := .securityContext | default $settings.securityContext }}
+{{- $_ := set . "securityContext" (include "journal-bridge.securityContext" (list $root $context) | fromYaml) }}
+{{- end }}
+{{- include "journal-bridge.lastByName" $containers }}
+{{- end }}
+
+{{/* The container's variables. Takes (list $ SETTINGS JOURNAL). Defaults go here so that `config` stays verbatim. */}}
+{{- define "journal-bridge.env" -}}
+{{- $root := first . }}
+{{- $settings := index . 1 }}
+{{- $journal := last . }}
 {{- $service := $root.Values.config.service | default dict }}
 {{- $all := list
   (dict "name" "BRIDGE_CONFIG" "value" "/etc/bridge/config/bridge.yaml")
@@ -54,16 +118,13 @@ The templates here take a workload, a dict of:
 {{- if not ($root.Values.config.relay | default dict).on_fatal }}
 {{- $all = append $all (dict "name" "BRIDGE_RELAY__ON_FATAL" "value" "hold") }}
 {{- end }}
-{{- /* Server-side apply refuses a name that occurs twice: keep the last. */}}
-{{- $seen := dict }}
-{{- $env := list }}
-{{- range concat $all ($settings.env | default list) | reverse }}
-{{- if not (hasKey $seen .name) }}
-{{- $_ := set $seen .name true }}
-{{- $env = prepend $env . }}
+{{- if and $journal (gt (len $root.Values.config.journals) 1) }}
+{{- $all = append $all (dict "name" "BRIDGE_JOURNAL" "value" $journal) }}
 {{- end }}
+{{- with without (keys ($root.Values.journals | default dict)) $journal }}
+{{- $all = append $all (dict "name" "BRIDGE_JOURNALS_WITHOUT_URL" "value" (sortAlpha . | join ",")) }}
 {{- end }}
-{{- toYaml $env }}
+{{- include "journal-bridge.lastByName" (concat $all ($settings.env | default list)) | fromJsonArray | toYaml }}
 {{- end }}
 
 {{/* The labels and annotations of a pod, and its spec. */}}
@@ -73,10 +134,11 @@ The templates here take a workload, a dict of:
 {{- $selector := include "journal-bridge.selector" . | fromYaml }}
 {{- $serves := has .component (list "relay" "projection") }}
 {{- $isInit := eq .component "init" }}
-{{- $initName := include "journal-bridge.objectName" (list $root "init") }}
+{{- $hasOwnConfig := has .component (list "init" "maintenance") }}
+{{- $configName := ternary (include "journal-bridge.objectName" (list $root .component)) (include "journal-bridge.fullname" $root) $hasOwnConfig }}
 {{- $secrets := $settings.secretMounts | default list | uniq }}
 {{- $mountsKafkaUser := and $root.Values.kafkaUser.enabled (not $isInit) }}
-{{- $mountsSchemas := and $root.Values.schemas (has .component (list "relay" "test")) }}
+{{- $mountsSchemas := and $root.Values.schemas (has .component (list "relay" "test" "maintenance")) }}
 {{- $checksum := dict "checksum/config" (toYaml $root.Values.config | sha256sum) }}
 {{- if $mountsSchemas }}
 {{- $_ := set $checksum "checksum/schemas" (toYaml $root.Values.schemas | sha256sum) }}
@@ -88,7 +150,7 @@ metadata:
     {{- toYaml (merge $checksum ($settings.podAnnotations | default dict)) | nindent 4 }}
 spec:
   {{- if and $isInit $root.Values.serviceAccount.create }}
-  serviceAccountName: {{ $initName | quote }}
+  serviceAccountName: {{ include "journal-bridge.objectName" (list $root "init") | quote }}
   {{- else }}
   serviceAccountName: {{ include "journal-bridge.serviceAccountName" $root | quote }}
   {{- end }}
@@ -100,11 +162,18 @@ spec:
   {{- if hasKey $settings "terminationGracePeriodSeconds" }}
   terminationGracePeriodSeconds: {{ int $settings.terminationGracePeriodSeconds }}
   {{- end }}
-  {{- with $settings.podSecurityContext }}
+  {{- with include "journal-bridge.securityContext" (list $root $settings.podSecurityContext) | fromYaml }}
   securityContext:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints" }}
+  {{- $pullSecrets := $settings.imagePullSecrets | default list }}
+  {{- range ($root.Values.global | default dict).imagePullSecrets }}
+  {{- $pullSecrets = append $pullSecrets (ternary (dict "name" .) . (kindIs "string" .)) }}
+  {{- end }}
+  {{- $_ := set $settings "imagePullSecrets" (uniq $pullSecrets) }}
+  {{- $_ := set $settings "initContainers" (include "journal-bridge.initContainers" (list $root $settings) | fromJsonArray) }}
+  {{- $_ := set $settings "securityContext" (include "journal-bridge.securityContext" (list $root $settings.securityContext) | fromYaml) }}
+  {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints" "initContainers" }}
   {{- with get $settings $key }}
   {{- toYaml (dict $key .) | nindent 2 }}
   {{- end }}
@@ -122,18 +191,12 @@ spec:
   {{- end }}
   containers:
     - name: {{ .component }}
-      {{- with $settings.image }}
-      {{- if .digest }}
-      image: {{ printf "%s@%s" .repository .digest | quote }}
-      {{- else }}
-      image: {{ printf "%s:%s" .repository (.tag | default $root.Chart.AppVersion) | quote }}
-      {{- end }}
-      imagePullPolicy: {{ .pullPolicy }}
-      {{- end }}
+      image: {{ include "journal-bridge.image" (list $root $settings.image) | quote }}
+      imagePullPolicy: {{ $settings.image.pullPolicy }}
       command: [journal-bridge]
       args: {{ toJson .args }}
       env:
-        {{- include "journal-bridge.env" (list $root $settings) | nindent 8 }}
+        {{- include "journal-bridge.env" (list $root $settings (.journal | default "")) | nindent 8 }}
       {{- range $key := list "envFrom" "resources" "securityContext" }}
       {{- with get $settings $key }}
       {{- toYaml (dict $key .) | nindent 6 }}
@@ -151,7 +214,8 @@ spec:
       {{- end }}
       {{- end }}
       volumeMounts:
-        - {name: config, mountPath: /etc/bridge/config, readOnly: true}
+        {{- /* A subPath gets no updates, so a refused upgrade does not reach the running pods. */}}
+        - {name: config, mountPath: /etc/bridge/config/bridge.yaml, subPath: bridge.yaml, readOnly: true}
         - {name: tmp, mountPath: /tmp}
         {{- if $mountsSchemas }}
         - {name: schemas, mountPath: /etc/bridge/schemas, readOnly: true}
@@ -163,18 +227,26 @@ spec:
         - {name: kafka-user, mountPath: /etc/bridge/kafka-user, readOnly: true}
         {{- end }}
         {{- with $settings.extraVolumeMounts }}
-        {{- toYaml . | nindent 8 }}
+        {{- toYaml (uniq .) | nindent 8 }}
         {{- end }}
   volumes:
     - name: config
       configMap:
-        name: {{ ternary $initName (include "journal-bridge.fullname" $root) $isInit | quote }}
+        name: {{ quote $configName }}
     - name: tmp
-      emptyDir: {}
+      emptyDir: {{ ternary dict (dict "sizeLimit" $settings.tmpSizeLimit) (empty $settings.tmpSizeLimit) | toJson }}
     {{- if $mountsSchemas }}
     - name: schemas
       configMap:
+        {{- if $hasOwnConfig }}
+        name: {{ quote $configName }}
+        items:
+          {{- range $file, $_ := include "journal-bridge.schemaFiles" $root | fromYaml }}
+          - {key: {{ quote $file }}, path: {{ quote $file }}}
+          {{- end }}
+        {{- else }}
         name: {{ include "journal-bridge.objectName" (list $root "schemas") | quote }}
+        {{- end }}
     {{- end }}
     {{- /* 288 is 0440: libpq refuses a client key that everybody can read. */}}
     {{- range $index, $name := $secrets }}
@@ -188,7 +260,7 @@ spec:
         defaultMode: 288
     {{- end }}
     {{- with $settings.extraVolumes }}
-    {{- toYaml . | nindent 4 }}
+    {{- toYaml (uniq .) | nindent 4 }}
     {{- end }}
 {{- end }}
 
@@ -197,17 +269,30 @@ spec:
 {{- $name := include "journal-bridge.objectName" (list .root (printf "%s-%s" .component .name)) }}
 {{- $selector := include "journal-bridge.selector" . }}
 {{- $metadata := include "journal-bridge.metadata" (list .root $name (fromYaml $selector)) }}
+{{- $settings := include "journal-bridge.podSettings" . | fromJson }}
+{{- /* `helm upgrade --reuse-values` from an older chart has no default for it. */}}
+{{- $strategy := mergeOverwrite (dict "rollingUpdate" (dict "maxSurge" 1 "maxUnavailable" 0)) ($settings.strategy | default dict) }}
+{{- $rolling := $strategy.rollingUpdate }}
+{{- if eq ($strategy.type | default "") "Recreate" }}
+{{- $strategy = omit $strategy "rollingUpdate" }}
+{{- else if regexMatch "^0%? 0%?$" (printf "%v %v" $rolling.maxSurge $rolling.maxUnavailable) }}
+{{- fail "strategy.rollingUpdate: with maxSurge 0, set maxUnavailable to 1" }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   {{- $metadata | nindent 2 }}
+  {{- with $settings.deploymentAnnotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
-  replicas: {{ dig "replicas" .replicas (.values | default dict) | int }}
+  replicas: {{ dig "replicas" .replicas $settings | int }}
   # An old pod stops only after its replacement has stayed ready.
   minReadySeconds: 5
   strategy:
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    {{- toYaml $strategy | nindent 4 }}
   selector:
     matchLabels:
       {{- $selector | nindent 6 }}

@@ -6,6 +6,7 @@
 {{- if regexMatch "^(localhost|127\\..*|::1)$" ($service.host | default "") }}
 {{- fail "config.service.host is a loopback address, which the probes cannot reach: remove it" }}
 {{- end }}
+{{- include "journal-bridge.requireJournals" (list . "journals.%s" (keys (.Values.journals | default dict))) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,11 +1,7 @@
 {{- if .Values.init.enabled }}
 {{- $journals := .Values.config.journals | default dict }}
 {{- $settings := .Values.init.journals | default dict }}
-{{- range $name, $_ := $settings }}
-{{- if not (hasKey $journals $name) }}
-{{- fail (printf "init.journals.%s is not in config.journals (%s)" $name (keys $journals | sortAlpha | join ", ")) }}
-{{- end }}
-{{- end }}
+{{- include "journal-bridge.requireJournals" (list . "init.journals.%s" (keys $settings)) }}
 {{- $metadata := include "journal-bridge.metadata" (list . (include "journal-bridge.objectName" (list . "init"))) }}
 {{- $config := deepCopy .Values.config }}
 {{- /* The KafkaUser's Secret does not exist before the install, and init does not connect to Kafka. */}}
@@ -53,12 +49,8 @@ spec:
 {{- with $own.relayRole }}
 {{- $args = concat $args (list "--relay-role" .) }}
 {{- end }}
-{{- $env := list }}
-{{- with $own.urlFile }}
-{{- $prefix := printf "BRIDGE_JOURNALS__%s__" ($name | upper | replace "-" "_") }}
-{{- $env = list (dict "name" (print $prefix "URL") "value" "null") (dict "name" (print $prefix "URL_FILE") "value" .) }}
-{{- end }}
-{{- $workload := dict "root" $ "component" "init" "values" $.Values.init "args" $args "env" $env
+{{- $asOwner := dict "env" (include "journal-bridge.ownerEnv" (list $name $own.urlFile) | fromJsonArray) }}
+{{- $workload := dict "root" $ "component" "init" "journal" $name "values" (list $asOwner $.Values.init) "args" $args
   "selector" (dict "journal-bridge/journal" $name) }}
 ---
 apiVersion: batch/v1

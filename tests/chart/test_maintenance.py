@@ -1,0 +1,99 @@
+"""The maintenance Job, and secrets that only the pods of one journal get."""
+
+import pytest
+
+from bridge.errors import ConfigError
+from tests.chart.rendering import HelmError, Release, template
+from tests.chart.tools import HELM
+
+ONLY_THE_JOB = ["--show-only", "templates/maintenance.yaml"]
+OWN_SECRETS = {
+    "env": [],
+    "secretMounts": [],
+    "journals": {
+        "orders": {"env": [{"name": "DB_PASSWORD", "value": "of-orders"}]},
+        "billing-eu": {"secretMounts": ["billing.db"]},
+    },
+}
+
+
+def job(base, folder, values=None, **maintenance):
+    """Render the Job as the manual does; return its pod's spec and its configuration."""
+    release = Release(base, (values or {}) | {"maintenance": maintenance}, flags=ONLY_THE_JOB)
+    assert [one["kind"] for one in release.objects] == ["ConfigMap", "Job"]
+    assert release.one("Job")["spec"]["backoffLimit"] == 0
+    (pod,) = release.pods()
+    return pod["spec"], release.config_in(pod, folder)
+
+
+def journal_of(pod):
+    variables = {one["name"]: one.get("value") for one in pod["spec"]["containers"][0]["env"]}
+    return variables["BRIDGE_JOURNAL"]
+
+
+@pytest.mark.parametrize(
+    "args", [" cursors  reshard --shards 4", ["cursors", "reshard", "--shards", 4]]
+)
+def test_the_job_runs_the_command_as_a_relay_would(tmp_path, args):
+    spec, config = job("strimzi", tmp_path, args=args)
+    assert spec["containers"][0]["args"] == ["cursors", "reshard", "--shards", "4"]
+    assert (spec["restartPolicy"], spec["serviceAccountName"]) == ("Never", "shop-journal-bridge")
+    assert config.journals["orders"].read_url() == "postgresql://orders-db@db/shop"
+    assert "sasl.password" in config.kafka.properties
+    assert "orders-owner" not in str(spec)
+
+
+def test_the_job_brings_values_that_the_release_does_not_have_yet(tmp_path):
+    records = {"format": "avro", "schemas": "/etc/bridge/schemas"}
+    values = {
+        "config": {"records": records, "schema_registry": {"url": "http://registry:8081"}},
+        "schemas": {"Paid": {"type": "record", "name": "Paid", "fields": []}},
+    }
+    _, config = job("minimal", tmp_path, values, args="cursors accept-format")
+    assert [path.name for path in config.records.schemas.iterdir()] == ["Paid.avsc"]
+
+
+def test_the_job_can_connect_as_the_owner(tmp_path):
+    _, config = job("full", tmp_path, args="uninstall", journal="orders", asOwner=True)
+    assert config.journals["orders"].read_url() == "postgresql://orders-owner@db/shop"
+
+
+def test_the_job_can_use_the_image_and_secrets_of_a_projection(tmp_path):
+    spec, _ = job("full", tmp_path, OWN_SECRETS, args="projection", projection="order-totals")
+    assert spec["containers"][0]["image"] == "registry.example.com/shop-projections:1.10"
+    assert [one["secret"]["secretName"] for one in spec["volumes"] if "secret" in one] == [
+        "read-model"
+    ]
+
+
+@pytest.mark.parametrize("helm", HELM)
+@pytest.mark.parametrize(
+    ("values", "flags", "message"),
+    [
+        ({"maintenance": {"args": "x", "journal": "order"}}, [], "not in config.journals"),
+        ({"maintenance": {"args": "x", "projection": "total"}}, [], "not in projections"),
+        ({"maintenance": {"args": "x", "asOwner": True}}, [], "needs maintenance.journal"),
+        ({"maintenance": {"args": "x"}}, ["--is-upgrade"], "would run again"),
+        ({"journals": {"order": {}}}, [], "journals.order is not in config.journals"),
+    ],
+)
+def test_mistakes_are_refused(helm, values, flags, message):
+    with pytest.raises(HelmError, match=message):
+        template("full", values, helm=helm, flags=flags)
+
+
+def test_only_the_pods_of_a_journal_get_its_secrets(tmp_path):
+    release = Release("full", OWN_SECRETS | {"maintenance": {"args": "x", "journal": "orders"}})
+    projection = release.pod("Deployment", "projection-order-totals")
+    others = [pod for pod in release.pods() if pod is not projection]
+    assert sorted(map(journal_of, others)) == ["billing-eu"] * 2 + ["orders"] * 4
+    for pod in release.pods():
+        own = None if pod is projection else journal_of(pod)
+        assert ("of-orders" in str(pod)) == (own == "orders")
+        assert ("billing.db" in str(pod)) == (own == "billing-eu")
+        for name, journal in release.config_in(pod, tmp_path).journals.items():
+            if name == own:
+                assert journal.database == "postgresql"
+            else:
+                with pytest.raises(ConfigError, match="no URL"):
+                    journal.read_url()
