@@ -67,6 +67,12 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
         )
         return
     yield from _check_filters(session)
+    if session.value(load("catalog", "is_versioned"), {"table": table.table}):
+        yield error(
+            f"{table.table} is system-versioned: in the binary log, the history row of an UPDATE "
+            "looks like a new event",
+            "use ordering gaps, or drop its system versioning",
+        )
     yield from _check_columns(session, table)
     try:
         end_now(session)

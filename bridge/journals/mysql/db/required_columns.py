@@ -43,6 +43,8 @@ _TIMES = {
     "time": frozenset({"datetime", "timestamp"}),
 }
 _ALL_OF_UNICODE = frozenset({"utf8mb4", "utf16", "utf16le", "utf32", "gb18030"})
+_NARROW_MAX = 65_535
+"""The capacity of TEXT and BLOB. The next size, 16 MiB, exceeds a usual Kafka record by far."""
 
 
 def wrong_columns(found: dict[str, MysqlColumn], table: MysqlTable) -> list[str]:
@@ -101,6 +103,14 @@ def lossy_columns(found: Mapping[str, MysqlColumn], table: MysqlTable) -> Iterat
     shape = table.shape
     if shape is None:
         return
+    payload = found.get(shape.payload)
+    if payload is not None and 0 < payload.length <= _NARROW_MAX:
+        yield warning(
+            f"{table.table}: column {shape.payload} is {payload.declared.upper()}, which holds "
+            f"only {payload.length:,} characters or bytes: a session without a strict sql_mode, "
+            "or INSERT IGNORE, cuts a longer payload, and it is published cut",
+            f"use {'LONGBLOB' if shape.binary else 'LONGTEXT'}",
+        )
     for name, column in found.items():
         if loss := _loss(name, column, shape, copied=table.install is not None):
             yield warning(f"{table.table}: column {name} {loss[0]}", loss[1])

@@ -1,6 +1,6 @@
 """Connect to MySQL or MariaDB, and translate the drivers' errors."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from functools import cached_property
 from importlib import import_module
@@ -34,7 +34,7 @@ _SETTINGS = (
     " max_sort_length = 8192",
 )
 
-_UNKNOWN_TABLE_OR_COLUMN = frozenset({1054, 1146})
+_UNKNOWN_OBJECT = frozenset({1054, 1146, 1305, 1360})  # also procedure and trigger
 _READ_ONLY = frozenset({1290, 1792, 1836})
 _BUSY = frozenset({1205, 1213, 1317, 1969, 3024})
 _WRONG_OFFSET = 1220  # no event starts at this offset of a binlog file
@@ -80,6 +80,20 @@ class MysqlSession:
         with self._executed(statement, params) as cursor:
             found: Rows = cursor.fetchall()
             return found
+
+    def refusal(self, statement: str, numbers: Container[int]) -> str | None:
+        """Execute a statement; return the message of an error with one of `numbers`, else None."""
+        with self._errors():
+            try:
+                with closing(self._connection.cursor()) as cursor:
+                    cursor.execute(statement, {})
+                    while cursor.nextset():  # a procedure may fail after its first result
+                        pass
+            except self._driver.Error as error:
+                if not error.args or error.args[0] not in numbers:
+                    raise
+                return redact(str(error.args[-1]))
+        return None
 
     def changed(self, statement: str, params: Mapping[str, object]) -> int:
         """Execute a statement, and return how many rows it changed."""
@@ -195,7 +209,7 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
     if code in _BUSY:
         hint = "another transaction holds a lock: end it if this persists"
         return LockWaitError(what, hint, code="database-unavailable")
-    if code in _UNKNOWN_TABLE_OR_COLUMN:
+    if code in _UNKNOWN_OBJECT:
         return SetupError(
             what, "run `bridge init`, or correct database, table and layout", code="journal-unfit"
         )

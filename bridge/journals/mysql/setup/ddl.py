@@ -20,7 +20,7 @@ from bridge.journals.mysql.db.table import (
 )
 from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 
-__all__ = ["Ddl", "MysqlStep"]
+__all__ = ["Ddl", "MysqlStep", "quoted_account"]
 
 _STATE_PRIVILEGES = "SELECT, INSERT, UPDATE"
 
@@ -32,7 +32,7 @@ class MysqlStep:
     Attributes:
         text: as it is executed, with ``%%`` for a percent sign.
         on_journal: it briefly needs an exclusive lock on the journal.
-        may_fail: an error is ignored, because its effect may already be in place.
+        may_fail: a refusal is ignored, because its effect is optional or may already be in place.
     """
 
     text: str
@@ -91,7 +91,8 @@ class Ddl:
         triggers = [self.drop_trigger(name) for name in reversed(self._table.triggers)]
         keys = [MysqlStep(load("install", "drop_keys"))] if self._table.is_unnumbered else []
         tags = [MysqlStep(load("install", "drop_tags"))] if self._table.tag_table else []
-        return [*triggers, *tags, *keys, MysqlStep(load("install", "drop_purged")), table]
+        probe = MysqlStep(load("definer", "drop_probe"), may_fail=True)
+        return [*triggers, probe, *tags, *keys, MysqlStep(load("install", "drop_purged")), table]
 
     def drop_state(self) -> MysqlStep:
         """Return the statement that drops `bridge_state`, for when it is empty."""
@@ -121,7 +122,7 @@ class Ddl:
         """Return the grants for a relay that connects as `account`."""
         if account is None:
             return []
-        to = f"TO {_account(account)}"
+        to = f"TO {quoted_account(account)}"
         on_tables = [
             f"GRANT {privileges} ON {name} {to}" for name, privileges in self._privileges()
         ]
@@ -136,7 +137,9 @@ class Ddl:
         if account is None:
             return []
         return [
-            MysqlStep(f"REVOKE {privileges} ON {name} FROM {_account(account)}", may_fail=True)
+            MysqlStep(
+                f"REVOKE {privileges} ON {name} FROM {quoted_account(account)}", may_fail=True
+            )
             for name, privileges in self._privileges()
         ]
 
@@ -158,7 +161,7 @@ class Ddl:
         return MysqlStep(self.statements.get("bridge", name))
 
 
-def _account(account: str) -> str:
-    """Quote ``user``, ``role`` or ``user@host``."""
+def quoted_account(account: str) -> str:
+    """Quote ``user``, ``user@host`` or ``role``, which MariaDB's catalog writes as ``role@``."""
     name, at, host = account.rpartition("@")
-    return f"{literal(name)}@{literal(host)}" if at else literal(account)
+    return f"{literal(name)}@{literal(host)}" if at and host else literal(name or account)

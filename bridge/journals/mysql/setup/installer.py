@@ -16,6 +16,7 @@ from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
+from bridge.journals.mysql.setup.definer import Definer
 from bridge.journals.mysql.setup.inspect import inspect
 from bridge.journals.mysql.setup.lock_retry import execute
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
@@ -48,20 +49,13 @@ class MysqlInstaller(Installer):
             self._precheck(session, ddl)
             change = TriggerChange(session, self._table, ddl)
             locked = [ddl.lock(), *change.steps(), _UNLOCK] if change.needs_lock else change.steps()
-            steps = [*change.preparation(), *ddl.tables(), *locked, *ddl.grants(relay_role)]
-            return [step.sql for step in steps]
+            after = [*ddl.grants(relay_role), *change.probe_steps(relay_role)]
+            return [step.sql for step in (*change.preparation(), *ddl.tables(), *locked, *after)]
 
     def install(self, relay_role: str | None) -> None:
         with self._connection() as (session, ddl):
             self._precheck(session, ddl)
-            change = TriggerChange(session, self._table, ddl)
-            steps = change.steps()  # raises for unfixable problems before anything is changed
-            self._execute(session, [*change.preparation(), *ddl.tables()])
-            if change.needs_lock:
-                self._execute(session, [ddl.lock()])
-                # Rows may have been written since the first check.
-                steps = [*TriggerChange(session, self._table, ddl, change.cause).steps(), _UNLOCK]
-            self._execute(session, [*steps, *ddl.grants(relay_role)])
+            self._change(session, ddl, relay_role)
             self._record(session, ddl)
             if self._table.reader is not None:
                 renew_start(session, self._url, self._table, ddl.statements)
@@ -95,7 +89,14 @@ class MysqlInstaller(Installer):
 
     def inspect(self) -> Inspection:
         with self._connection() as (session, _):
-            return inspect(session, self._table)
+            # Relays do not check the definer: they can still publish what was copied.
+            found = inspect(session, self._table).findings
+            definer = Definer(session, self._table, Triggers(session, self._table))
+            return Inspection((*found, *definer.findings()))
+
+    def objects(self) -> Sequence[str]:
+        with self._connection() as (session, _):
+            return [name for (name,) in session.rows(load("catalog", "objects"))]
 
     def bypassed(self, limit: int) -> int:
         """Count rows without a copy whose time is later than any that existed at installation."""
@@ -105,6 +106,17 @@ class MysqlInstaller(Installer):
                 return 0
             params = {"installed": int(state[_INSTALLED_TIME]), "limit": limit}
             return int(session.value(ddl.statements.get("install", "bypassed"), params))
+
+    def _change(self, session: MysqlSession, ddl: Ddl, relay_role: str | None) -> None:
+        change = TriggerChange(session, self._table, ddl)
+        steps = change.steps()  # raises for unfixable problems before anything is changed
+        self._execute(session, [*change.preparation(), *ddl.tables()])
+        change.require_capable_user()
+        if change.needs_lock:
+            self._execute(session, [ddl.lock()])
+            # Rows may have been written since the first check.
+            steps = [*TriggerChange(session, self._table, ddl, change).steps(), _UNLOCK]
+        self._execute(session, [*steps, *ddl.grants(relay_role), *change.probe_steps(relay_role)])
 
     def _precheck(self, session: MysqlSession, ddl: Ddl) -> None:
         """Refuse a table or server that cannot work."""

@@ -1,11 +1,14 @@
 """Plan the steps from the installed triggers to those that a journal needs."""
 
+from typing import Self
+
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.column_sql import literal
 from bridge.journals.mysql.db.session import LENIENT_MODE, MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
+from bridge.journals.mysql.setup.definer import Definer
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.trigger_definitions import UNCOPIED
 from bridge.journals.mysql.setup.unnumbered_events import KEYED, all_have_keys, copying
@@ -33,7 +36,7 @@ class TriggerChange:
     """Compares the triggers once. Each step can be interrupted, and repeated by the next `init`.
 
     Args:
-        cause: of an interruption that an earlier comparison found.
+        earlier: a comparison before the tables were locked, whose findings still hold.
 
     Attributes:
         cause: why rows may have been written without a copy; None if nothing shows that.
@@ -41,7 +44,7 @@ class TriggerChange:
     """
 
     def __init__(
-        self, session: MysqlSession, table: MysqlTable, ddl: Ddl, cause: str | None = None
+        self, session: MysqlSession, table: MysqlTable, ddl: Ddl, earlier: Self | None = None
     ) -> None:
         self._session = session
         self._table = table
@@ -49,8 +52,11 @@ class TriggerChange:
         self._triggers = triggers = Triggers(session, table)
         require_own_triggers(triggers, table)
         was_installed = "install" in triggers.state
-        self.cause = cause or (triggers.interruption() if was_installed else None)
-        self._is_done = triggers.are_current and self.cause is None
+        cause = earlier.cause if earlier else None
+        self.cause: str | None = cause or (triggers.interruption() if was_installed else None)
+        # The probe cannot be called under LOCK TABLES.
+        self._definer: Definer = earlier._definer if earlier else Definer(session, table, triggers)
+        self._is_done = triggers.are_current and not (self.cause or self._definer.must_change)
         is_first = not was_installed and not triggers.installed
         self.needs_lock = not self._is_done and (table.is_unnumbered or not is_first)
 
@@ -86,6 +92,15 @@ class TriggerChange:
             MysqlStep(one.statement, on_journal=not locked) for one in triggers.needed.values()
         )
         return [*steps, *created]
+
+    def require_capable_user(self) -> None:
+        """Raise `SetupError` if the new triggers could not run. Their tables must exist."""
+        if not self._is_done:
+            self._definer.require_capable_user()
+
+    def probe_steps(self, relay_role: str | None) -> list[MysqlStep]:
+        """Return the steps after `steps`, with which `check` can prove that the triggers run."""
+        return self._definer.probe_steps(relay_role, recreated=not self._is_done)
 
     def _invalidate_cursors(self) -> list[MysqlStep]:
         table, state = self._table, self._triggers.state

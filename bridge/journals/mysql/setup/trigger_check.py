@@ -11,12 +11,18 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, timeline, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, STATE_TABLE, MysqlTable
-from bridge.journals.mysql.setup.trigger_definitions import FORMAT_LABEL, UNCOPIED, definitions
+from bridge.journals.mysql.setup.trigger_definitions import (
+    FORMAT_3_HANDLER,
+    FORMAT_LABEL,
+    UNCOPIED,
+    definitions,
+)
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.shared.interruptions import RESTORE_TRIGGER
 
 __all__ = ["Installed", "Triggers", "has_uncopied"]
 
+_UPGRADE = "run `bridge init`; writers and relays can keep running"
 _NEW_COLUMN = re.compile(r"NEW\.`((?:[^`]|``)+)`")
 
 
@@ -26,6 +32,7 @@ class Installed(NamedTuple):
     table: str
     created: str
     body: str
+    definer: str
 
 
 class Triggers:
@@ -45,8 +52,8 @@ class Triggers:
         params = {"triggers": list(table.triggers)}
         found = session.rows(load("trigger", "installed"), params) if table.triggers else ()
         self.installed = {
-            name: Installed(on_table, str(created), str(body))
-            for name, on_table, created, body in found
+            name: Installed(on_table, str(created), str(body), str(definer))
+            for name, on_table, created, body, definer in found
         }
         has_state = engine_of(session, STATE_TABLE) is not None
         self.state: Mapping[str, str] = read_state(session, "", table.table) if has_state else {}
@@ -55,13 +62,15 @@ class Triggers:
     def are_current(self) -> bool:
         """Whether `init` would create the same triggers."""
         return all(
-            name in self.installed and self.installed[name].body.startswith(needed.label)
+            name in self.installed
+            and self.installed[name].body.startswith(needed.label)
+            and FORMAT_3_HANDLER in self.installed[name].body
             for name, needed in self.needed.items()
         )
 
     @property
     def have_format_2(self) -> bool:
-        """Whether any of them has the current format."""
+        """Whether any of them has format 2 or a later one."""
         return any(one.body.startswith(FORMAT_LABEL) for one in self.installed.values())
 
     def interruption(self) -> str | None:
@@ -100,8 +109,13 @@ class Triggers:
         for name, needed in self.needed.items():
             body = self.installed[name].body
             if body.startswith(needed.label):
-                continue
-            if body.startswith(FORMAT_LABEL) or not _read(body) <= _read(needed.statement):
+                if FORMAT_3_HANDLER not in body:
+                    yield warning(
+                        f"trigger {name} has format 2, in which a copy of it without bridge's "
+                        "tables fails the application's INSERT",
+                        _UPGRADE,
+                    )
+            elif body.startswith(FORMAT_LABEL) or not _read(body) <= _read(needed.statement):
                 yield error(
                     f"trigger {name} does not match the configuration or the columns of "
                     f"{self.installed[name].table}",
@@ -111,7 +125,7 @@ class Triggers:
                 yield warning(
                     f"trigger {name} has format 1, in which some values fail the application's "
                     "INSERT",
-                    "run `bridge init`; writers and relays can keep running",
+                    _UPGRADE,
                 )
 
     def record(self) -> None:

@@ -11,10 +11,13 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import INSERT_TRIGGER, TAG_TRIGGER, MysqlTable, quoted
 from bridge.layouts import Layout
 
-__all__ = ["FORMAT_LABEL", "UNCOPIED", "Definition", "definitions"]
+__all__ = ["FORMAT_3_HANDLER", "FORMAT_LABEL", "UNCOPIED", "Definition", "definitions"]
 
 FORMAT_LABEL = "bridge2_"
-"""Starts the body of a trigger of format 2."""
+"""Starts the body of a trigger of format 2 or 3."""
+
+FORMAT_3_HANDLER = "DECLARE EXIT HANDLER FOR 1146"
+"""Only a trigger of format 3 has it."""
 
 UNCOPIED = f"{STAND_IN_PREFIX}uncopied"
 """`persistence_id` of the outbox rows that stand for rows which a trigger could not read."""

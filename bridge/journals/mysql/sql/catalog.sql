@@ -16,7 +16,12 @@ WHERE table_schema = DATABASE() AND table_name = %(table)s
 
 -- name: engine
 SELECT engine FROM information_schema.tables
-WHERE table_schema = DATABASE() AND table_name = %(table)s AND table_type = 'BASE TABLE'
+WHERE table_schema = DATABASE() AND table_name = %(table)s
+  AND table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')
+
+-- name: is_versioned
+SELECT EXISTS (SELECT 1 FROM information_schema.tables
+               WHERE table_schema = DATABASE() AND table_name = %(table)s AND table_type = 'SYSTEM VERSIONED')
 
 -- name: in_use
 -- MySQL only: whether an open transaction has touched the table.
@@ -41,3 +46,13 @@ SELECT CONVERT(CONVERT(persistence_id USING utf16) USING utf8mb4), first_nr
 FROM (SELECT persistence_id, MIN(sequence_nr) AS first_nr FROM {journal}
       GROUP BY persistence_id LIMIT %(limit)s) AS heads
 WHERE first_nr > 1 LIMIT 1
+
+-- name: objects
+SELECT CONCAT('table ', table_name) FROM information_schema.tables
+WHERE table_schema = DATABASE() AND LEFT(table_name, 7) = 'bridge_'
+UNION ALL
+SELECT CONCAT('trigger ', trigger_name) FROM information_schema.triggers
+WHERE trigger_schema = DATABASE() AND LEFT(trigger_name, 7) = 'bridge_'
+UNION ALL
+SELECT CONCAT('procedure ', routine_name) FROM information_schema.routines
+WHERE routine_schema = DATABASE() AND routine_name = 'bridge_probe'

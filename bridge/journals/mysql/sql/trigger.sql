@@ -3,7 +3,15 @@
 
 -- name: create
 -- The label holds the format and a digest of the body, which the catalog does not return verbatim.
-CREATE TRIGGER {trigger} AFTER INSERT ON {table} FOR EACH ROW {label}: {body}
+-- The outer block is format 3. It is not in the digest, so relays of format 2 accept the trigger.
+-- Without `bridge_state`, this is a copy of the trigger or bridge's tables were all dropped, which relays
+-- notice. With it, a missing table may return, and an ignored row would be lost unnoticed.
+CREATE TRIGGER {trigger} AFTER INSERT ON {table} FOR EACH ROW {label}: BEGIN
+DECLARE EXIT HANDLER FOR 1146
+  IF EXISTS (SELECT 1 FROM information_schema.tables
+             WHERE table_schema = DATABASE() AND table_name = 'bridge_state') THEN RESIGNAL; END IF;
+{body};
+END
 
 -- name: body
 -- The handler runs after a column was renamed, dropped or changed to an incompatible type. It saves
@@ -73,7 +81,7 @@ IF {tag} IS NOT NULL THEN
   END IF
 
 -- name: installed
-SELECT trigger_name, event_object_table, UNIX_TIMESTAMP(created), action_statement
+SELECT trigger_name, event_object_table, UNIX_TIMESTAMP(created), action_statement, definer
 FROM information_schema.triggers
 WHERE trigger_schema = DATABASE() AND trigger_name IN %(triggers)s
 
