@@ -12,6 +12,7 @@ from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import (
     BEFORE_TABLE,
     KEYS_TABLE,
+    OUTBOX,
     PURGED_TABLE,
     STATE_TABLE,
     TAGS_TABLE,
@@ -107,7 +108,8 @@ class Ddl:
             for app, journal in (("", self._table.table), relay)
         ]
         if self._table.install:
-            steps.append(MysqlStep(f"DELETE FROM {STATE_TABLE} WHERE `key` = '{CHECKPOINT_KEY}'"))
+            of_outbox = f"`key` = '{CHECKPOINT_KEY}' OR (app = '' AND journal = '{OUTBOX}')"
+            steps.append(MysqlStep(f"DELETE FROM {STATE_TABLE} WHERE {of_outbox}"))
         return steps
 
     def drop_backfill_list(self) -> list[str]:
