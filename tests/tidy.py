@@ -22,7 +22,7 @@ __all__ = [
 ]
 
 LAYERS: tuple[frozenset[str], ...] = (
-    frozenset({"compat", "errors", "redact", "retry"}),
+    frozenset({"compat", "documents", "errors", "redact", "retry"}),
     frozenset({"core"}),
     frozenset({"drivers", "envelope", "layouts", "logs"}),
     frozenset({"config", "writer"}),

@@ -45,7 +45,7 @@ def debezium(
     if not all(name and declared for name, declared in pairs):
         raise click.BadParameter("expected NAME=TYPE", param_hint="--column")
     found = translate(
-        read_connector(file.read()),
+        read_connector(file),
         app=app,
         bootstrap_servers=bootstrap_servers,
         table=table,

@@ -3,15 +3,12 @@
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Final
 
 from bridge.config.properties import property_problems
 from bridge.config.section import Violation
+from bridge.documents import BYTES_MAX, LimitError, read_limited
 
 __all__ = ["read_property_files", "read_secret"]
-
-# A bundle of all public CA certificates takes about 250 kB.
-_BYTES_MAX: Final = 1_048_576
 
 
 def read_secret(path: Path) -> str:
@@ -23,11 +20,11 @@ def read_secret(path: Path) -> str:
     """
     try:
         with Path(os.path.expanduser(path)).open("rb") as file:
-            raw = file.read(_BYTES_MAX + 1)
+            raw = read_limited(file)
     except OSError as error:
         raise ValueError(f"cannot read the file: {error.strerror}{_existing_part(path)}") from None
-    if len(raw) > _BYTES_MAX:
-        raise ValueError(f"the file is longer than {_BYTES_MAX} bytes")
+    except LimitError:
+        raise ValueError(f"the file is longer than {BYTES_MAX} bytes") from None
     try:
         text = raw.decode("utf-8-sig")
     except UnicodeDecodeError:

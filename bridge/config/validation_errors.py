@@ -26,6 +26,8 @@ _EXPECTED: Final = {
     "mapping_type": "a mapping of keys",
     "dict_type": "a mapping of keys",
 }
+# Looking for a similar key takes milliseconds, and the wrong file can have thousands of keys.
+_EXPLAINED_MAX: Final = 100
 # A longer number under the wrong key may be a password.
 _QUOTED_DIGITS_MAX: Final = 4
 _WORD: Final = re.compile(r"[\w.-]+")
@@ -36,7 +38,10 @@ _PROPERTY_SECTIONS: Final = (("kafka", "properties"), ("kafka", "property_files"
 
 def explain(error: ValidationError, origins: Mapping[KeyPath, str]) -> list[Problem]:
     """Convert `error` to problems, without quoting values that may be secret."""
-    return [problem for details in error.errors() for problem in _problems(details, origins)]
+    errors = error.errors()
+    found = [problem for one in errors[:_EXPLAINED_MAX] for problem in _problems(one, origins)]
+    more = len(errors) - _EXPLAINED_MAX
+    return [*found, Problem(f"and {more} more")] if more > 0 else found
 
 
 def _problems(details: ErrorDetails, origins: Mapping[KeyPath, str]) -> Iterator[Problem]:

@@ -7,17 +7,19 @@ the text of a scalar as it was written.
 import codecs
 import re
 import warnings
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from ruamel.yaml import YAML
+from ruamel.yaml.composer import Composer
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from bridge.config.key_paths import is_integer, type_at
 from bridge.config.problems import KeyPath, Problem
 from bridge.config.variables import expand, origin_with, referenced
+from bridge.documents import Budget, LimitError, check_tree, read_limited
 from bridge.redact import redact
 
 __all__ = ["EXTENSION_PREFIX", "Source", "parse_value", "read_yaml"]
@@ -26,7 +28,7 @@ EXTENSION_PREFIX: Final = "x-"
 """Top-level keys with this prefix are ignored, as in Compose files: they hold anchors."""
 
 _TAG: Final = "tag:yaml.org,2002:"
-_INTEGER: Final = re.compile(r"[-+]?(?:0|[1-9][0-9]*)")
+_INTEGER: Final = re.compile(r"[-+]?(?:0|[1-9][0-9]{0,99})")  # `int` refuses very long ones
 _FLOAT: Final = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
 # librdkafka takes only strings. Parsing a number could change it ("0123", "1e3"), so the text is
 # passed on verbatim.
@@ -54,14 +56,18 @@ def read_yaml(path: Path, environ: Mapping[str, str] | None = None) -> Source:
     """Read a configuration file and expand its variables; problems are part of the result."""
     source = Source(path.name)
     try:
-        raw = path.read_bytes()
+        with path.open("rb") as file:
+            raw = read_limited(file)
         # Windows PowerShell redirects output as UTF-16.
         is_utf16 = raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         text = raw.decode("utf-16" if is_utf16 else "utf-8-sig")
+        root = _compose(source, text)
     except (OSError, UnicodeDecodeError) as error:
         source.problems.append(Problem(f"cannot read {redact(str(path))}: {_reason(error)}"))
         return source
-    root = _compose(source, text)
+    except LimitError as error:
+        source.problems.append(Problem(f"the file {error}", origin=source.name))
+        return source
     if isinstance(root, MappingNode):
         source.values = _Reader(source, environ).mapping(root, (), ())
     elif root is not None:
@@ -74,7 +80,8 @@ def parse_value(text: str, path: KeyPath = ()) -> object:
     """Read the key at `path` from an environment variable: a YAML scalar, or JSON.
 
     Raises:
-        ValueError: not YAML; the message does not quote the text, which may be a secret.
+        ValueError: not YAML, or beyond a limit; the message does not quote the text, which may be
+            a secret.
     """
     if text.startswith("*"):
         return text  # a glob: there is no anchor that an alias could refer to
@@ -93,11 +100,33 @@ def _reason(error: OSError | UnicodeDecodeError) -> str:
     return error.strerror or type(error).__name__
 
 
+class _CountingComposer(Composer):
+    """Stops at a limit, long before a large or deep file is parsed to its end."""
+
+    def __init__(self, loader: Any = None) -> None:
+        super().__init__(loader)
+        self._budget = Budget()
+
+    def compose_node(self, parent: Any, index: Any) -> Any:
+        with self._budget.value():
+            return super().compose_node(parent, index)
+
+
+def _content(node: Node) -> str | Iterable[Node]:
+    if isinstance(node, MappingNode):
+        return [part for entry in node.value for part in entry]
+    content: str | list[Node] = node.value
+    return content
+
+
 def _compose(source: Source, text: str) -> Node | None:
+    """Parse the text, or add a problem to `source`. Raises `LimitError`."""
+    parser = YAML(typ="safe", pure=True)
+    parser.Composer = _CountingComposer
     try:
         # The warning about a reused anchor quotes lines of the file.
         with warnings.catch_warnings(action="ignore"):
-            root: Node | None = YAML(typ="safe", pure=True).compose(text)
+            root: Node | None = parser.compose(text)
     except MarkedYAMLError as error:
         what, origin = f"not YAML: {_unquoted(error.problem)}", None
         if mark := error.problem_mark:
@@ -113,6 +142,8 @@ def _compose(source: Source, text: str) -> Node | None:
     except YAMLError:
         source.problems.append(Problem("not YAML: unreadable character", origin=source.name))
         return None
+    if root is not None:
+        check_tree(root, _content, Budget(" with its aliases expanded"))
     return root
 
 

@@ -3,8 +3,9 @@
 import json
 import re
 from collections.abc import Collection, Mapping
-from typing import Final
+from typing import BinaryIO, Final
 
+from bridge.documents import LimitError, parse_json, read_limited
 from bridge.errors import ConfigError
 
 __all__ = ["Connector", "read_connector"]
@@ -72,14 +73,16 @@ class Connector:
         self.unsupported[name] = difference
 
 
-def read_connector(data: bytes) -> Connector:
+def read_connector(file: BinaryIO) -> Connector:
     """Parse a connector as Kafka Connect's REST API prints it: flat, or under ``config``."""
     try:
-        document = json.loads(data)
+        document = parse_json(read_limited(file))
+    except LimitError as e:
+        raise ConfigError(f"connector: the file {e}", _HINT) from None
     except json.JSONDecodeError as e:
         where = f"line {e.lineno}, column {e.colno}"
         raise ConfigError(f"connector: the file is not JSON ({where})", _HINT) from None
-    except (ValueError, RecursionError):
+    except ValueError:
         raise ConfigError("connector: the file is not JSON", _HINT) from None
     options = document.get("config", document) if isinstance(document, dict) else None
     if not isinstance(options, dict) or "connector.class" not in options:

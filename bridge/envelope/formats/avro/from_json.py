@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from bridge.documents import Budget, LimitError
 from bridge.envelope.formats.avro.scalars import Converter, MismatchError, scalar_converter
 from bridge.errors import shortened
 
@@ -28,6 +29,7 @@ class _Compiler:
     def __init__(self) -> None:
         self._schemas: dict[str, Any] = {}
         self._converters: dict[str, Converter] = {}
+        self._defaults = Budget(" with its defaults expanded")
 
     def compile(self, schema: Any) -> Converter:
         if isinstance(schema, list):
@@ -62,10 +64,17 @@ class _Compiler:
         return converter
 
     def _default(self, schema: Any, value: Any) -> object:
+        """Count a default: that of a record includes its fields' defaults, as an alias would."""
+        with self._defaults.value(len(value) if isinstance(value, str) else 0):
+            return self._datum(schema, value)
+
+    def _datum(self, schema: Any, value: Any) -> object:
         """Return the datum of a default: it is of a union's first branch, and bytes are Latin-1."""
         if isinstance(schema, list):
             try:
                 return _branch_name(schema[0]), self._default(schema[0], value)
+            except LimitError:
+                raise
             except (ValueError, TypeError, AttributeError):
                 raise ValueError("the default of a union must be of its first branch") from None
         if isinstance(schema, str):

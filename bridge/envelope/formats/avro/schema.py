@@ -10,6 +10,7 @@ from typing import Any, cast
 from fastavro import parse_schema, schemaless_reader, schemaless_writer
 from fastavro.schema import SchemaParseException, to_parsing_canonical_form
 
+from bridge.documents import LimitError, parse_json, read_limited
 from bridge.envelope.formats.avro.from_json import Converter, converter_of
 from bridge.errors import ConfigError, shortened
 
@@ -30,17 +31,19 @@ class AvroSchema:
         from_json: converts parsed JSON to the argument of `write`.
 
     Raises:
-        ValueError: the text is not the schema of a record.
+        ValueError: the text is not the schema of a record, or exceeds a limit.
     """
 
     def __init__(self, text: str) -> None:
         try:
-            source = json.loads(text)
+            source = parse_json(text)
             if not isinstance(source, dict) or source.get("type") != "record":
                 raise ValueError('its top level must have "type": "record"')
             parsed = cast("dict[str, Any]", parse_schema(source))
             canonical = to_parsing_canonical_form(source)
             self.from_json: Converter = converter_of(parsed)
+        except LimitError:
+            raise
         except _INVALID as e:
             raise ValueError(f"{type(e).__name__}: {shortened(str(e))}") from e
         self._logical = parsed
@@ -87,7 +90,8 @@ def load_schemas(folder: Path) -> dict[str, AvroSchema]:
     problems = []
     for file in files:
         try:
-            schema = AvroSchema(file.read_text(encoding="utf-8-sig"))
+            with file.open("rb") as opened:
+                schema = AvroSchema(read_limited(opened).decode("utf-8-sig"))
         except (OSError, ValueError) as e:
             problems.append(f"{file}: {e}")
             continue
