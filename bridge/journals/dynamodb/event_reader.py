@@ -10,7 +10,7 @@ from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange, EventsRead
 from bridge.journals.aws.parallel_reads import read_in_groups
-from bridge.journals.dynamodb.stream_images import StreamImages
+from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import dynamodb_errors
 from bridge.writer.dynamodb_items import Item
@@ -23,7 +23,7 @@ class DynamodbEventReader:
 
     Args:
         threads: runs concurrent requests.
-        images: provides events that the table no longer has; None without a stream.
+        feed: provides events that the table no longer has; None without a stream.
     """
 
     def __init__(
@@ -31,9 +31,9 @@ class DynamodbEventReader:
         client: Any,
         table: DynamodbTable,
         threads: Executor,
-        images: StreamImages | None = None,
+        feed: StreamFeed | None = None,
     ) -> None:
-        self._images = images
+        self._feed = feed
         self._client = client
         self._table = table
         self._threads = threads
@@ -53,12 +53,20 @@ class DynamodbEventReader:
         """Read item 0 first, so that an event missing below its `deletedTo` is known as deleted."""
         metadata = next(self._items(EventRange(wanted.persistence_id, 0, 0), 1), {})
         deleted_to = int(metadata.get("deletedTo", {}).get("N", 0))
-        return replace(self._read_one(limits, wanted), deleted_to=deleted_to)
+        found = self._read_one(limits, wanted)
+        if self._feed is not None and found.rows:
+            # Deleted events were written before the next one. Their images may be still unread.
+            later = next(
+                (row for row in found.rows if row.sequence_nr > deleted_to), found.rows[-1]
+            )
+            if not self._feed.has_read(later.timestamp_ms):
+                return found
+        return replace(found, deleted_to=deleted_to)
 
     def _read_one(self, limits: PageLimits, wanted: EventRange) -> EventsRead:
         items = self._items(wanted, limits.max_rows + 1)
-        if self._images is not None:
-            items = self._images.with_deleted(wanted, items)
+        if self._feed is not None:
+            items = self._feed.images.with_deleted(wanted, items)
         rows: list[JournalRow] = []
         room = limits.max_bytes
         for row in map(self._table.row, items):

@@ -51,8 +51,9 @@ class DynamodbStore:
         if self._feed is not None:
             self._feed.connected(self._threads)
         self._lister = EntityLister(self._clients.tables, self._table, self._threads)
-        images = self._feed.images if self._feed else None
-        self._events = DynamodbEventReader(self._clients.tables, self._table, self._threads, images)
+        self._events = DynamodbEventReader(
+            self._clients.tables, self._table, self._threads, self._feed
+        )
         self._found = found
 
     def establish(self, named: JournalIdentity | None) -> JournalIdentity:
@@ -77,7 +78,13 @@ class DynamodbStore:
 
     def entities(self, after: str) -> EntitiesListed:
         self._connected()
-        return self._lister.list(after)
+        listed = self._lister.list(after)
+        if self._feed is None:
+            return listed
+        # The table may have lost an entity's last events, whose records came after the index scan.
+        last_image = self._feed.images.last_number
+        entities = [(pid, max(last, last_image(pid))) for pid, last in listed.entities]
+        return EntitiesListed(entities, listed.next)
 
     def read(
         self, ranges: Sequence[EventRange], limits: PageLimits, *, thorough: bool

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from botocore.exceptions import ClientError
 
 from bridge.core.watermark.requests import EventRange
+from bridge.drivers.failures import outage
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import error_code
 from bridge.writer.dynamodb_items import Item
@@ -16,8 +17,8 @@ __all__ = ["StreamImages"]
 
 _EXPIRED = ("TrimmedDataAccessException", "ResourceNotFoundException")
 
-_EMPTY_RESPONSES = 100
-"""A shard may return no records although it has some; after this many the image is missed."""
+_EMPTY_RESPONSES = 1_000
+"""A shard may return empty pages before a record that it has; this many count as an outage."""
 
 
 class _Location(NamedTuple):
@@ -57,6 +58,10 @@ class StreamImages:
             if not known:
                 del self._locations[persistence_id]
 
+    def last_number(self, persistence_id: str) -> int:
+        """Return the highest sequence number of an entity that has an image; 0 if none has."""
+        return max(self._locations.get(persistence_id, ()), default=0)
+
     def with_deleted(self, wanted: EventRange, items: Iterable[Item]) -> Iterator[Item]:
         """Yield the table's items of a range, and in their order the images of those it lacks."""
         known = self._locations.get(wanted.persistence_id, {})
@@ -91,6 +96,12 @@ class StreamImages:
                 iterator = found.get("NextShardIterator")
                 if found["Records"] or iterator is None:
                     break
+            else:
+                raise outage(
+                    f"the stream of table {self._table.name} returns only empty pages at record "
+                    f"{location.sequence_number}",
+                    "check the status of the service",
+                )
         except ClientError as e:
             if error_code(e) not in _EXPIRED:
                 raise

@@ -1,8 +1,9 @@
 """Poll the shards of a DynamoDB stream concurrently, each child after its parent."""
 
+from collections import deque
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
@@ -29,6 +30,10 @@ _SHARDS_MS = 10_000
 _FRESH_MS = 5_000
 """A shard whose last record is younger than this counts as caught up."""
 
+_EMPTY_POLLS = 100
+"""An open shard has no detectable end, and may return empty pages before its records. After this
+many in a row, some 25 seconds, it counts as read up to the time of the first."""
+
 _THROTTLED = Backoff(POLL_MS, 10_000.0)
 
 
@@ -42,6 +47,8 @@ class _Shard:
         iterator: where to resume; None: one has to be requested.
         last: sequence number of the last record that was read.
         read_up_to_ms: the time up to which it is read; None: it appears to be caught up.
+        complete_to_ms: no unread record is older, whereas `read_up_to_ms` trusts one empty page.
+        empty_polls: the times of the latest polls since the last record.
         poll_at_ms: when it is polled next.
         throttles: consecutive throttled requests.
     """
@@ -52,6 +59,8 @@ class _Shard:
     iterator: str | None = None
     last: str | None = None
     read_up_to_ms: int | None = 0
+    complete_to_ms: int = 0
+    empty_polls: deque[int] = field(default_factory=lambda: deque(maxlen=_EMPTY_POLLS))
     poll_at_ms: int = 0
     throttles: int = 0
 
@@ -85,6 +94,11 @@ class StreamShards:
             one.read_up_to_ms for one in self._followed.values() if one.read_up_to_ms is not None
         ]
         return min(times, default=None)
+
+    def has_read(self, written_ms: int) -> bool:
+        """Return whether all records of events that were written up to this time are read."""
+        complete_to_ms = min((one.complete_to_ms for one in self._followed.values()), default=0)
+        return written_ms + _FRESH_MS <= complete_to_ms  # the time is of a writer's clock
 
     def poll(self, keys: list[IndexKey], threads: Executor, now_ms: int, *, all_: bool) -> None:
         """Append the next keys of the shards that are due: all, or only the slowest ones.
@@ -147,6 +161,7 @@ class StreamShards:
         shard.iterator = found.get("NextShardIterator")
         if not shard.closed:  # empty responses also occur in the middle of a shard
             shard.read_up_to_ms = None
+        _note_progress(shard, found["Records"], now_ms)
         for record in found["Records"]:
             entry = record["dynamodb"]
             shard.last = entry["SequenceNumber"]
@@ -185,6 +200,17 @@ class StreamShards:
             _log.warning("stream_trimmed", shard=shard.name, found_by="the next sweep")
         else:
             raise error
+
+
+def _note_progress(shard: _Shard, records: Sequence[Mapping[str, Any]], now_ms: int) -> None:
+    if records:
+        stored = records[-1]["dynamodb"]["ApproximateCreationDateTime"]
+        shard.complete_to_ms = int(stored.timestamp()) * 1_000
+        shard.empty_polls.clear()
+    elif not shard.closed:
+        shard.empty_polls.append(now_ms)
+        if len(shard.empty_polls) == _EMPTY_POLLS:
+            shard.complete_to_ms = shard.empty_polls[0]
 
 
 def _is_closed(shard: Mapping[str, Any]) -> bool:

@@ -246,3 +246,23 @@ def test_a_disabled_stream_requires_a_reconnect(follow: Follow) -> None:
     streams.status = "DISABLED"
     with pytest.raises(UnavailableError, match="switched off"):
         _read_all(follow(streams))
+
+
+def test_empty_pages_do_not_show_that_older_events_are_read(follow: Follow) -> None:
+    streams = Streams(one=Shard(None, ("p", 1, 60_000)))
+    streams.shards["one"].empty_answers = 99
+    feed = follow(streams)
+    for _ in range(99):
+        feed.read(None, _BOUND, 10)
+        assert not feed.has_read(NOW_MS - 90_000)
+    feed.read(None, _BOUND, 10)
+    assert feed.has_read(NOW_MS - 90_000)
+    assert not feed.has_read(NOW_MS - 30_000)
+
+
+def test_an_idle_shard_counts_as_read_up_to_the_first_of_many_empty_pages(follow: Follow) -> None:
+    feed = follow(Streams(one=Shard(None)))
+    for _ in range(100):
+        feed.read(None, _BOUND, 10)
+    assert feed.has_read(NOW_MS - 10_000)
+    assert not feed.has_read(NOW_MS + 10_000)

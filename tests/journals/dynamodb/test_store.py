@@ -1,5 +1,6 @@
 """Behaviour specific to DynamoDB: sweeps, streams, throttling, items that are not events."""
 
+import time
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
@@ -13,6 +14,7 @@ from bridge.core.watermark.requests import EventRange
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.dynamodb.store import DynamodbStore
 from bridge.journals.dynamodb.stream_index import StreamFeed
+from bridge.journals.dynamodb.stream_shards import StreamShards
 from tests.contracts.journal_subject import Reading, keys
 from tests.journals.dynamodb.subject import SUBJECTS, ActorTsSubject, DynamodbSubject
 from tests.journals.requests import recorded
@@ -120,6 +122,52 @@ def test_compacted_events_are_published_from_the_stream(dynamodb: DynamodbServer
         assert all(row.payload for row in found)
         [warned] = journal.installer().inspect().warnings
         assert "is compacted" in warned.what
+
+
+def test_compacted_events_after_empty_pages_are_published(
+    dynamodb: DynamodbServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The stream returns nothing until the relay has seen the deletion, and has passed its time."""
+    has_read, asked = StreamShards.has_read, []
+    follow = StreamShards.__init__
+
+    def following(shards: StreamShards, client: Any, *rest: Any) -> None:
+        get_records = client.get_records
+
+        def after_empty_pages(**request: Any) -> Any:
+            empty = {"Records": [], "NextShardIterator": request["ShardIterator"]}
+            return get_records(**request) if asked else empty
+
+        client.get_records = after_empty_pages
+        follow(shards, client, *rest)
+
+    def asking(shards: StreamShards, written_ms: int) -> bool:
+        asked.append(written_ms)
+        return has_read(shards, written_ms)
+
+    monkeypatch.setattr(StreamShards, "__init__", following)
+    monkeypatch.setattr(StreamShards, "has_read", asking)
+    with closing(ActorTsSubject(dynamodb)) as journal:
+        events = [("kept", n) for n in (1, 2, 3, 4)]
+        journal.commit(*events, timestamp_ms=int(time.time() * 1_000) - 2_000)
+        journal.compact("kept", 3)
+        reading, found = Reading(journal), []
+        wait_until(
+            lambda: found.extend(reading.poll()) or ("kept", 4) in keys(found), 60, "event 4"
+        )
+        assert keys(found) == events
+        assert asked
+
+
+def test_a_sweep_lists_deleted_events_that_the_stream_has(dynamodb: DynamodbServer) -> None:
+    with closing(ActorTsSubject(dynamodb)) as journal:
+        journal.commit(("wiped", 1), ("wiped", 2))
+        journal.compact("wiped", 2)
+        store = _connected(journal)
+        assert _sweep(store) == {"wiped": 0}
+        after_them = (store.now_ms() + 5_000, "", 0)
+        assert not store.index(after_them, after_them[0], 10).keys
+        assert _sweep(store) == {"wiped": 2}
 
 
 def test_the_stream_is_switched_on_and_off_again(dynamodb: DynamodbServer) -> None:
