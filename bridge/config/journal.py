@@ -26,6 +26,7 @@ from bridge.config.values import (
     Percent,
     RetentionMs,
     SourceUri,
+    StandbyCount,
     Standbys,
 )
 from bridge.errors import ConfigError
@@ -228,9 +229,11 @@ class Journal(Section):
         return "watermark" if ordering == "change_stream" else ordering
 
     @property
-    def standbys(self) -> int:
-        """The number of standbys that must flush a row before it is published."""
-        return self.durability.standbys if isinstance(self.durability, Standbys) else 0
+    def standbys(self) -> StandbyCount:
+        """The standbys that must flush a row before it is published."""
+        if isinstance(self.durability, Standbys):
+            return self.durability.standbys
+        return 0 if self.durability == "flushed" else self.durability
 
     def read_url(self) -> str:
         """Return the URL with its password. Each call rereads a `url_file`.

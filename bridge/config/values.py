@@ -66,6 +66,7 @@ __all__ = [
     "Shards",
     "SourceUri",
     "StallMs",
+    "StandbyCount",
     "Standbys",
     "TagCount",
     "TopicCount",
@@ -199,7 +200,7 @@ def _durability(value: object, handler: ValidatorFunctionWrapHandler) -> object:
         return handler(value)
     except ValidationError:
         raise problem(
-            f"expected flushed, or {{standbys: N}} with N from 1 to {STANDBYS_MAX}"
+            f"expected flushed, synchronous, or {{standbys: N}} with N from 1 to {STANDBYS_MAX}"
         ) from None
 
 
@@ -217,7 +218,8 @@ Identifier = Annotated[str, AfterValidator(_identifier)]
 JsonPath = Annotated[str, AfterValidator(_json_path)]
 BootstrapServers = Annotated[str, BeforeValidator(_joined), AfterValidator(_servers)]
 SourceUri = Annotated[str, AfterValidator(_source)]
-Durability = Annotated[Literal["flushed"] | Standbys, WrapValidator(_durability)]
+Durability = Annotated[Literal["flushed", "synchronous"] | Standbys, WrapValidator(_durability)]
+StandbyCount = int | Literal["synchronous"]
 
 OneOrMany = BeforeValidator(lambda value: [value] if isinstance(value, str) else value)
 """Lets a single string stand for a list of one."""

@@ -36,7 +36,7 @@ from bridge.envelope.parked_codec import persistence_id_bytes
 __all__ = ["decode_cursor", "encode_cursor"]
 
 _AVRO = AvroObject(
-    "cursor", *(f"cursor-{version}.avsc" for version in (6, 5, 4, 3, 2)), "cursor.avsc"
+    "cursor", *(f"cursor-{version}.avsc" for version in (7, 6, 5, 4, 3, 2)), "cursor.avsc"
 )
 
 
@@ -67,6 +67,7 @@ def _to_record(cursor: Cursor) -> Record:
         "system": cursor.identity.system,
         "timeline": cursor.identity.timeline,
         "witness": cursor.identity.witness,
+        "log": cursor.identity.log,
         "origin": _position_record(cursor.origin),
         "position": _position_record(cursor.position),
         "topics": [_topic_record(topic) for topic in cursor.topics],
@@ -178,7 +179,9 @@ def _from_record(record: Any) -> Cursor:
         shard=record["shard"],
         shards=record["shards"],
         owner=record["owner"],
-        identity=JournalIdentity(record["system"], record["timeline"], record["witness"]),
+        identity=JournalIdentity(
+            record["system"], record["timeline"], record["witness"], record.get("log")
+        ),
         origin=_position(record["origin"]),
         position=_position(record["position"]),
         topics=tuple(map(_topic, record["topics"])),

@@ -14,6 +14,7 @@ from bridge.core.model.cursor import (
     EventDigest,
     JournalIdentity,
     LastEvents,
+    PartitionSwitch,
     Resharding,
     Routing,
     TopicIdentity,
@@ -82,7 +83,7 @@ _CURSORS = st.builds(
     shard=_INT,
     shards=_INT,
     owner=_TEXT,
-    identity=st.builds(JournalIdentity, _TEXT, _LONG, st.none() | _TEXT),
+    identity=st.builds(JournalIdentity, _TEXT, _LONG, st.none() | _TEXT, st.none() | _TEXT),
     origin=_POSITIONS,
     position=_POSITIONS,
     topics=st.lists(st.builds(TopicIdentity, _TEXT, _TEXT, _INT), max_size=3).map(tuple),
@@ -94,7 +95,8 @@ _CURSORS = st.builds(
 
 @given(cursor=_CURSORS)
 def test_every_cursor_reads_back(cursor: Cursor) -> None:
-    assert decode_cursor(encode_cursor(cursor)) == cursor
+    found = decode_cursor(encode_cursor(cursor))
+    assert (found, found.identity.log) == (cursor, cursor.identity.log)
 
 
 def _fixed(origin: Position, position: Position, witness: str | None) -> Cursor:
@@ -188,6 +190,12 @@ def test_bytes_of_the_fifth_version_are_read_for_ever() -> None:
     assert decode_cursor(golden) == decode_cursor(encode_cursor(_FIFTH)) == _FIFTH
 
 
+def test_bytes_of_the_sixth_version_are_read_for_ever() -> None:
+    topic = TopicIdentity("shop.paid", "id-1", 4, (PartitionSwitch(2, 4, ((0, 17),)),))
+    found = decode_cursor(bytes.fromhex((_GOLDEN / "cursor-v6-window.hex").read_text()))
+    assert (found, found.identity.log) == (replace(_FIFTH, topics=(topic,)), None)
+
+
 def test_bytes_of_the_third_version_are_read_for_ever() -> None:
     golden = bytes.fromhex((_GOLDEN / "cursor-v3-gaps.hex").read_text())
     assert decode_cursor(golden) == _THIRD
@@ -208,7 +216,7 @@ def test_bytes_of_the_first_version_are_read_for_ever(kind: str) -> None:
 def test_every_golden_file_belongs_to_a_test() -> None:
     names = {f"cursor-v1-{kind}.hex" for kind in _GOLDEN_CURSORS}
     names |= {f"cursor-v2-window{kind}.hex" for kind in _SECOND}
-    names |= {"cursor-v3-gaps.hex", "cursor-v5-window.hex"}
+    names |= {"cursor-v3-gaps.hex", "cursor-v5-window.hex", "cursor-v6-window.hex"}
     names |= {f"cursor-v4-{kind}.hex" for kind in _FOURTH}
     assert {path.name for path in _GOLDEN.iterdir()} == names
 

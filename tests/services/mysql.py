@@ -36,7 +36,8 @@ _FOLLOW_MARIADB = (
     " MASTER_USE_GTID = slave_pos"
 )
 _FOLLOW_MYSQL = (
-    "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = %s, SOURCE_USER = 'root'"
+    "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = %s,"
+    " SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1"
 )
 
 MysqlConnection: TypeAlias = "pymysql.Connection[Any]"

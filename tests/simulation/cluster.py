@@ -11,7 +11,7 @@ from bridge.kafka.memory.broker import MemoryBroker, ProducerSession
 from bridge.kafka.memory.broker import _Outcome as Outcome
 from bridge.kafka.memory.broker import _Owner as Owner
 from bridge.kafka.memory.broker import _Transaction as Transaction
-from tests.simulation.oracle import Oracle
+from tests.simulation.oracle import Oracle, number_of
 
 __all__ = ["CURSORS", "HEADS", "PARKED", "CountingDatabase", "SimBroker", "SimDatabase"]
 
@@ -140,6 +140,19 @@ class SimDatabase(MemoryDatabase):
         lost = [row for ended in self._log[self._flushed :] for row in ended.rows]
         super().crash()
         self._oracle.lose_rows(lost)
+
+    def promote(self, received: int | None = None) -> None:
+        self.crash()
+        rows, witnesses = self._content()
+        super().promote(received)
+        kept_rows, kept_witnesses = self._content()
+        self._oracle.end_timeline(
+            self.flushed, sorted(rows - kept_rows), witnesses - kept_witnesses
+        )
+
+    def _content(self) -> tuple[set[int], set[str]]:
+        witnesses = {value for ended in self._log for value in ended.state.values()}
+        return {number_of(stored.row) for stored in self.rows()}, witnesses
 
     def _finish(self, txid: int, rows: tuple[StoredRow, ...], state: State) -> None:
         super()._finish(txid, rows, state)

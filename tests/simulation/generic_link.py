@@ -64,10 +64,10 @@ class GenericLink(MemoryGaps):
         self._require_connected()
         return [id_ for id_, _ in self._by_id() if id_ in ids][:limit]
 
-    def make_durable(self) -> None:
+    def make_durable(self) -> str | None:
         self.network.travel()
         self._require_connected()
-        super().make_durable()
+        return super().make_durable()
 
     def take_fence(self) -> TransactionHorizon | None:
         return EmptyHorizon() if self._counted else None

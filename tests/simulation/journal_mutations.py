@@ -10,8 +10,10 @@ from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition
 from bridge.core.relay.batching import BatchStep
 from bridge.core.relay.effects import Attached
+from bridge.core.relay.machine import RelayMachine
 from bridge.journals.memory import snapshot as memory_journal
 from bridge.journals.memory.database import MemoryDatabase
+from bridge.journals.memory.identity import _MemoryState
 from bridge.journals.memory.snapshot import MemoryJournal
 from bridge.journals.shared import witness
 from bridge.relay.shard.publisher import ShardPublisher
@@ -21,6 +23,7 @@ from tests.simulation.mutation import Mutation
 __all__ = ["JOURNAL_MUTATIONS", "any_shard_starts_first"]
 
 _RESTORE = frozenset({"restore"})
+_FAILOVER = frozenset({"failover"})
 _STARTS = {
     "faults": frozenset({"zombie", "takeover", "slow", "unavailable", "lost_answer"}),
     "relays": 2,
@@ -103,6 +106,18 @@ def any_shard_starts_first() -> AbstractContextManager[object]:
     return patch.object(ShardPublisher, "_sibling", lambda publisher: publisher._siblings.any())
 
 
+def _any_descendant_accepted() -> AbstractContextManager[object]:
+    return patch.object(_MemoryState, "missing_log", lambda *_: None)
+
+
+def _log_not_advanced() -> AbstractContextManager[object]:
+    return patch.object(RelayMachine, "_note_log", lambda *_: None)
+
+
+def _no_switch_over_accepted() -> AbstractContextManager[object]:
+    return patch.object(_MemoryState, "missing_log", lambda *_: "it is another server")
+
+
 JOURNAL_MUTATIONS = (
     Mutation("window-sorted-by-txid", 100, _sorted_by_txid),
     Mutation("window-without-open-ones-below", 100, _no_xip_below),
@@ -114,4 +129,7 @@ JOURNAL_MUTATIONS = (
     Mutation("first-page-of-a-window-only", 100, _first_page_only),
     Mutation("recent-events-not-recalled", 100, _nothing_recent),
     Mutation("shard-begins-on-a-restored-journal", 100, _begins_on_a_restored_journal, _RESTORE),
+    Mutation("lossy-failover-taken-for-a-switch-over", 100, _any_descendant_accepted, _FAILOVER),
+    Mutation("log-position-not-advanced", 100, _log_not_advanced, _FAILOVER),
+    Mutation("switch-over-refused", 100, _no_switch_over_accepted, frozenset({"switch_over"})),
 )

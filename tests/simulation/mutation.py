@@ -32,7 +32,7 @@ class Mutation:
     def plans(self) -> Iterator[Plan]:
         """Yield the plans in which it must be found."""
         for seed in range(self.within):
-            plan = Plan.of_seed(seed).with_plain_projection()
+            plan = Plan.of_seed(seed).with_plain_projection().on_one_primary()
             faults = plan.faults - {"prepared", "stale_leader"} | self.required_faults
             usual = {"faults": faults, "projections": 0, "ordering": "snapshot"}
             yield replace(plan, **{**usual, **self.world})

@@ -30,11 +30,15 @@ _STEPS_BETWEEN = {
     "cut_off": 400,
     "lost_marks": 20,
     "stale_leader": 250,
+    "switch_over": 300,
+    "failover": 500,
 }
 """Mean number of steps between two faults of a kind."""
 
 _AT_PROJECTIONS = ("crash", "zombie", "stop", "rebalance", "cut_off")
 _RARER_AT_PROJECTIONS = 10
+
+_WITH_STANDBYS = ("snapshot", "gaps", "wal", "binlog")
 
 _TRANSACTION_MS = 15_000.0
 
@@ -65,6 +69,7 @@ class Nemesis:
         self, plan: Plan, streams: RandomStreams, targets: FaultTargets, counts: Counter[str]
     ) -> None:
         self._shards = plan.shards
+        self._has_standby = plan.ordering in _WITH_STANDBYS
         self._streams = streams
         self._targets = targets
         self._counts = counts
@@ -141,6 +146,8 @@ class Nemesis:
                     group.mix()
             case "restore":
                 return self._back_up_or_restore()
+            case "switch_over" | "failover":
+                return self._promote(rng.choice((1, 2, 5)) if fault == "failover" else 0)
             case "takeover":
                 return self._take_over(rng)
             case _:
@@ -200,10 +207,19 @@ class Nemesis:
             old.stop(self._targets.scheduler.now_ms)
         return True
 
+    def _promote(self, lost: int) -> bool:
+        """Promote a standby that lacks the last `lost` durable transactions."""
+        database, oracle = self._targets.database, self._targets.oracle
+        if not self._has_standby or oracle.needs_operator:
+            return False
+        database.promote(max(0, database.flushed - lost))
+        self._counts["failover_refused"] += oracle.needs_operator
+        return True
+
     def _back_up_or_restore(self) -> bool:
         """Take a backup; or put it back, if that cannot stay hidden from the relay."""
         database, oracle = self._targets.database, self._targets.oracle
-        if oracle.restored:
+        if oracle.needs_operator:
             return False
         if self._backup is None:
             self._backup = database.restored_later()

@@ -1,10 +1,11 @@
 """The oracle: the ground truth, against which the guarantees are checked after every commit."""
 
+import math
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
-from bridge.core.model.cursor import Cursor
+from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import (
     BinlogPosition,
     GapsPosition,
@@ -14,6 +15,7 @@ from bridge.core.model.positions import (
 )
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
+from bridge.envelope.cursor_codec import decode_cursor
 from bridge.envelope.headers import LATE_HEADER
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.envelope.records import OutboundRecord
@@ -49,6 +51,8 @@ class ExpectedRow:
         number: unique; it is the row's payload.
         topics: where it must appear, once each.
         causes: numbers of rows that its writer had seen committed before it wrote this one.
+        timeline: the database's, when the row was written.
+        lost: a failover took it back, although it was durable.
     """
 
     number: int
@@ -56,6 +60,8 @@ class ExpectedRow:
     topics: frozenset[str]
     causes: tuple[int, ...]
     after_restore: bool = False
+    timeline: int = 1
+    lost: bool = False
     durable: bool = False
     published: set[str] = field(default_factory=set)
 
@@ -96,6 +102,19 @@ class Oracle:
         self._offsets: dict[tuple[str, int], int] = {}
         self._awaited: dict[tuple[int, str], dict[int, int]] = defaultdict(dict)
         self._cursors: dict[int, Cursor] = {}
+        self._identities: dict[int, JournalIdentity] = {}
+        self._log_ends: dict[int, int] = {}
+        self._lost_witnesses: set[str] = set()
+        self._lost_rows: list[ExpectedRow] = []
+
+    @property
+    def needs_operator(self) -> bool:
+        """Whether the database lacks something that a committed cursor covers."""
+        return self.restored or any(
+            one.witness in self._lost_witnesses
+            or int(one.log or 0) > self._log_ends.get(one.timeline, math.inf)
+            for one in self._identities.values()
+        )
 
     @property
     def last_number(self) -> int:
@@ -109,7 +128,8 @@ class Oracle:
     ) -> ExpectedRow:
         """Record an inserted row, which is not visible yet."""
         topics = frozenset(topic_of(tag) for tag in tags)
-        row = ExpectedRow(len(self.rows), key, topics, tuple(causes), self.restored)
+        timeline = len(self._log_ends) + 1
+        row = ExpectedRow(len(self.rows), key, topics, tuple(causes), self.restored, timeline)
         self.rows[row.number] = row
         return row
 
@@ -137,6 +157,16 @@ class Oracle:
             self.pending.pop(number, None)
             self.require(not oracle.published, f"row {oracle.key} was lost, and is published")
 
+    def end_timeline(self, at: int, rows: Iterable[int], witnesses: Iterable[str]) -> None:
+        """A standby with `at` transactions is promoted; it lacks these rows and witnesses."""
+        self._log_ends[len(self._log_ends) + 1] = at
+        self._lost_witnesses.update(witnesses)
+        for number in rows:
+            row = self.rows[number]
+            row.durable, row.lost = False, True
+            self.pending.pop(number, None)
+            self._lost_rows.append(row)
+
     def restore(self) -> None:
         """An old backup takes the journal's place."""
         self.restored = True
@@ -160,6 +190,9 @@ class Oracle:
 
     def owe(self, record: OutboundRecord) -> None:
         """Record a committed record that is invisible because its marker is missing."""
+        if record.topic.endswith("--cursors") and record.value is not None:
+            cursor = decode_cursor(record.value)
+            self._identities[cursor.shard] = cursor.identity
         if not record.topic.startswith("shop--"):
             self._counts["owed"] += 1
             self._owed.add((record.topic, int(record.value or b"")))
@@ -170,7 +203,7 @@ class Oracle:
         where = f"row {row.key} in {topic}/{partition}"
         self._counts["records"] += 1
         self.require(topic in row.topics, f"{where}: not its topic")
-        self.require(row.durable, f"{where}: not committed, or not durable")
+        self.require(row.durable or row.lost, f"{where}: not committed, or not durable")
         self.require(not row.after_restore, f"{where}: written to a restored database")
         self.require((topic, *row.key) not in self._seen, f"{where}: twice")
         self._seen.add((topic, *row.key))
@@ -210,6 +243,8 @@ class Oracle:
         """A cursor was committed, the records of its transaction before it."""
         last = self._cursors.get(cursor.shard)
         self._cursors[cursor.shard] = cursor
+        self._identities[cursor.shard] = cursor.identity
+        self._check_switch_over(cursor)
         if last is not None:
             forward = cursor.rows >= last.rows and _reaches(cursor, last)
             self.require(forward, f"the cursor went back: {last.position} → {cursor.position}")
@@ -220,6 +255,8 @@ class Oracle:
             return
         for stored in self.pending.values():
             row = self.rows[number_of(stored.row)]
+            if row.timeline > cursor.identity.timeline:
+                continue  # the commit was under way during a switch-over
             if all((topic, row.number) in self._owed for topic in row.topics - row.published):
                 continue  # it still has to appear in the end
             if Shard.of(row.key[0], self._shards) != cursor.shard or self._is_parked(*row.key):
@@ -227,6 +264,14 @@ class Oracle:
             self.require(
                 not _is_covered(cursor, stored, self._places[row.number]),
                 f"the cursor {cursor.position} has passed row {row.key}, which is not published",
+            )
+
+    def _check_switch_over(self, cursor: Cursor) -> None:
+        for row in self._lost_rows:
+            own = Shard.of(row.key[0], self._shards) == cursor.shard
+            self.require(
+                not (own and row.published and row.timeline < cursor.identity.timeline),
+                f"the relay continues on a new primary that lacks the published row {row.key}",
             )
 
     def _is_parked(self, persistence_id: str, number: int) -> bool:

@@ -4,7 +4,7 @@ import os
 from dataclasses import dataclass, replace
 from random import Random
 
-__all__ = ["BY_HEADS", "FAULTS", "PROJECTION_FAULTS", "Plan", "RandomStreams"]
+__all__ = ["BY_HEADS", "FAULTS", "PROJECTION_FAULTS", "SWITCH_OVERS", "Plan", "RandomStreams"]
 
 FAULTS = (
     "crash",
@@ -33,17 +33,22 @@ FAULTS = (
     "handler_error",
     "bad_event",
     "reset",
+    "switch_over",
+    "failover",
 )
 """Everything that can go wrong, by the name under which it is switched on."""
 
 PROJECTION_FAULTS = frozenset({"handler_error", "bad_event", "reset"})
 """Faults that need a store with `control`. Without any, the store is one of version 0.1.0."""
 
+SWITCH_OVERS = frozenset({"switch_over", "failover"})
+"""Promotions of a standby: with all durable transactions, and without the last few."""
+
 _RARE = {"inversion": 0.25, "restore": 0.3, "poison": 0.4}
 """Faults that change the guarantees or the course of a run, with their share of the plans."""
 
 _APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"} | {
-    name: f"with_{name}" for name in PROJECTION_FAULTS
+    name: f"with_{name}" for name in PROJECTION_FAULTS | SWITCH_OVERS
 }
 """Faults of four plans in ten, each drawn from a stream of its own: the others stay as they are."""
 
@@ -111,6 +116,10 @@ class Plan:
     def with_plain_projection(self) -> "Plan":
         """Return the plan with a per-event handler that never fails, and without resets."""
         return replace(self, faults=self.faults - PROJECTION_FAULTS, handler="event")
+
+    def on_one_primary(self) -> "Plan":
+        """Return the plan without switch-overs."""
+        return replace(self, faults=self.faults - SWITCH_OVERS)
 
     @classmethod
     def of_environment(cls, seed: int) -> "Plan":

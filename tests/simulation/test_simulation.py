@@ -20,10 +20,10 @@ from tests.simulation.world import Result, run_plan
 
 
 def _plain(seed: int) -> Plan:
-    return Plan.of_seed(seed).with_plain_projection()
+    return Plan.of_seed(seed).with_plain_projection().on_one_primary()
 
 
-_HIDDEN_CURSOR = Plan.of_seed(2865)
+_HIDDEN_CURSOR = Plan.of_seed(2865).on_one_primary()
 _HIDDEN_RESTORE = "restore_behind_a_deposed_leader"
 
 _ONCE_FAILED = {

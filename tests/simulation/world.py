@@ -122,15 +122,15 @@ class World:
         """Inject faults for the planned steps, then run without; raises InvariantError."""
         plan = self._plan
         self._run_with_faults(plan.steps)
-        if plan.projections and plan.faults & PROJECTION_FAULTS and not self.oracle.restored:
+        if plan.projections and plan.faults & PROJECTION_FAULTS and not self.oracle.needs_operator:
             self._run_projection_faults()
         self._network.calm = True
         self._writers.stopping = True
         self._nemesis.end()
-        if self.oracle.restored:
-            self._expect_refusal()
-        else:
+        if not self.oracle.needs_operator:
             self._expect_everything()
+        if self.oracle.needs_operator:  # also by a commit that was under way during a failover
+            self._expect_refusal()
 
     def close(self) -> None:
         """End all fibers that are left."""
@@ -197,8 +197,7 @@ class World:
             self._look_at_life(process)
 
     def _look_at_life(self, process: SimProcess) -> None:
-        needs_operator = any(isinstance(error, OperatorError) for error in process.errors)
-        if needs_operator and not self.oracle.restored:
+        if _is_stopped(process) and not self.oracle.needs_operator:
             raise InvariantError(f"{process.name} stopped for no reason: {process.errors}")
         if process.fiber.done:
             self._scheduler.kill(process)
@@ -215,6 +214,8 @@ class World:
         oracle, model = self.oracle, self.oracle.read_model
         left = (0, 0)
         while oracle.pending or not self._writers.done or self._is_projecting():
+            if oracle.needs_operator:
+                return
             before, left = left, (len(oracle.pending), len(model.unapplied))
             if left < before:
                 limit = self._steps + _QUIET_STEPS
@@ -230,7 +231,7 @@ class World:
         while self._scheduler.now_ms < settled_ms:
             self._keep_alive(relays=1)
             self._step()
-        if self._plan.projections:
+        if self._plan.projections and not oracle.needs_operator:
             oracle.require_fold(self._read_model.rows)
 
     def _is_projecting(self) -> bool:
@@ -242,11 +243,18 @@ class World:
         self._relays.kill_all()
         process = self._relays.start()
         while process.alive:
+            # After a failover, the shards whose cursors the new primary covers may continue.
+            if not self.oracle.restored and _is_stopped(process):
+                return
             if self._steps >= limit:
-                raise InvariantError("the relay continues on a restored database")
+                raise InvariantError("the relay continues on a database that lacks transactions")
             self._step()
         if not isinstance(process.end, OperatorError):
-            raise InvariantError(f"a restored database: {process.end}")
+            raise InvariantError(f"a database that lacks transactions: {process.end}")
+
+
+def _is_stopped(process: SimProcess) -> bool:
+    return any(isinstance(error, OperatorError) for error in process.errors)
 
 
 def run_plan(plan: Plan) -> Result:

@@ -1,7 +1,7 @@
 """The cursor: the state that a relay needs to resume exactly after its last transaction."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import reduce
 from typing import NamedTuple
 
@@ -29,11 +29,15 @@ class JournalIdentity:
         timeline: the server's timeline; 0 for databases without timelines.
         witness: a random token written to the database before the cursor that names it was
             committed; None if the relay may not write there.
+        log: the point in the database's log (an LSN, or GTIDs) that includes all that the cursor's
+            position covers. A new primary that has the log up to there has lost nothing. None if
+            that is unknown. It moves with the position, so comparisons ignore it.
     """
 
     system: str
     timeline: int
     witness: str | None
+    log: str | None = field(default=None, compare=False)
 
 
 class PartitionSwitch(NamedTuple):

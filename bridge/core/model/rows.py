@@ -101,6 +101,7 @@ class Page:
         pending: some events wait for missing predecessors to appear or time out.
         blocked: why some events cannot be published without an operator; None if all can.
         skipped: the number of other shards' rows that the reader has left out.
+        log: `JournalIdentity.log` for a cursor at `end`. Required only if `end` may be committed.
     """
 
     rows: Sequence[JournalRow]
@@ -114,3 +115,4 @@ class Page:
     pending: bool = False
     blocked: str | None = None
     skipped: int = 0
+    log: str | None = None

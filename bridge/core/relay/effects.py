@@ -202,7 +202,8 @@ class Attached:
     """The journal matches the cursor.
 
     Attributes:
-        identity: its current identity, with the witness for the next cursors.
+        identity: its current identity, with the witness for the next cursors. After a switch-over
+            that lost nothing, its timeline differs from the cursor's.
         position: the position to read from.
         recent: the last events published before `position`, oldest first; seeds the dedupe window.
     """
@@ -232,7 +233,7 @@ class PageRead(Generic[R]):
         batch_bytes: the largest record batch that all these topics accept.
         read_at_ms: the time of the read, in Unix ms.
         passed: the number of skipped rows, which this relay does not publish.
-        late, stalled, rests, checkpoint, pending, blocked: as in `Page`.
+        late, stalled, rests, checkpoint, pending, blocked, log: as in `Page`.
     """
 
     rows: Sequence[Encoded[R]]
@@ -249,6 +250,7 @@ class PageRead(Generic[R]):
     checkpoint: bool = False
     pending: bool = False
     blocked: str | None = None
+    log: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -179,6 +179,8 @@ class RelayMachine(Generic[R]):
         self._phase = Phase.OPENING
         self.stats = RelayStats()
         self.cursor: Cursor | None = None
+        self._committed_identity: JournalIdentity | None = None
+        self._renewed_identity: JournalIdentity | None = None
         self._sibling: Cursor | None = None
         self._batch_bytes = batch_bytes
         self._topics: dict[str, TopicIdentity] = {}
@@ -219,6 +221,9 @@ class RelayMachine(Generic[R]):
         self.accumulator.reset()
         self._releases.forget_answers()
         self._read_position = None
+        if self.cursor is not None and self._committed_identity is not None:
+            # A new primary has to hold only what was committed, not what was read or written since.
+            self.cursor = replace(self.cursor, identity=self._committed_identity)
 
     # --- effects ---------------------------------------------------------------------------
 
@@ -403,6 +408,7 @@ class RelayMachine(Generic[R]):
             self._stop_with(error)
             return
         self.cursor, self._sibling = found, outcome.sibling
+        self._committed_identity = found.identity if found else None
         self.accumulator.load(outcome.parked, outcome.lost)
         if found and not self._owned:
             self._known_owners = (self._settings.owner, found.owner)
@@ -415,7 +421,11 @@ class RelayMachine(Generic[R]):
         if isinstance(begun, BridgeError):
             self._stop_with(begun)
             return
-        self._timers.attached(now_ms, resumed=self.cursor is not None and not self._owned)
+        if self._claimed and begun.identity != self._committed_identity:  # after a switch-over
+            self._renewed_identity, self._witness_uncommitted = begun.identity, True
+        # A witness that was written but not committed must be adopted before further rows are read.
+        is_current = self._owned and self._renewed_identity in (None, begun.identity)
+        self._timers.attached(now_ms, resumed=self.cursor is not None and not is_current)
         self.cursor = _cursor_to_claim(self._settings, self.cursor, begun)
         self._read_position = begun.position
         self._drained = False
@@ -434,6 +444,7 @@ class RelayMachine(Generic[R]):
         # Until a committed cursor names it, only digests protect the last events.
         self._witness_uncommitted |= not is_witnessed(self._held_cursor())
         self.cursor = replace(self._held_cursor(), identity=outcome.identity)
+        self._renewed_identity = outcome.identity
         self._timers.witness_renewed(now_ms)
 
     def _page_read(self, effect: ReadPage, page: PageRead[R], now_ms: float) -> None:
@@ -444,6 +455,7 @@ class RelayMachine(Generic[R]):
         self.stats.stalled = page.stalled
         if page.rows or page.passed:
             self._timers.rows_read()
+            self._note_log(page)
             self.accumulator.accept(page)
             self._use_topics(page)
         elif page.drained or page.stalled or page.rests:
@@ -451,7 +463,14 @@ class RelayMachine(Generic[R]):
         overdue = now_ms - self._committed_at_ms >= self._settings.pass_commit_ms
         skipped_only = page.passed and not page.rows and overdue
         if self.accumulator.needs_cursor_move(page, settle=effect.settle) or skipped_only:
+            self._note_log(page)
             self.accumulator.move_cursor(page.end)
+
+    def _note_log(self, page: PageRead[R]) -> None:
+        """Make the next cursors name a log position that includes the page."""
+        cursor = self._held_cursor()
+        if cursor.identity.log != page.log:
+            self.cursor = replace(cursor, identity=replace(cursor.identity, log=page.log))
 
     def _parked_read(self, effect: ReadParked, read: ParkedRead[R]) -> None:
         if self._needs_smaller_batches(read):
@@ -479,6 +498,7 @@ class RelayMachine(Generic[R]):
         self.accumulator.put_back(effect.batch.steps[outcome.steps :])
         identity = self._held_cursor().identity  # the witness may have been renewed meanwhile
         self.cursor = replace(outcome.cursor, identity=identity)
+        self._committed_identity = outcome.cursor.identity
         rows = outcome.cursor.rows - effect.cursor.rows
         self.stats.committed(rows)
         self._timers.committed(rows, effect.cursor.identity, identity)
@@ -565,7 +585,7 @@ class _Timers:
         """Schedule an immediate poll after attaching the journal.
 
         Args:
-            resumed: the witness is from an earlier relay and of unknown age, so renew it before the
+            resumed: the witness is not the one that this relay wrote last, so renew it before the
                 first page. Otherwise relays that live for less than a period would never renew it,
                 and any later copy of the database would pass the check.
         """
@@ -628,11 +648,10 @@ def _start_position(
     if sibling is None:
         return attached
     here, there = attached.identity, sibling.identity
-    if (here.system, here.timeline) != (there.system, there.timeline):
+    if here.system != there.system:  # the reader has checked the timeline against that cursor
         return OperatorError(
-            f"journal {settings.journal}: shard {sibling.shard} began on system {there.system} "
-            f"timeline {there.timeline}, shard {settings.shard} finds system {here.system} "
-            f"timeline {here.timeline}",
+            f"journal {settings.journal}: shard {sibling.shard} began on system {there.system}, "
+            f"shard {settings.shard} finds system {here.system}",
             "point both at the same database; if it was replaced, run `bridge cursors reanchor`",
             code="database-changed",
         )

@@ -153,7 +153,7 @@ def final_cursor(
         shard=shard,
         shards=plan.change.after,
         owner=owner,
-        identity=identity,
+        identity=replace(identity, log=None),  # it may be older than `position`
         origin=latest_origin,
         position=position,
         rows=plan.old[shard].rows if shard in plan.old else 0,

@@ -74,8 +74,11 @@ class GapsDatabase(SentinelStore, Protocol):
         first.
         """
 
-    def make_durable(self) -> None:
-        """Wait until a server crash cannot roll back the rows that were read last."""
+    def make_durable(self) -> str | None:
+        """Wait until a server crash cannot roll back the rows that were read last.
+
+        Returns a log position that includes them (`JournalIdentity.log`), if the database has one.
+        """
 
     def take_fence(self) -> TransactionHorizon | None:
         """Capture the current horizon; None if the database cannot, so that no gap ever expires."""

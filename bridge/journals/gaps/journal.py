@@ -61,11 +61,13 @@ class GapsJournal:
         self._horizon: TransactionHorizon | None = None
         self._recheck_at_ms = 0.0
         self._id_reuse: IdReuseDetector | None = None
+        self._log: str | None = None  # includes every row that was returned
 
     def attach(self, cursor: Cursor | None) -> Attached:
         self.close()
         self._database.connect()
         identity = self._database.establish(cursor)
+        self._log = identity.log
         self._expiry, self._horizon = GapExpiry(HORIZON_PERIOD_MS), None
         self._recheck_at_ms = self._clock_ms()
         position = self._first_position() if cursor is None else cursor.position
@@ -79,7 +81,7 @@ class GapsJournal:
         id_reuse = IdReuseDetector(self._database.display_name, self._database, begun=begun)
         id_reuse.check()
         self._id_reuse = id_reuse
-        return Attached(identity, position, recent)
+        return Attached(replace(identity, log=self._log), position, recent)
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
         """`settle` needs no work: an empty page keeps the highest id of an earlier, durable row."""
@@ -89,7 +91,7 @@ class GapsJournal:
         wanted = position.missing | self._expired_to_recheck(position)
         rows, more = self._database.read(position.highest, wanted, self._limits)
         if rows:
-            self._database.make_durable()
+            self._log = self._database.make_durable()
         return self._page(position, rows, more)
 
     def read_entity(
@@ -125,6 +127,7 @@ class GapsJournal:
             drained=not more and count == len(ids),
             late=late_rows(position, rows[:count]),
             stalled=self._stalled(position) if ids and not count else None,
+            log=self._log,
         )
 
     def _stalled(self, position: GapsPosition) -> str:
@@ -163,7 +166,7 @@ class GapsJournal:
             return GapsPosition(0)
         highest = self._database.highest() or 0
         gaps = sorted(self._database.newest_gaps(highest, MAX_MISSING // 2))
-        self._database.make_durable()
+        self._log = self._database.make_durable()
         if gaps and gaps[-1][1] == highest:
             # Ids after the last row may not survive a restart: MariaDB allocates them again.
             highest = gaps.pop()[0] - 1

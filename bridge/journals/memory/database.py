@@ -41,12 +41,14 @@ class MemoryDatabase:
     Attributes:
         system, timeline: the database's identity.
         lives: counts crashes; a connection from before the last one is dead.
+        history: the length of the log at the end of each earlier timeline.
     """
 
     def __init__(self, system: str = "memory", timeline: int = 1) -> None:
         self.system = system
         self.timeline = timeline
         self.lives = 0
+        self.history: dict[int, int] = {}
         self.lock = RLock()
         self._next_txid = 1
         self._latest_ended = 0
@@ -76,6 +78,11 @@ class MemoryDatabase:
     def highest_ordering(self) -> int:
         """The last allocated row id; 0 if there is none."""
         return self._next_ordering - 1
+
+    @property
+    def flushed(self) -> int:
+        """The log position: the number of durable transactions."""
+        return self._flushed
 
     def rows(self) -> Iterator[StoredRow]:
         """Yield all committed rows."""
@@ -122,14 +129,26 @@ class MemoryDatabase:
             self._latest_ended = max([0, *self._prepared, *(ended.txid for ended in self._log)])
             self._next_txid = self._latest_ended + 1
 
+    def promote(self, received: int | None = None) -> None:
+        """Continue on a standby that has the log up to `received`; by default, all that is durable.
+
+        Open transactions are lost, as in a crash.
+        """
+        with self.lock:
+            self._flushed = min(self._flushed, self._flushed if received is None else received)
+            self.crash()
+            self.history = {**self.history, self.timeline: self._flushed}
+            self.timeline += 1
+
     @contextmanager
     def restored_later(self) -> Iterator[None]:
         """Restore the log at the end of the block to its state at the start."""
         with self.lock:
-            kept = list(self._log)
+            kept, timeline, history = list(self._log), self.timeline, self.history
         yield
         with self.lock:
             self._log, self._flushed = kept, len(kept)
+            self.timeline, self.history = timeline, history
             self._prepared.clear()
             self.lives += 1
 

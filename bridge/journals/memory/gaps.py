@@ -99,8 +99,9 @@ class MemoryGaps:
         rows = [row for id_, row in self._by_id() if id_ <= up_to and id_ not in left_out]
         return [RowKey(*row[:2]) for row in rows[-limit:]]
 
-    def make_durable(self) -> None:
+    def make_durable(self) -> str | None:
         self._database.flush()
+        return str(self._database.flushed)
 
     def take_fence(self) -> TransactionHorizon | None:
         self._require_connected()

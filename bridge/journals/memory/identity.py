@@ -18,6 +18,13 @@ class _MemoryState:
     def identity(self, database: MemoryDatabase, _: JournalIdentity | None) -> JournalIdentity:
         return JournalIdentity(database.system, database.timeline, None)
 
+    def log_position(self, database: MemoryDatabase) -> str | None:
+        return str(database.flushed)
+
+    def missing_log(self, database: MemoryDatabase, timeline: int, log: str) -> str | None:
+        end = database.history.get(timeline, -1)
+        return None if end >= int(log) else f"it has that timeline up to {end}, not up to {log}"
+
     def read(self, database: MemoryDatabase) -> dict[str, str]:
         return {key[2]: value for key, value in database.state().items() if key[:2] == self.relay}
 

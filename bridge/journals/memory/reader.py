@@ -61,6 +61,10 @@ class MemoryReader(JournalReader):
     def close(self) -> None:
         self._life = None
 
+    @property
+    def _log(self) -> str:
+        return str(self._database.flushed)
+
     def _cut(self, rows: list[JournalRow]) -> tuple[list[JournalRow], bool]:
         return cut_page(rows, self._limits)
 

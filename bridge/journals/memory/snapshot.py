@@ -1,5 +1,7 @@
 """The `snapshot` ordering on an in-memory database."""
 
+from dataclasses import replace
+
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.pg_snapshot import GENESIS, in_window
 from bridge.core.model.positions import Position, WindowPosition
@@ -22,7 +24,8 @@ class MemoryJournal(MemoryReader):
         self._own_window = None
         identity = self._identity.establish(cursor.identity if cursor else None)
         if cursor is None:
-            return Attached(identity, self._first_position(), ())
+            position = self._first_position()
+            return Attached(replace(identity, log=self._log), position, ())
         return Attached(identity, cursor.position, self._recent(cursor.position))
 
     def read(self, position: Position, *, settle: bool) -> Page:
@@ -34,14 +37,14 @@ class MemoryJournal(MemoryReader):
             if window is None:
                 if settle:
                     self._database.flush()
-                return Page((), position, position, drained=True)
+                return Page((), position, position, drained=True, log=self._log)
             rows, more = self._cut(self._remaining(window))
             if rows or settle:
                 self._database.flush()
             done = WindowPosition(window.new or window.old)
             end = window.after_row(rows[-1].place) if more else done
             own = self._own_window is not None and self._own_window.new == window.new
-            return Page(rows, window, end, drained=own and not more)
+            return Page(rows, window, end, drained=own and not more, log=self._log)
 
     def _first_position(self) -> WindowPosition:
         if self._start != "now":

@@ -18,8 +18,8 @@ class MemoryWalJournal(MemoryReader):
 
     def attach(self, cursor: Cursor | None) -> Attached:
         self._life = self._database.lives
-        identity = self._identity.establish(cursor.identity if cursor else None)
         with self._database.lock:
+            identity = self._identity.establish(cursor.identity if cursor else None)
             self._database.flush()
             if cursor is None:
                 begin = len(self._database.durable()) if self._start == "now" else 0
@@ -36,9 +36,8 @@ class MemoryWalJournal(MemoryReader):
             unread = [row for row in self._rows() if not here.took(row.place)]
             rows, more = self._cut(unread)
             end = self._after(len(self._database.durable()))
-            return Page(
-                rows, here, here.after_row(rows[-1].place) if more else end, drained=not more
-            )
+            end = here.after_row(rows[-1].place) if more else end
+            return Page(rows, here, end, drained=not more, log=self._log)
 
     def _rows(self) -> Iterator[JournalRow]:
         """Yield the durable rows in commit order, each with its sort key."""

@@ -5,12 +5,12 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import Protocol, TypeVar
+from typing import Protocol, TypeVar, runtime_checkable
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import Position
 
-__all__ = ["CheckpointTable", "Conn", "StateChange", "StateTable"]
+__all__ = ["CheckpointTable", "Conn", "ReplicatedTable", "StateChange", "StateTable"]
 
 Conn = TypeVar("Conn", contravariant=True)  # noqa: PLC0105
 
@@ -40,6 +40,17 @@ class StateTable(Protocol[Conn]):
 
         The update is atomic where the store allows that. Otherwise keys are written in order.
         """
+
+
+@runtime_checkable
+class ReplicatedTable(Protocol[Conn]):
+    """A `StateTable` whose database can prove that a new primary continues the former one's log."""
+
+    def log_position(self, conn: Conn, /) -> str | None:
+        """Return the end of the durable log, as `JournalIdentity.log`; None if there is none."""
+
+    def missing_log(self, conn: Conn, timeline: int, log: str, /) -> str | None:
+        """Return why the server may lack part of `timeline` up to `log`; None if it has it all."""
 
 
 class CheckpointTable(Protocol[Conn]):

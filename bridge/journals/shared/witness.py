@@ -4,6 +4,9 @@ A restored copy can have the same system identifier and timeline, and new writes
 the cursor. So each shard periodically writes a random token, the witness, into the database
 and then commits it in its cursor. A copy from before that write lacks the token. The previous
 witness stays valid as well, because the relay can crash between the write and the commit.
+
+A new primary has another timeline. It is accepted if it has the witness, and its log provably
+includes the position in the cursor's identity.
 """
 
 import secrets
@@ -13,13 +16,13 @@ from typing import Generic
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.errors import OperatorError, UnavailableError
-from bridge.journals.ports.state import Conn, StateTable
+from bridge.journals.ports.state import Conn, ReplicatedTable, StateTable
 
 __all__ = ["REANCHOR", "Witness", "mismatch", "new_token", "require_same"]
 
 REANCHOR = (
-    "stop the relays and run `bridge cursors reanchor`: it reports how journal and topics differ, "
-    "and lets relays resume; after `pg_upgrade` add --same-history"
+    "run `bridge cursors reanchor`: it reports how journal and topics differ, and lets relays "
+    "resume; after `pg_upgrade` add --same-history"
 )
 """The hint for a database that no longer matches the cursor."""
 
@@ -40,14 +43,18 @@ class Witness(Generic[Conn]):
     def establish(self, conn: Conn, expected: JournalIdentity | None) -> JournalIdentity:
         """Verify and return the cursor's identity; without one, write a first witness.
 
+        After a switch-over that lost nothing, the identity has the new primary's timeline.
+
         Raises:
             OperatorError: the cursor was written for another database, or for a later state.
         """
         found = self.table.identity(conn, expected)
         if expected is None:
-            return self.renew(conn, found)
+            return self._with_log(conn, self.renew(conn, found))
+        if found.system == expected.system and found.timeline != expected.timeline:
+            expected = self._after_switch_over(conn, expected, found.timeline)
         require_same(self.table.relay, expected, found, _witnesses(self.table.read(conn)))
-        return expected
+        return self._with_log(conn, expected)
 
     def problem(self, conn: Conn, expected: JournalIdentity) -> str | None:
         """Return why the database does not match the cursor's identity; None if it does."""
@@ -88,6 +95,24 @@ class Witness(Generic[Conn]):
 
         self.table.update(conn, change)
         return replace(committed, witness=current)
+
+    def _with_log(self, conn: Conn, identity: JournalIdentity) -> JournalIdentity:
+        """Add the current log position to an identity that has none: it includes all so far."""
+        if identity.log is None and isinstance(self.table, ReplicatedTable):
+            return replace(identity, log=self.table.log_position(conn))
+        return identity
+
+    def _after_switch_over(
+        self, conn: Conn, expected: JournalIdentity, timeline: int
+    ) -> JournalIdentity:
+        """Return the identity on a new primary, if that provably has all that the cursor covers."""
+        why: str | None = "the cursor has no log position by which to check the new server"
+        if expected.log is not None and isinstance(self.table, ReplicatedTable):
+            why = self.table.missing_log(conn, expected.timeline, expected.log)
+        if why is not None:
+            change = f"timeline is {timeline}, the cursor was written for {expected.timeline}"
+            raise mismatch(self.table.relay, f"{change}, and {why}")
+        return replace(expected, timeline=timeline)
 
 
 def require_same(

@@ -7,6 +7,7 @@ released.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Protocol, runtime_checkable
 
 import structlog
 
@@ -33,6 +34,13 @@ _CLOSE_WAIT_MS = 1_000.0
 QUIET_S = 600.0
 
 
+@runtime_checkable
+class _HeldOutbox(Protocol):
+    """An outbox that has to look used while a relay runs, as a replication slot does."""
+
+    def hold(self) -> None: ...
+
+
 @dataclass(frozen=True, slots=True)
 class JournalProgress:
     """The progress of all shards of a journal.
@@ -47,7 +55,7 @@ class JournalProgress:
 
 
 def published_by_all(config: Config, journal: str, brokers: Brokers) -> JournalProgress | None:
-    """Return the progress of all shards; None if one has no cursor, or during resharding.
+    """Return the progress of all shards; None if one has no cursor, or all cursors are changing.
 
     Raises:
         BridgeError: the brokers cannot be queried.
@@ -58,6 +66,8 @@ def published_by_all(config: Config, journal: str, brokers: Brokers) -> JournalP
     slowest = furthest_behind(cursors)
     if slowest is None or len(cursors) < shards or any(one.resharding for one in cursors):
         return None
+    if any(one.identity.timeline != slowest.identity.timeline for one in cursors):
+        return None  # a shard has not passed a switch-over, and its position may mean nothing here
     # Read after the cursors, so that it includes everything parked before them.
     ledger = read_parked(config, journal, brokers.topics, brokers.settings)
     return JournalProgress(slowest, list(ledger.entities.values()))
@@ -88,13 +98,15 @@ class OutboxPurger:
         self._stopping = False
 
     def lead(self, leads: bool) -> None:
-        self._leads = leads
+        changed, self._leads = leads != self._leads, leads
         if leads and self._task is None:
             self._task = self._runtime.spawn("bridge-purge", self._run)
+        elif changed:
+            self._wake.put(())
 
     def finish(self) -> None:
         self._leads = True
-        self._round()
+        self._attempt(self._round)
         self._drop()
 
     def stop(self) -> None:
@@ -107,24 +119,45 @@ class OutboxPurger:
             self._task.join(_CLOSE_WAIT_MS)
 
     def _run(self) -> None:
-        while self._wake.get(PERIOD_MS) is None:
+        while not self._stopping:
             if self._leads:
-                self._round()
+                self._attempt(self._hold)
+            else:
+                self._drop()
+            if self._wake.get(PERIOD_MS) is None and self._leads:
+                self._attempt(self._round)
         self._drop()
 
-    def _round(self) -> None:
+    def _attempt(self, step: Callable[[Outbox], None]) -> None:
         try:
             self._outbox = outbox = self._outbox or self._open()
-            checkpoint = outbox.checkpoint() if outbox else None
-            published = self._published() if checkpoint else None
-            if outbox is None or checkpoint is None or published is None:
-                return
+            if outbox is not None:
+                step(outbox)
+        except BridgeError as e:
+            self._drop()
+            self._warn(e)
+
+    @staticmethod
+    def _hold(outbox: Outbox) -> None:
+        if isinstance(outbox, _HeldOutbox):
+            outbox.hold()
+
+    def _round(self, outbox: Outbox) -> None:
+        if (checkpoint := outbox.checkpoint()) is None:
+            return
+        try:
+            published = self._published()
+        except BridgeError as e:  # the outbox is intact, and stays held
+            self._warn(e)
+            return
+        if published is not None:
             outbox.release(checkpoint, published.cursor, published.parked)
             self._purge(outbox)
-        except BridgeError as e:  # no event depends on it, and the next round retries
-            self._drop()
-            if self._log_limiter.due(e.hint):
-                _log.warning("outbox_not_purged", error=e.what, hint=e.hint)
+
+    def _warn(self, error: BridgeError) -> None:
+        """Log a failure: no event depends on a purge, and the next round retries."""
+        if self._log_limiter.due(error.hint):
+            _log.warning("outbox_not_purged", error=error.what, hint=error.hint)
 
     def _drop(self) -> None:
         outbox, self._outbox = self._outbox, None

@@ -84,7 +84,7 @@ class BoundedJournal:
         done = page.drained or len(rows) < len(page.rows)
         end = until if done else here.after_ids([int(row.place[0]) for row in rows])
         late = late_rows(position, rows)
-        return Page(rows, replace(here, page_end=end), end, done, late, page.stalled)
+        return Page(rows, replace(here, page_end=end), end, done, late, page.stalled, log=page.log)
 
 
 def _taken_at(page: Page, until: BinlogPosition | WalPosition) -> Page:

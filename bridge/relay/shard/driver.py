@@ -11,6 +11,7 @@ from bridge.core.relay.effects import (
     Attached,
     AttachJournal,
     CheckTopics,
+    CursorRead,
     Effect,
     Failed,
     Outcome,
@@ -91,6 +92,7 @@ class RelayDriver:
         self.detached_at_ms: float | None = None
         self._reported = self._reported_parking_counts = (0, 0)
         self._reported_stall: str | None = None
+        self._timeline: int | None = None  # of the committed cursor
         self._fenced_ms: deque[float] = deque(maxlen=FENCED_ALARM)
 
     def stop(self) -> None:
@@ -185,9 +187,7 @@ class RelayDriver:
     ) -> None:
         was_running = self._machine.phase is Phase.RUNNING
         if isinstance(outcome, Failed):
-            running_s = (self._clock_ms() - self._began_ms) / 1000
-            if is_acl_missing_at_start(outcome.error, running_s, has_worked=self.rows > 0):
-                outcome = Failed(Verdict.STOP, outcome.error)
+            outcome = self._reclassified(outcome)
         self._machine.receive(effect, outcome, self._clock_ms())
         if isinstance(effect, AttachJournal):
             self._note_attachment(isinstance(outcome, Attached))
@@ -206,10 +206,13 @@ class RelayDriver:
                 self._read_rows = self._read_rows or bool(outcome.rows)
                 if was_running and not self._read_rows:
                     self._note_success()
+            case _, CursorRead(cursor):
+                self._timeline = cursor.identity.timeline if cursor else None
             case _, Attached():
                 self._log.info("attached", position=str(outcome.position))
             case Publish(), Published():
                 self._observer.committed(self._commit_of(effect, outcome, took_ms))
+                self._report_switch_over(outcome.cursor.identity.timeline)
                 self._report_dropped()
                 self._report_parked()
                 if was_running:
@@ -218,6 +221,16 @@ class RelayDriver:
                     self.report = replace(self.report, claimed=True)
             case _:
                 pass
+
+    def _reclassified(self, failure: Failed) -> Failed:
+        """Decide about the errors that mean a wrong set-up at the start, and an outage later."""
+        error, running_s = failure.error, (self._clock_ms() - self._began_ms) / 1000
+        if is_acl_missing_at_start(error, running_s, has_worked=self.rows > 0):
+            return Failed(Verdict.STOP, error)
+        if error.code == "database-not-primary" and self.report.claimed:
+            hint = "this ends with the switch-over; otherwise point the url at the primary"
+            return Failed(Verdict.RETRY, UnavailableError(error.what, hint, code=error.code))
+        return failure
 
     def _commit_of(
         self, effect: Publish[OutboundRecord], outcome: Published, took_ms: float
@@ -256,6 +269,12 @@ class RelayDriver:
             self.detached_at_ms = None
         elif self.detached_at_ms is None:
             self.detached_at_ms = self._clock_ms()
+
+    def _report_switch_over(self, timeline: int) -> None:
+        before, self._timeline = self._timeline, timeline
+        if before not in (None, timeline):
+            self._log.info("database_switched_over", old_timeline=before, timeline=timeline)
+            self._observer.switched_over(self._shard)
 
     def _report_dropped(self) -> None:
         dropped, late = self._machine.accumulator.duplicates_dropped, self._machine.accumulator.late

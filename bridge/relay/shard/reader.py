@@ -1,6 +1,7 @@
 """Performs the state machine's reader effects: reads the shard's rows and encodes them."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
 from bridge.core.model.parking import ReleaseRequest
@@ -122,7 +123,10 @@ class ShardReader:
             require_same_routing(cursor, self._routing)
         attached = self._journal.attach(cursor)
         require_last_events(self._journal, cursor, attached, self._parked.follow)
-        return attached
+        if attached.identity.timeline == cursor.identity.timeline:
+            return attached
+        # Two standbys that are promoted separately can get the same timeline, but not this witness.
+        return replace(attached, identity=self._journal.renew_witness(attached.identity))
 
     def _require_siblings_accept(self, sibling: Cursor | None) -> None:
         """Refuse to start on a restored database that the other shards' cursors reject."""
@@ -189,7 +193,7 @@ class ShardReader:
             rows, page.window, page.end, page.drained, topics, batch_bytes, read_at_ms,
             passed=page.skipped + len(page.rows) - kept, late=page.late,
             stalled=page.stalled, rests=page.rests, checkpoint=page.checkpoint,
-            pending=page.pending, blocked=page.blocked,
+            pending=page.pending, blocked=page.blocked, log=page.log,
         )  # fmt: skip
 
     def _read_parked(self, effect: ReadParked) -> ParkedRead[OutboundRecord]:

@@ -90,13 +90,13 @@ def test_a_started_shard_reattaches_at_its_own_cursor() -> None:
 
 def test_a_shard_that_begins_on_another_database_than_the_others_stops() -> None:
     sibling = replace(
-        committed(50), shard=1, shards=2, identity=replace(identity("w0"), timeline=9)
+        committed(50), shard=1, shards=2, identity=replace(identity("w0"), system="other")
     )
     harness = Harness(shards=2)
     harness.do(OpenPublisher, Opened())
     harness.do(ReadCursor, CursorRead(None, (), sibling))
     harness.do(AttachJournal, Attached(identity("w0"), at(60), ()))
-    assert "timeline 9" in str(harness.stopped().error)
+    assert "system other" in str(harness.stopped().error)
 
 
 def test_the_origin_of_a_shard_that_started_meanwhile_is_adopted() -> None:

@@ -28,15 +28,16 @@ from bridge.journals.mysql.binlog.start import (
 )
 from bridge.journals.mysql.db.backfill import MysqlBackfill
 from bridge.journals.mysql.db.durability import make_durable
+from bridge.journals.mysql.db.gtid_proof import keeps_commit_order
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import MysqlState
+from bridge.journals.mysql.db.state import MysqlState, require_primary
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.witness import Witness, new_token
+from bridge.journals.shared.witness import Witness, mismatch, new_token
 
 __all__ = ["BinlogJournal"]
 
@@ -91,11 +92,13 @@ class BinlogJournal:
         self._witness = Witness(self._state, token, shard)
         self._open: _Open | None = None
         self._next_check_s = 0.0
+        self._timeline: int | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
         self.close()
         session = connect(self._url, f"journal {self._table.table}")
         try:
+            require_primary(session)
             require_fit(session, self._table)
             end = end_of_log(session)
             identity = self._witness.establish(session, cursor.identity if cursor else None)
@@ -107,6 +110,9 @@ class BinlogJournal:
         except BaseException:
             session.close()
             raise
+        self._timeline = identity.timeline
+        if cursor is not None and cursor.identity.timeline != identity.timeline:
+            self._require_same_transaction(live, cursor)
         position = self._first_position(live) if cursor is None else cursor.position
         return Attached(identity, position, self._begin(live, position))
 
@@ -124,7 +130,8 @@ class BinlogJournal:
                     discard_start(live.session, self._reader, e.what)
                     raise
                 self._watch_settings(live.session)
-                return Page(page.rows, position, page.end, drained=page.reached)
+                log = str(until if page.end.rows else page.end.taken)
+                return Page(page.rows, position, page.end, drained=page.reached, log=log)
             case _:
                 raise wrong_ordering(self._table.table, position)
 
@@ -137,6 +144,7 @@ class BinlogJournal:
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         session = self._live().session
+        require_primary(session, self._timeline)  # `read_only` spares administrators
         require_same_log(session, self._reader, self._table.table)
         end = end_of_log(session)
         identity = self._witness.renew(session, committed)
@@ -186,9 +194,29 @@ class BinlogJournal:
             live.log.close()  # the server would drop a reader that idles during the backfill
         return ()
 
+    def _require_same_transaction(self, live: _Open, cursor: Cursor) -> None:
+        """Refuse a new primary whose log may continue with another transaction than the old one's.
+
+        A position inside a transaction counts the rows of whichever transaction is next.
+        """
+        position = cursor.position
+        if not (isinstance(position, BinlogPosition) and position.rows):
+            return
+        end_after(live.session, self._table.table, position.taken)
+        known = GtidState.parse(cursor.identity.log or "")
+        if not (
+            keeps_commit_order(live.session) and known.covers(live.log.after_next(position.taken))
+        ):
+            raise mismatch(
+                self._reader,
+                "the cursor is inside a transaction, and the new primary may have logged its "
+                "transactions in another order",
+            )
+
     def _watch_settings(self, session: MysqlSession) -> None:
         """Periodically repeat the checks; a change that hides rows at once shows in the log."""
         if time.monotonic() >= self._next_check_s:
+            require_primary(session, self._timeline)
             for fault in check_log(session, self._table):
                 raise SetupError(fault.what, fault.hint, code="journal-unfit")
             self._next_check_s = time.monotonic() + CHECK_PERIOD_S
@@ -198,7 +226,7 @@ class BinlogJournal:
         if rows:
             make_durable(live.session, self._reader)
         end: Position = position.after_row(rows[-1].place) if more else BinlogPosition(live.began)
-        return Page(rows, position, end, drained=False)
+        return Page(rows, position, end, drained=False, log=self._state.log_position(live.session))
 
     def _live(self) -> _Open:
         if self._open is None:

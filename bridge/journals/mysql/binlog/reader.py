@@ -82,6 +82,12 @@ class LogReader:
         self._require_logged(position.taken)
         self._seek(position)
 
+    def after_next(self, taken: GtidState) -> GtidState:
+        """Return `taken` with the log's next transaction, which must exist."""
+        steps = self._seek(BinlogPosition(taken))
+        self._end = None
+        return next(after for row, _, after, _ in steps if row is None)
+
     def read(self, position: BinlogPosition, until: GtidState) -> LogPage:
         """Return the next page after a position, up to the committed GTID set `until`."""
         steps = self._seek(position) if self._end != position else self._steps

@@ -1,4 +1,4 @@
-"""`bridge_state` in MySQL and MariaDB: a `StateTable` and a `CheckpointTable`.
+"""`bridge_state` in MySQL and MariaDB: a `StateTable`, `ReplicatedTable` and `CheckpointTable`.
 
 A database has no identifier of its own, so it gets a random one in `bridge_state`. Replicas share
 that, so the server's id serves as the timeline. A database that is restored on the same server
@@ -14,6 +14,9 @@ from dataclasses import dataclass
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition, Position
+from bridge.drivers.failures import outage
+from bridge.errors import SetupError
+from bridge.journals.mysql.db.gtid_proof import executed_gtids, missing_gtids
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.ports.state import StateChange
@@ -21,7 +24,14 @@ from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 from bridge.journals.shared.interruptions import require_uninterrupted
 from bridge.journals.shared.witness import new_token
 
-__all__ = ["MysqlState", "parse_released", "read_state", "timeline", "write_state"]
+__all__ = [
+    "MysqlState",
+    "parse_released",
+    "read_state",
+    "require_primary",
+    "timeline",
+    "write_state",
+]
 
 MAX_RELEASED_GAPS = 2_000
 """Limit for a checkpoint's gaps; rows after any further gap are not released."""
@@ -36,10 +46,32 @@ def timeline(session: MysqlSession) -> int:
 
     A MySQL server that is created from a backup or a clone often keeps the `server_id`.
     """
+    return _role(session)[1]
+
+
+def require_primary(session: MysqlSession, expected: int | None = None) -> None:
+    """Raise unless the session leads to a writable server, with the timeline `expected` if given.
+
+    A switch-over need not end a session: the server only becomes read-only, or a proxy moves it.
+    """
+    is_read_only, found = _role(session)
+    if is_read_only:
+        raise SetupError(
+            "MySQL: the server is read-only, as a replica is",
+            "point the journal's url at the primary, which can be written to",
+            code="database-not-primary",
+        )
+    if expected not in (None, found):
+        raise outage("MySQL: the connection now leads to another primary")
+
+
+def _role(session: MysqlSession) -> tuple[bool, int]:
+    statement = load("state", "role_mariadb" if session.is_mariadb else "role_mysql")
+    [(read_only, server)] = session.rows(statement)
+    is_read_only = str(read_only) not in {"OFF", "0"}
     if session.is_mariadb:
-        return int(session.value("SELECT @@server_id"))
-    uuid = str(session.value("SELECT @@server_uuid"))
-    return int.from_bytes(hashlib.sha256(uuid.encode()).digest()[:6])
+        return is_read_only, int(server)
+    return is_read_only, int.from_bytes(hashlib.sha256(str(server).encode()).digest()[:6])
 
 
 def read_state(session: MysqlSession, app: str, journal: str) -> dict[str, str]:
@@ -84,6 +116,12 @@ class MysqlState:
         if expected is not None:
             require_uninterrupted(self.display_name, expected.system, about)
         return JournalIdentity(about[_SYSTEM], timeline(session), None)
+
+    def log_position(self, session: MysqlSession) -> str | None:
+        return executed_gtids(session)
+
+    def missing_log(self, session: MysqlSession, _timeline: int, log: str) -> str | None:
+        return missing_gtids(session, log)
 
     def read(self, session: MysqlSession) -> dict[str, str]:
         return read_state(session, *self.relay)

@@ -18,7 +18,7 @@ from bridge.journals.mysql.db.id_holders import MysqlHorizon
 from bridge.journals.mysql.db.open_transactions import TransactionList, can_list_transactions
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import MysqlState, read_state, write_state
+from bridge.journals.mysql.db.state import MysqlState, read_state, require_primary, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.catalog_watch import OutboxWatch
@@ -82,6 +82,7 @@ class MysqlDatabase:
         self._checkpoints = Checkpoints(self._state, token) if writes_checkpoint else None
         self._open: _Open | None = None
         self._system = ""
+        self._timeline: int | None = None
         self._last_row: SentinelEvent | None = None
 
     def connect(self) -> None:
@@ -93,6 +94,7 @@ class MysqlDatabase:
             raise
 
     def _prepare(self, session: MysqlSession) -> _Open:
+        require_primary(session)
         watch = OutboxWatch(session, self._table) if self._table.install else None
         if watch is None:
             require_fit(session, self._table)
@@ -119,7 +121,7 @@ class MysqlDatabase:
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         live = self._live()
         identity = self._witness.establish(live.session, cursor.identity if cursor else None)
-        self._system = identity.system
+        self._system, self._timeline = identity.system, identity.timeline
         if self._checkpoints is not None:
             self._checkpoints.register(live.session, identity.system, cursor)
         return identity
@@ -133,6 +135,7 @@ class MysqlDatabase:
         return read_state(self._live().session, *self._relay).get(SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
+        require_primary(self._live().session, self._timeline)  # `read_only` spares administrators
         write_state(self._live().session, self._relay, {SENTINEL_KEY: note})
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
@@ -149,6 +152,7 @@ class MysqlDatabase:
 
     def highest(self) -> int:
         live = self._live()
+        require_primary(live.session, self._timeline)
         definition = live.session.rows(live.sql.get("read", "definition"))[0][1]
         found = _NEXT_ID.search(definition)
         handed_out = int(found[1]) - 1 if found else 0
@@ -198,8 +202,11 @@ class MysqlDatabase:
         self._last_row = found[0] if found else None
         return [RowKey(pid, nr) for id_, pid, nr in reversed(found) if id_ not in left_out]
 
-    def make_durable(self) -> None:
-        make_durable(self._live().session, self._relay)
+    def make_durable(self) -> str | None:
+        session = self._live().session
+        require_primary(session, self._timeline)
+        make_durable(session, self._relay)
+        return self._state.log_position(session)
 
     def duplicate_filter(self) -> DuplicateFilter:
         """Return a new filter for events that were purged before; valid for this connection."""
@@ -208,6 +215,7 @@ class MysqlDatabase:
 
     def take_fence(self) -> MysqlHorizon | None:
         live = self._live()
+        require_primary(live.session, self._timeline)  # a replica does not see who holds an id
         return MysqlHorizon(live.session, live.transactions) if live.transactions else None
 
     def interrupt(self) -> None:

@@ -58,10 +58,9 @@ class _OutboxJournal:
             rows = self._duplicates.without(page.rows) if self._duplicates else page.rows
             return replace(page, rows=rows)
         rows, more = self._database.read_backfill(position, self._limits)
-        if rows:
-            self._database.make_durable()
+        log = self._database.make_durable() if rows else None
         end: Position = position.after_row(rows[-1].place) if more else GapsPosition(0)
-        return Page(rows, position, end, drained=False)
+        return Page(rows, position, end, drained=False, log=log)
 
     def read_entity(
         self, persistence_id: str, first: int, last: int

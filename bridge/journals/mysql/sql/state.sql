@@ -25,3 +25,30 @@ DELETE FROM bridge_state WHERE app = %(app)s AND journal = %(journal)s AND `key`
 
 -- name: is_empty
 SELECT NOT EXISTS (SELECT 1 FROM bridge_state)
+
+-- name: role_mariadb
+SELECT @@GLOBAL.read_only, @@GLOBAL.server_id
+
+-- name: role_mysql
+SELECT @@GLOBAL.read_only, @@GLOBAL.server_uuid
+
+-- name: gtids_mariadb
+-- A replica that executes statements again may give the rows other ids.
+SELECT IF(@@GLOBAL.log_bin AND @@GLOBAL.binlog_format <> 'STATEMENT', @@GLOBAL.gtid_binlog_pos, '')
+
+-- name: gtids_mysql
+SELECT IF(@@GLOBAL.gtid_mode = 'ON' AND @@GLOBAL.binlog_format <> 'STATEMENT',
+          @@GLOBAL.gtid_executed, '')
+
+-- name: lacking_mysql
+SELECT GTID_SUBTRACT(%(needed)s, @@GLOBAL.gtid_executed)
+
+-- name: known_mariadb
+-- The last GTID of each domain and server in the log, and the last that was applied as a replica.
+SELECT @@GLOBAL.gtid_binlog_state, @@GLOBAL.gtid_slave_pos
+
+-- name: replica_settings
+SHOW GLOBAL VARIABLES WHERE Variable_name IN (
+  'replica_parallel_workers', 'replica_preserve_commit_order',
+  'slave_parallel_workers', 'slave_preserve_commit_order',
+  'slave_parallel_threads', 'gtid_binlog_pos')

@@ -7,16 +7,20 @@ read with the snapshot, whatever ``synchronous_commit`` is.
 """
 
 import math
+import re
 import time
 
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
+from bridge.config.values import StandbyCount
+from bridge.core.model.pg_snapshot import PgSnapshot
+from bridge.drivers.failures import outage
 from bridge.errors import SetupError, UnavailableError
 from bridge.journals.postgres.db.statements import load
 from bridge.retry import attempts
 
-__all__ = ["DurabilityBarrier", "lsn"]
+__all__ = ["DurabilityBarrier", "lsn", "lsn_text"]
 
 FORCE_FLUSH_AFTER_S = 0.003
 """How long to wait for the server's own flush before forcing one."""
@@ -31,16 +35,34 @@ def lsn(text: str) -> int:
     return (int(high, 16) << 32) + int(low, 16)
 
 
-class DurabilityBarrier:
-    """Waits until an LSN is flushed by the primary, and by `standbys` physical standbys."""
+def lsn_text(position: int) -> str:
+    """Format an LSN as PostgreSQL does."""
+    return f"{position >> 32:X}/{position & 0xFFFFFFFF:X}"
 
-    def __init__(self, standbys: int) -> None:
+
+class DurabilityBarrier:
+    """Waits until an LSN is flushed by the primary, and by physical standbys.
+
+    Args:
+        standbys: their number; ``synchronous`` for those that `synchronous_standby_names` requires.
+    """
+
+    def __init__(self, standbys: StandbyCount) -> None:
         self._standbys = standbys
         self._durable = 0
+        self._timeline: int | None = None
 
-    def reset(self) -> None:
-        """Forget the durable LSN: the next connection may reach a server that has lost it."""
-        self._durable = 0
+    def reset(self, timeline: int) -> None:
+        """Forget the durable LSN: a new connection may reach a server that has lost it."""
+        self._durable, self._timeline = 0, timeline
+
+    def now(self, conn: Connection[TupleRow]) -> tuple[PgSnapshot, int]:
+        """Return the current snapshot, and an LSN that includes every commit that it sees."""
+        [(snapshot, inserted, flushed, timeline)] = conn.execute(load("barrier")["now"])
+        if self._timeline not in (None, int(timeline, 16)):  # a pooler keeps its clients connected
+            raise outage("PostgreSQL: the connection now leads to another primary")
+        self.note_flushed(lsn(flushed))
+        return PgSnapshot.parse(snapshot), lsn(inserted)
 
     def note_flushed(self, position: int) -> None:
         """Record a flush LSN that the server has reported."""
@@ -56,16 +78,16 @@ class DurabilityBarrier:
             self._await_standbys(conn, position)
         self._durable = position
 
-    def wait_for_current(self, conn: Connection[TupleRow]) -> None:
-        """Wait until all WAL written so far is durable."""
-        row = conn.execute(load("read")["now"]).fetchone()
-        if row is None:
-            raise UnavailableError(
-                "PostgreSQL returned no WAL position", "try again", code="database-unavailable"
-            )
-        _, inserted, flushed = row
-        self.note_flushed(lsn(flushed))
-        self.wait_for(conn, lsn(inserted))
+    def wait_for_current(self, conn: Connection[TupleRow]) -> int:
+        """Wait until all WAL written so far is durable, and return its end."""
+        _, inserted = self.now(conn)
+        self.wait_for(conn, inserted)
+        return inserted
+
+    def wait_for_witness(self, conn: Connection[TupleRow]) -> None:
+        """Wait until the standbys have a new witness; one that lacked it would look restored."""
+        if self._standbys:
+            self.wait_for_current(conn)
 
     def _flush(self, conn: Connection[TupleRow], position: int) -> None:
         deadline = time.monotonic() + FORCE_FLUSH_AFTER_S
@@ -82,11 +104,13 @@ class DurabilityBarrier:
                 deadline += STANDBY_LIMIT_S
 
     def _await_standbys(self, conn: Connection[TupleRow], position: int) -> None:
-        text = f"{position >> 32:X}/{position & 0xFFFFFFFF:X}"
+        text = lsn_text(position)
+        values = {"lsn": text, "synchronous": self._standbys == "synchronous"}
         for _ in attempts(STANDBY_LIMIT_S, _PAUSE_S):
-            row = conn.execute(load("barrier")["standbys"], {"lsn": text}).fetchone()
-            reached, connected, cloning, hidden = row or (0, 0, 0, 0)
-            if reached >= self._standbys:
+            [row] = conn.execute(load("barrier")["standbys"], values)
+            reached, connected, cloning, hidden, names = row
+            needed = _required(names) if self._standbys == "synchronous" else self._standbys
+            if reached >= needed:
                 return
             if hidden:
                 raise SetupError(
@@ -96,11 +120,17 @@ class DurabilityBarrier:
                 )
         clone = "; a base backup is running, which may be cloning one" if cloning else ""
         raise UnavailableError(
-            f"PostgreSQL: {reached} of {self._standbys} standbys have flushed WAL position "
+            f"PostgreSQL: {reached} of {needed} standbys have flushed WAL position "
             f"{text}, {connected} physical standbys are connected{clone}",
             "bring the standbys back; until then nothing is published",
             code="database-standbys",
         )
+
+
+def _required(names: str) -> int:
+    """Return for how many standbys a commit waits with this `synchronous_standby_names`."""
+    counted = re.match(r"\s*(?:FIRST\s+|ANY\s+)?(\d+)\s*\(", names, re.IGNORECASE)
+    return int(counted[1]) if counted else int(bool(names.strip()))
 
 
 def _flushed(conn: Connection[TupleRow]) -> int:

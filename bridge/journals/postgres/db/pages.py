@@ -87,7 +87,6 @@ def read_backfill(
 ) -> Page:
     """Return a page of the backfill; `then` is the position after its last page."""
     rows, last = pages.read(position)
-    if rows:
-        barrier.wait_for_current(conn)
+    log = barrier.wait_for_current(conn) if rows else None
     end: Position = then if last is None else position.after_row(last)
-    return Page(rows, position, end, drained=False)
+    return Page(rows, position, end, drained=False, log=None if log is None else str(log))

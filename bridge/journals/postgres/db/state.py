@@ -1,4 +1,4 @@
-"""`bridge_state` in PostgreSQL: a `StateTable` and a `CheckpointTable`."""
+"""`bridge_state` in PostgreSQL: a `StateTable`, `ReplicatedTable` and `CheckpointTable`."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -11,9 +11,11 @@ from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import Position, WindowPosition
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.state import StateChange
+from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.timelines import missing_wal
 from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 
 __all__ = ["PostgresState"]
@@ -47,6 +49,13 @@ class PostgresState:
         if row is None:
             raise OperatorError("PostgreSQL returned no system identifier", code="database-error")
         return JournalIdentity(row[0], row[1], None)
+
+    def log_position(self, conn: _Conn) -> str | None:
+        [(flushed,)] = conn.execute("SELECT pg_current_wal_flush_lsn()::text")
+        return str(lsn(flushed))
+
+    def missing_log(self, conn: _Conn, timeline: int, log: str) -> str | None:
+        return missing_wal(conn, timeline, int(log))
 
     def read(self, conn: _Conn) -> dict[str, str]:
         return dict(self._rows(conn, "witnesses"))

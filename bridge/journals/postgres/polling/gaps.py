@@ -6,6 +6,7 @@ from dataclasses import replace
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
+from bridge.config.values import StandbyCount
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.core.model.rows import JournalRow, RowKey
@@ -46,7 +47,7 @@ class PostgresGaps:
         url: str,
         table: JournalTable,
         limits: PageLimits,
-        standbys: int = 0,
+        standbys: StandbyCount = 0,
         token: Callable[[], str] = new_token,
         shard: int = 0,
     ) -> None:
@@ -66,7 +67,6 @@ class PostgresGaps:
 
     def connect(self) -> None:
         self._conn = conn = connect(self._url, self._label)
-        self._barrier.reset()
         with database_errors(f"opening journal {self.display_name}"):
             self._table = self._state.locate(conn)
             self._queries = ReadQueries(self._table, self._limits).on(conn)
@@ -76,11 +76,15 @@ class PostgresGaps:
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
         with database_errors(f"opening journal {self.display_name}"):
-            return self._witness.establish(self._live(), cursor.identity if cursor else None)
+            identity = self._witness.establish(self._live(), cursor.identity if cursor else None)
+        self._barrier.reset(identity.timeline)
+        return identity
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         with database_errors("writing the witness"):
-            return self._witness.renew(self._live(), committed)
+            identity = self._witness.renew(self._live(), committed)
+            self._barrier.wait_for_witness(self._live())
+            return identity
 
     def note(self) -> str | None:
         with database_errors(f"reading journal {self.display_name}"):
@@ -137,9 +141,9 @@ class PostgresGaps:
         found = self._query("recent", up_to=up_to, limit=limit)
         return [RowKey(pid, seq) for id_, pid, seq in reversed(found) if id_ not in left_out]
 
-    def make_durable(self) -> None:
+    def make_durable(self) -> str | None:
         with database_errors(f"reading journal {self.display_name}"):
-            self._barrier.wait_for_current(self._live())
+            return str(self._barrier.wait_for_current(self._live()))
 
     def take_fence(self) -> SequenceHorizon | None:
         """Return None if ids are reserved in advance: then locks do not show their holders."""

@@ -6,28 +6,29 @@ causality holds: a row written after A's commit was inserted later, or became vi
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import NamedTuple
 
 import structlog
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
+from bridge.config.values import StandbyCount
 from bridge.core.model.cursor import Cursor, JournalIdentity
-from bridge.core.model.pg_snapshot import GENESIS, PgSnapshot
+from bridge.core.model.pg_snapshot import GENESIS
 from bridge.core.model.positions import BackfillPosition, Position, WindowPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
-from bridge.errors import OperatorError, UnavailableError
+from bridge.errors import OperatorError
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.postgres.db.connection import connect, database_errors, interrupt
-from bridge.journals.postgres.db.durability import DurabilityBarrier, lsn
+from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.state import PostgresState
-from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.purged_events import PostgresPurgedEvents
@@ -67,7 +68,7 @@ class PostgresJournal:
         table: JournalTable,
         limits: PageLimits,
         start: str = "beginning",
-        standbys: int = 0,
+        standbys: StandbyCount = 0,
         token: Callable[[], str] = new_token,
         shard: int = 0,
         writes_checkpoint: bool = True,
@@ -108,13 +109,16 @@ class PostgresJournal:
                 if self._table.shape is not None and self._table.shape.sequence_nr:
                     purged = PostgresPurgedEvents(conn, self._table.home)
                     self._duplicates = DuplicateFilter(purged)
-            self._barrier.reset()
+            self._barrier.reset(identity.timeline)
+            _, self._window_lsn = self._barrier.now(conn)  # includes a window that is resumed
             self._own_window = None
             self._readers = _Readers(
                 PostgresPageReader(conn, catch_up, self._queries, self._limits),
                 WindowReader(conn, catch_up, self._queries, self._limits, self._only),
             )
             position = self._first_position(conn) if cursor is None else cursor.position
+            if cursor is None:
+                identity = replace(identity, log=self._state.log_position(conn))
             return Attached(identity, position, self._recent(conn, position))
 
     def read(self, position: Position, *, settle: bool) -> Page:
@@ -142,7 +146,9 @@ class PostgresJournal:
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         conn, *_ = self._live()
         with database_errors("writing the witness"):
-            return self._witness.renew(conn, committed)
+            identity = self._witness.renew(conn, committed)
+            self._barrier.wait_for_witness(conn)
+            return identity
 
     def interrupt(self) -> None:
         interrupt(self._conn, self._catch_up)
@@ -160,7 +166,7 @@ class PostgresJournal:
 
     def _first_position(self, conn: Connection[TupleRow]) -> Position:
         if self._start == "now":
-            snapshot, position = self._now(conn)
+            snapshot, position = self._barrier.now(conn)
             self._barrier.wait_for(conn, position)
             return WindowPosition(snapshot)
         if not self._queries.has_backfill:
@@ -183,23 +189,24 @@ class PostgresJournal:
     def _read_window(self, position: WindowPosition, settle: bool) -> Page:
         conn, readers, watch = self._live()
         window = position if position.new else self._next_window(conn, position)
+        log = str(self._window_lsn)
         if window is None:
             if settle:
                 self._barrier.wait_for(conn, self._window_lsn)
-            return Page((), position, position, drained=True)
+            return Page((), position, position, drained=True, log=log)
         rows, skipped, last = watch.guarded(lambda: readers.windows.read(window))
         if rows or skipped or settle:
             self._barrier.wait_for(conn, self._window_lsn)
         end = WindowPosition(window.new or window.old) if last is None else window.after_row(last)
         own = self._own_window is not None and self._own_window.new == window.new
         found = self._duplicates.without(rows) if self._duplicates else rows
-        return Page(found, window, end, drained=own and last is None, skipped=skipped)
+        return Page(found, window, end, drained=own and last is None, skipped=skipped, log=log)
 
     def _next_window(
         self, conn: Connection[TupleRow], position: WindowPosition
     ) -> WindowPosition | None:
         """Return the window up to now; None if no transaction has ended since the last one."""
-        snapshot, self._window_lsn = self._now(conn)
+        snapshot, self._window_lsn = self._barrier.now(conn)
         if snapshot == position.old:
             return None
         if not snapshot.follows(position.old):
@@ -211,16 +218,6 @@ class PostgresJournal:
             )
         self._own_window = WindowPosition(position.old, snapshot)
         return self._own_window
-
-    def _now(self, conn: Connection[TupleRow]) -> tuple[PgSnapshot, int]:
-        row = conn.execute(load("read")["now"]).fetchone()
-        if row is None:
-            raise UnavailableError(
-                "PostgreSQL returned no snapshot", "try again", code="database-unavailable"
-            )
-        snapshot, inserted, flushed = row
-        self._barrier.note_flushed(lsn(flushed))
-        return PgSnapshot.parse(snapshot), lsn(inserted)
 
     def _live(self) -> tuple[Connection[TupleRow], _Readers, CatalogWatch]:
         if self._conn is None or self._readers is None or self._watch is None or self._conn.closed:

@@ -1,12 +1,32 @@
--- Statements of the durability barrier.
+-- Statements of the durability barrier, and of the checks of a new primary.
+
+-- name: now
+-- The insert LSN is read after the snapshot is taken, so it covers every commit the snapshot sees.
+SELECT pg_current_snapshot()::text,
+       pg_current_wal_insert_lsn()::text,
+       pg_current_wal_flush_lsn()::text,
+       substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8)
+
+-- name: has_standbys
+SELECT EXISTS (SELECT FROM pg_catalog.pg_stat_replication
+               JOIN pg_catalog.pg_stat_activity USING (pid) WHERE datid IS NULL)
+
+-- name: history_access
+SELECT ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::bigint,
+       has_function_privilege('pg_catalog.pg_read_file(text)', 'EXECUTE'),
+       (SELECT rolreplication FROM pg_catalog.pg_roles WHERE rolname = current_user)
+         OR EXISTS (SELECT FROM pg_catalog.pg_roles
+                    WHERE rolname = 'rds_replication' AND pg_has_role(oid, 'USAGE'))
 
 -- name: standbys
 -- A logical walsender is connected to a database. pg_basebackup and pg_receivewal report no replay
 -- position. Without pg_monitor, a role sees no state.
-SELECT count(*) FILTER (WHERE physical AND flush_lsn >= %(lsn)s::pg_lsn),
+SELECT count(*) FILTER (WHERE physical AND flush_lsn >= %(lsn)s::pg_lsn
+                          AND (NOT %(synchronous)s OR sync_state IN ('sync', 'quorum'))),
        count(*) FILTER (WHERE physical),
        count(*) FILTER (WHERE sender.state = 'backup'),
-       count(*) FILTER (WHERE sender.state IS NULL)
+       count(*) FILTER (WHERE sender.state IS NULL),
+       current_setting('synchronous_standby_names')
 FROM pg_catalog.pg_stat_replication AS sender
 JOIN pg_catalog.pg_stat_activity AS activity USING (pid),
 LATERAL (SELECT activity.datid IS NULL AND replay_lsn IS NOT NULL) AS kind (physical)

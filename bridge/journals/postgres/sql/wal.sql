@@ -25,7 +25,9 @@ SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint AS flushed,
        -- Neither exists before version 18.
        coalesce(to_jsonb(slot) ->> 'invalidation_reason' = 'idle_timeout', false) AS idled_out,
        coalesce(extract(epoch FROM current_setting('idle_replication_slot_timeout', true)::interval),
-                0)::float8 AS idle_limit_s
+                0)::float8 AS idle_limit_s,
+       (to_jsonb(slot) ->> 'failover')::boolean AS failover,
+       slot.active
 FROM (SELECT) AS always
 LEFT JOIN pg_catalog.pg_replication_slots AS slot
   ON slot.slot_name = {slot} AND slot.database = pg_catalog.current_database()
@@ -167,6 +169,28 @@ DROP PUBLICATION IF EXISTS {slot_id}
 
 -- name: create_slot
 CREATE_REPLICATION_SLOT {slot_id} LOGICAL pgoutput EXPORT_SNAPSHOT
+
+-- name: create_failover_slot
+CREATE_REPLICATION_SLOT {slot_id} LOGICAL pgoutput (SNAPSHOT 'export', FAILOVER)
+
+-- name: enable_failover
+ALTER_REPLICATION_SLOT {slot_id} (FAILOVER)
+
+-- name: free_slot
+-- Disconnects the relay that holds the slot. Its readers use copies, and are not affected.
+DO $bridge$
+BEGIN
+  FOR attempt IN 1..100 LOOP
+    PERFORM pg_terminate_backend(active_pid) FROM pg_catalog.pg_replication_slots
+    WHERE slot_name = {slot} AND active;
+    EXIT WHEN NOT FOUND;
+    PERFORM pg_sleep(0.05);
+  END LOOP;
+EXCEPTION WHEN insufficient_privilege THEN
+  RAISE insufficient_privilege USING
+    MESSAGE = 'a relay holds the replication slot: stop it, or grant this role pg_signal_backend';
+END
+$bridge$
 
 -- name: drop_slot
 SELECT pg_drop_replication_slot(slot_name) FROM pg_catalog.pg_replication_slots

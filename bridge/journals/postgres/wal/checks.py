@@ -24,6 +24,10 @@ _DISK = (
     f"set {_SIZE} to the space that the disk can spare: beyond it the slot is lost and the relay "
     "reports that, but the server keeps running"
 )
+_LOST = (
+    "after a promotion the relay needs `bridge init` and a re-anchor, and events that the "
+    "application deleted before they were read are lost"
+)
 
 
 def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
@@ -41,7 +45,21 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         hint = "run `bridge init`, which creates a new slot, then `bridge cursors reanchor`"
         yield error(f"{table.display_name}: {why}", hint)
     else:
+        yield from _check_failover(conn, names)
         yield from _check_compaction(conn, table, names)
+
+
+def _check_failover(conn: Connection, names: WalNames) -> Iterator[Finding]:
+    """Warn that a promoted standby will not have the slot."""
+    match slot_status(conn, names).failover:
+        case None:
+            yield warning(
+                f"before PostgreSQL 17, standbys do not get the slot {names.slot}: {_LOST}",
+                "upgrade, or have the cluster manager copy the slot (Patroni: a permanent slot); "
+                "ignore this if the server is never replaced by a standby",
+            )
+        case False:
+            yield warning(f"{names.slot} is not a failover slot: {_LOST}", "run `bridge init`")
 
 
 def _check_compaction(conn: Connection, table: JournalTable, names: WalNames) -> Iterator[Finding]:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
+from bridge.config.values import StandbyCount
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
@@ -72,7 +73,7 @@ class WalJournal:
         table: JournalTable,
         limits: PageLimits,
         start: str = "beginning",
-        standbys: int = 0,
+        standbys: StandbyCount = 0,
         token: Callable[[], str] = new_token,
         shard: int = 0,
         renews: bool = True,
@@ -113,16 +114,17 @@ class WalJournal:
                 raise SetupError(
                     "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
                 )
-            self._barrier.reset()
+            self._barrier.reset(identity.timeline)
             self._barrier.wait_for_current(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor)
             session.watch = watch
             names.prepare_checks(conn)
             position = self._first_position(session) if cursor is None else cursor.position
+            if cursor is None:  # the slot may be new
+                identity = replace(identity, log=self._state.log_position(conn))
             return Attached(identity, position, self._begin(session, position))
 
-    def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002
-        """`settle` needs no work: the server sends only durable WAL."""
+    def read(self, position: Position, *, settle: bool) -> Page:
         session = self._live()
         with database_errors(f"reading journal {self._table.display_name}"):
             match position:
@@ -130,7 +132,7 @@ class WalJournal:
                     then = WalPosition(session.slot.began)
                     page = read_backfill(session.conn, session.pages, self._barrier, position, then)
                 case WalPosition():
-                    page = self._read_log(session, position)
+                    page = self._read_log(session, position, settle=settle)
                 case _:
                     raise wrong_ordering(self._table.display_name, position)
             self._require_complete(session, position, moves=page.end != position)
@@ -147,7 +149,9 @@ class WalJournal:
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         session = self._live()
         with database_errors("writing the witness"):
-            return self._witness.renew(session.conn, committed)
+            identity = self._witness.renew(session.conn, committed)
+            self._barrier.wait_for_witness(session.conn)
+            return identity
 
     def interrupt(self) -> None:
         if self._session is not None:
@@ -216,7 +220,7 @@ class WalJournal:
         keys = session.rows.keys(passed, published=True)
         return [RowKey(key.persistence_id, key.sequence_nr) for key in keys]
 
-    def _read_log(self, session: "_Session", position: WalPosition) -> Page:
+    def _read_log(self, session: "_Session", position: WalPosition, *, settle: bool) -> Page:
         if session.at != position:
             self._begin(session, position)
         [(flushed,)] = session.conn.execute(session.names.statement("flushed").encode())
@@ -224,8 +228,10 @@ class WalJournal:
         session.at = None
         found, end, reached = session.reader.read(flushed)
         rows: list[JournalRow] = []
+        log = end.lsn + (end.rows > 0)  # inside a transaction, `lsn` is where its commit begins
+        if found or settle:
+            self._barrier.wait_for(session.conn, log)
         if found:
-            self._barrier.wait_for(session.conn, end.lsn)
             try:
                 rows, taken = session.rows.rows(found)
             except OperatorError:  # name the cause if it is a column list or a generated column
@@ -235,7 +241,7 @@ class WalJournal:
                 session.reader.put_back(found[taken:])
                 end, reached = WalPosition(*found[taken - 1].place), False
         session.at = end
-        return Page(rows, position, end, drained=reached)
+        return Page(rows, position, end, drained=reached, log=str(log))
 
     def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
         """Raise if anything may have hidden rows from a page that has just been read."""

@@ -110,9 +110,15 @@ def _rare(kind: bytes, view: memoryview) -> RelationMessage | None:
             raise ValueError(f"unknown message {kind!r}")
 
 
-def status_update(lsn: int, *, requests_reply: bool) -> bytes:
-    """Encode a standby status update that confirms `lsn`; optionally request a `Keepalive`."""
-    return _STATUS_UPDATE.pack(b"r", lsn, lsn, lsn, 0, requests_reply)
+def status_update(lsn: int, *, requests_reply: bool, flushed: int | None = None) -> bytes:
+    """Encode a standby status update; optionally request a `Keepalive`.
+
+    Args:
+        lsn: has been received.
+        flushed: the slot may advance to it; `lsn` by default, and 0 for no position.
+    """
+    flushed = lsn if flushed is None else flushed
+    return _STATUS_UPDATE.pack(b"r", lsn, flushed, flushed, 0, requests_reply)
 
 
 def values_of(row: Insert, slots: Sequence[int | None], width: int) -> tuple[list[Any], int]:

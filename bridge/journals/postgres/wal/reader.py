@@ -66,7 +66,7 @@ class WalReader:
         open_stream: Callable[[int], WalStream],
         decoder: Decoder,
         limits: PageLimits,
-        make_durable: Callable[[], None],
+        make_durable: Callable[[], object],
         *,
         keys_only: bool = False,
     ) -> None:

@@ -1,5 +1,7 @@
 """Advance the replication slot, so that the server can remove WAL that is published."""
 
+import time
+from collections import deque
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, suppress
 
@@ -11,8 +13,10 @@ from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import WalPosition
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.db.timelines import has_standbys
 from bridge.journals.postgres.wal.slot import (
     SlotStatus,
     WalNames,
@@ -21,13 +25,23 @@ from bridge.journals.postgres.wal.slot import (
     require_slot,
     slot_status,
 )
-from bridge.journals.postgres.wal.stream import lsn_text
+from bridge.journals.postgres.wal.slot_holder import SlotHolder
 from bridge.journals.shared.witness import Witness
 
 __all__ = ["KEPT_BYTES", "WalRetention"]
 
 KEPT_BYTES = 16_777_216
 """WAL that is retained before the cursor, so that a starting relay can see the latest events."""
+
+KEPT_S = 60.0
+"""How long that margin is retained at most, if standbys synchronize the slot. A standby's copy is
+usable only once the slot has passed the point where it was made, which 16 MiB may delay for days.
+"""
+
+_BACKLOG_BYTES = 1_073_741_824
+"""With so much unpublished WAL the slot is not held: a held slot frees its WAL only in few, large
+steps, and the server would decode the backlog twice.
+"""
 
 
 class WalRetention:
@@ -38,10 +52,18 @@ class WalRetention:
     Args:
         url: the writable primary's; the role needs REPLICATION.
         kept: bytes of WAL before the cursors that are retained.
+        kept_s: see `KEPT_S`.
     """
 
     def __init__(
-        self, *, app: str, name: str, url: str, table: JournalTable, kept: int = KEPT_BYTES
+        self,
+        *,
+        app: str,
+        name: str,
+        url: str,
+        table: JournalTable,
+        kept: int = KEPT_BYTES,
+        kept_s: float = KEPT_S,
     ) -> None:
         self._url = url
         self._table = table
@@ -50,7 +72,19 @@ class WalRetention:
         self._witness = Witness(self._state)
         self._kept = kept
         self._conn: Connection[TupleRow] | None = None
-        self._published = 0
+        self._kept_s = kept_s
+        self._published = self._published_long_ago = 0
+        self._published_at: deque[tuple[float, int]] = deque()
+        self._holder: SlotHolder | None = None
+
+    def hold(self) -> None:
+        """Keep the slot active until `close`; call it periodically."""
+        if self._holder is not None and self._holder.is_alive:
+            return
+        self._let_go()
+        names, now = self._query_slot()
+        if not (now.active or _is_backlog(now)):
+            self._holder = SlotHolder(self._url, f"{self._label} slot", names.slot)
 
     def checkpoint(self) -> PurgeCheckpoint | None:
         """Return a dummy: the slot itself is the checkpoint, and each advance is checked."""
@@ -58,7 +92,8 @@ class WalRetention:
         if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
             with self._errors():
                 keep_alive(self._live(), names)
-        return PurgeCheckpoint("", "") if now.flushed - (now.confirmed or 0) > self._kept else None
+        kept = 0 if self._is_synchronized(now) else self._kept
+        return PurgeCheckpoint("", "") if now.flushed - (now.confirmed or 0) > kept else None
 
     def release(
         self, _checkpoint: PurgeCheckpoint, cursor: Cursor, _parked: Sequence[ParkedEntity], /
@@ -67,21 +102,44 @@ class WalRetention:
             with self._errors():
                 self._witness.establish(self._live(), cursor.identity)
             self._published = cursor.position.lsn
+            self._published_at.append((time.monotonic(), self._published))
+            while (
+                self._published_at and self._published_at[0][0] + self._kept_s <= time.monotonic()
+            ):
+                _, self._published_long_ago = self._published_at.popleft()
 
     def purge(self) -> bool:
         names, now = self._query_slot()
         lsn = self._published - self._kept
-        if lsn > (now.confirmed or 0):
+        if self._is_synchronized(now):
+            lsn = max(lsn, self._published_long_ago)
+        if lsn <= (now.confirmed or 0):
+            return False
+        if _is_backlog(now):
+            self._let_go()
+        if self._holder is not None:
+            self._holder.advance(lsn)
+        else:
             advance = names.statement("advance", lsn=sql.Literal(lsn_text(lsn)))
-            # Another relay may be advancing or copying it right now.
+            # Another relay may be holding or advancing it right now.
             with self._errors(), suppress(errors.ObjectInUse):
                 self._live().execute(advance.encode())
         return False
 
     def close(self) -> None:
+        self._let_go()
         if self._conn is not None:
             self._conn.close()
             self._conn = None
+
+    def _let_go(self) -> None:
+        if self._holder is not None:
+            self._holder.close()
+            self._holder = None
+
+    def _is_synchronized(self, now: SlotStatus) -> bool:
+        with self._errors():
+            return bool(now.failover) and has_standbys(self._live())
 
     def _query_slot(self) -> tuple[WalNames, SlotStatus]:
         with self._errors():
@@ -99,3 +157,7 @@ class WalRetention:
 
     def _errors(self) -> AbstractContextManager[None]:
         return database_errors(f"moving the replication slot of journal {self._table.display_name}")
+
+
+def _is_backlog(now: SlotStatus) -> bool:
+    return now.flushed - (now.confirmed or 0) > _BACKLOG_BYTES

@@ -15,10 +15,10 @@ from psycopg.rows import class_row
 from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import OperatorError, SetupError, UnavailableError
 from bridge.journals.postgres.db.connection import is_pooled
+from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source
-from bridge.journals.postgres.wal.stream import lsn_text
 
 __all__ = [
     "Slot",
@@ -93,6 +93,8 @@ class SlotStatus:
         lost: why a relay has missed rows; see `TableWatch`.
         idled_out: the server has invalidated the slot after `idle_limit_s`.
         idle_limit_s: `idle_replication_slot_timeout`; 0 for none.
+        failover: whether standbys may synchronize the slot; None before PostgreSQL 17.
+        active: a client is using it.
     """
 
     flushed: int
@@ -105,6 +107,8 @@ class SlotStatus:
     lost: str | None
     idled_out: bool
     idle_limit_s: float
+    failover: bool | None
+    active: bool | None
 
 
 class WalNames:
@@ -210,7 +214,7 @@ def damage(slot: Slot, now: SlotStatus) -> str | None:
     if now.kept is None:
         return (
             f"its replication slot {slot.name} is gone: it was dropped, or this server has "
-            "replaced another one"
+            "replaced another one without a copy of the slot"
         )
     if now.idled_out:
         return (

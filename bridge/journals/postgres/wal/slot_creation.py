@@ -17,25 +17,36 @@ from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
 from bridge.journals.postgres.wal.slot import Slot, WalNames, slot_status
 
-__all__ = ["create_publication", "create_slot", "removal_statements", "slot_statements"]
+__all__ = [
+    "create_publication",
+    "create_slot",
+    "enable_failover",
+    "failover_statements",
+    "removal_statements",
+    "slot_statements",
+]
 
 OPEN_TRANSACTION_TIMEOUT_S = 60
 """How long slot creation waits for each open transaction."""
 
 _END_IT = "end it (pg_stat_activity and pg_prepared_xacts show it) or wait, then run `bridge init`"
 
-_PUBLICATION = ("drop_slot", "drop_publication", "create_publication")
+_FAILOVER_SLOTS = 170_000
+"""The first server version whose standbys can synchronize a slot."""
+
+_DROP = ("free_slot", "drop_slot")
+_PUBLICATION = (*_DROP, "drop_publication", "create_publication")
 _BEFORE = ("forget_before", "note_before")
 
 
-def slot_statements(names: WalNames) -> tuple[str, ...]:
+def slot_statements(names: WalNames, server_version: int = 0) -> tuple[str, ...]:
     """Return the statements that `create_publication` and `create_slot` execute."""
-    return tuple(map(names.statement, (*_PUBLICATION, "create_slot", *_BEFORE)))
+    return tuple(map(names.statement, (*_PUBLICATION, _creation(server_version), *_BEFORE)))
 
 
 def removal_statements(names: WalNames) -> tuple[str, ...]:
     """Return the statements that drop everything that those two create."""
-    return tuple(map(names.statement, ("drop_slot", "drop_publication", "drop_before")))
+    return tuple(map(names.statement, (*_DROP, "drop_publication", "drop_before")))
 
 
 def create_publication(conn: Connection[Any], names: WalNames) -> None:
@@ -53,12 +64,15 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
     Raises:
         SetupError: a transaction that was open did not end in time.
     """
-    conn.execute(names.statement("drop_slot").encode())
+    for statement in _DROP:
+        conn.execute(names.statement(statement).encode())
     partitions = partitions_entry(conn, names)  # the slot's snapshot sees at least their rows
     with closing(connect(url, "bridge install", replication=True)) as walsender:
         walsender.execute(f"SET lock_timeout = '{OPEN_TRANSACTION_TIMEOUT_S}s'")
         try:
-            created = walsender.execute(names.statement("create_slot").encode()).fetchone()
+            created = walsender.execute(
+                names.statement(_creation(conn.info.server_version)).encode()
+            ).fetchone()
         except psycopg.errors.LockNotAvailable as e:
             raise SetupError(
                 "a replication slot begins only when each transaction that is open in the server "
@@ -81,6 +95,25 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
             conn.execute(names.statement("drop_slot").encode())  # it would retain WAL forever
             raise
     return slot
+
+
+def failover_statements(conn: Connection[Any], names: WalNames) -> tuple[str, ...]:
+    """Return the statements that `enable_failover` executes."""
+    if slot_status(conn, names).failover is not False:
+        return ()
+    return names.statement("free_slot"), names.statement("enable_failover")
+
+
+def enable_failover(conn: Connection[Any], url: str, names: WalNames) -> None:
+    """Make an existing slot a failover slot, if the server has those; it keeps its position."""
+    if statements := failover_statements(conn, names):
+        with closing(connect(url, "bridge install", replication=True)) as walsender:
+            for statement in statements:
+                walsender.execute(statement.encode())
+
+
+def _creation(server_version: int) -> str:
+    return "create_failover_slot" if server_version >= _FAILOVER_SLOTS else "create_slot"
 
 
 def _note_before(conn: Connection[Any], names: WalNames, snapshot: str) -> None:

@@ -15,9 +15,10 @@ from psycopg import sql
 from bridge.drivers import failures
 from bridge.errors import UnavailableError
 from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.wal.pgoutput import Keepalive, Message, parse, status_update
 
-__all__ = ["WalStream", "lsn_text"]
+__all__ = ["WalStream"]
 
 SILENCE_MS = 300_000
 """`wal_sender_timeout`. It is long, because nothing is read while Kafka is down."""
@@ -28,36 +29,44 @@ _CONFIRM_S = 5.0
 _START_POLL_S = 1.0
 
 
-def lsn_text(lsn: int) -> str:
-    """Format an LSN as PostgreSQL does."""
-    return f"{lsn >> 32:X}/{lsn & 0xFFFFFFFF:X}"
-
-
 class WalStream:
     """Starts with the first transaction that was committed at or after `begin`.
 
     Args:
         slot: name of the journal's slot, and of its publication.
+        copy: False uses the slot itself; only for `SlotHolder`.
+        silence_ms: the server disconnects a client that does not reply for so long.
     """
 
-    def __init__(self, url: str, label: str, slot: str, begin: int) -> None:
+    def __init__(
+        self,
+        url: str,
+        label: str,
+        slot: str,
+        begin: int,
+        *,
+        copy: bool = True,
+        silence_ms: int = SILENCE_MS,
+    ) -> None:
         self._conn = connect(url, label, replication=True)
         self._confirmed_at = time.monotonic()
         self._asked_at: float | None = None  # of the oldest request without a response
-        copy = f"bridge_{secrets.token_hex(12)}"
+        used = f"bridge_{secrets.token_hex(12)}" if copy else slot
         start = sql.SQL(
             "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names {})"
         ).format(
-            sql.Identifier(copy),
+            sql.Identifier(used),
             sql.SQL(lsn_text(begin)),
             sql.Literal(sql.Identifier(slot).as_string(None)),
         )
         try:
             with database_errors("reading the write-ahead log"):
-                self._conn.execute(f"SET wal_sender_timeout = {SILENCE_MS}")
-                self._conn.execute(
-                    "SELECT pg_catalog.pg_copy_logical_replication_slot(%s, %s, true)", (slot, copy)
-                )
+                self._conn.execute(f"SET wal_sender_timeout = {silence_ms}")
+                if copy:
+                    self._conn.execute(
+                        "SELECT pg_catalog.pg_copy_logical_replication_slot(%s, %s, true)",
+                        (slot, used),
+                    )
                 # No conversion: one byte without a Unicode character would break the stream
                 # permanently.
                 self._conn.execute("SET client_encoding = SQL_ASCII")
@@ -100,21 +109,25 @@ class WalStream:
         """Confirm `reached`, if the server requests a reply or one is due."""
         now = time.monotonic()
         if message.requests_reply or now - self._confirmed_at > _CONFIRM_S:
-            self._send(reached, requests_reply=False)
+            self._send(status_update(reached, requests_reply=False))
             self._confirmed_at = now
 
     def request_reply(self, reached: int) -> None:
         """Request a `Keepalive` with the server's position."""
-        self._send(reached, requests_reply=True)
+        self._send(status_update(reached, requests_reply=True))
         self._asked_at = self._asked_at or time.monotonic()
+
+    def report(self, received: int, *, flushed: int) -> None:
+        """Send both positions; see `status_update`."""
+        self._send(status_update(received, requests_reply=False, flushed=flushed))
 
     def close(self) -> None:
         """Disconnect; the server drops the copy of the slot."""
         self._conn.close()
 
-    def _send(self, reached: int, *, requests_reply: bool) -> None:
+    def _send(self, message: bytes) -> None:
         with database_errors("reading the write-ahead log"):
-            self._pg.put_copy_data(status_update(reached, requests_reply=requests_reply))
+            self._pg.put_copy_data(message)
             self._pg.flush()
 
     def _arrives(self, timeout_s: float) -> bool:
