@@ -8,6 +8,7 @@ from botocore.client import BaseClient
 from botocore.exceptions import (
     BotoCoreError,
     ClientError,
+    CredentialRetrievalError,
     NoCredentialsError,
     NoRegionError,
     ParamValidationError,
@@ -16,6 +17,7 @@ from botocore.exceptions import (
     SSLError,
 )
 
+from bridge.drivers.aws_credentials import CREDENTIALS_HINT, is_credentials_outage
 from bridge.drivers.failures import Refusal, network_error, outage, refused, was_reached
 from bridge.errors import BridgeError, ConfigError, SetupError
 
@@ -115,9 +117,18 @@ class ServiceErrors:
             yield
         except (BotoCoreError, ClientError) as e:
             raise self._translate(f"{self.service}: {doing}", hint, e) from e
+        except RuntimeError as e:
+            if not is_credentials_outage(e, worked=True):
+                raise
+            raise self._translate(f"{self.service}: {doing}", hint, e) from e
 
     def _translate(self, where: str, hint: str | None, error: Exception) -> BridgeError:
         what = f"{where}: {error}"
+        if isinstance(error, CredentialRetrievalError | RuntimeError):
+            if is_credentials_outage(error, worked=was_reached(AWS)):
+                return outage(what, f"{CREDENTIALS_HINT}; {hint}" if hint else CREDENTIALS_HINT)
+            if hint is None:
+                return refused("database-login", what, CREDENTIALS_HINT)
         if isinstance(error, NoCredentialsError | PartialCredentialsError | ProfileNotFound):
             ways = "one of the ways that boto3 knows: environment, file or role"
             return refused("database-login", what, f"give credentials in {ways}")

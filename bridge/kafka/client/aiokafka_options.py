@@ -63,7 +63,7 @@ def client_options(properties: Mapping[str, str], bootstrap_servers: str = "") -
         options["sasl_mechanism"] = security.mechanism
     if security.mechanism in ("OAUTHBEARER", MSK_IAM):
         msk = security.mechanism == MSK_IAM
-        tokens = msk_tokens(bootstrap_servers) if msk else oidc_tokens(security)
+        tokens = msk_tokens(bootstrap_servers) if msk else oidc_tokens(security, bootstrap_servers)
         extensions = given.get("sasl.oauthbearer.extensions", "")
         options["sasl_mechanism"] = "OAUTHBEARER"
         options["sasl_oauth_token_provider"] = _TokenProvider(tokens, extensions)

@@ -90,7 +90,7 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
             listeners = in_background(lambda: _listener_error(settings))
         if not isinstance(cause, SetupError):
             mismatch = listeners.result() if listeners and listeners.done() else None
-            cause = mismatch or _cause(errors, settings.security) or cause
+            cause = mismatch or _cause(errors, settings) or cause
             errors.clear()
             if isinstance(cause, SetupError):
                 deadline = Deadline(_SETTLE_S)
@@ -116,12 +116,12 @@ def _listener_error(settings: KafkaSettings) -> SetupError | None:
         return None
 
 
-def _cause(errors: Sequence[KafkaError], security: KafkaSecurity) -> BridgeError | None:
+def _cause(errors: Sequence[KafkaError], settings: KafkaSettings) -> BridgeError | None:
     """Return the first refusal among a client's errors, else the last error of a connection."""
-    outage = None
+    security, outage = settings.security, None
     for error in errors:
         if error.str().startswith(_NO_TOKEN):
-            found = _token_error(security, error.str())
+            found = _token_error(settings, error.str())
         elif match := _BROKER_ERROR.fullmatch(error.str()):
             address, text = match["address"], match["text"]
             found = _refusal(error.code(), address, text, security) or _outage(f"{address}: {text}")
@@ -156,15 +156,16 @@ def _refusal(code: int, address: str, text: str, security: KafkaSecurity) -> Set
     return client_certificate_error(address, security, text)
 
 
-def _token_error(security: KafkaSecurity, text: str) -> BridgeError:
+def _token_error(settings: KafkaSettings, text: str) -> BridgeError:
     """Repeat the token request: librdkafka reports neither its HTTP status nor its cause."""
     try:
-        oidc_tokens(security)()
+        oidc_tokens(settings.security, settings.bootstrap_servers)()
     except ConfigError:  # a grant that only librdkafka supports
         return _outage(text)
     except BridgeError as e:
         return copy(e)  # without its traceback, which would keep the client alive
-    if "JWT" in text:  # the endpoint responds, but not with what librdkafka needs
+    # The endpoint responds, but not with what librdkafka needs; or an outage has just ended.
+    if "JWT" in text and not was_reached(settings.bootstrap_servers):
         hint = "the token must be a JWT with the claims exp and sub"
         return SetupError(f"Kafka: {text}", hint, code="kafka-login")
     return _outage(text)

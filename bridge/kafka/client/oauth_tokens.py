@@ -15,6 +15,7 @@ from http.client import HTTPException
 from typing import NamedTuple
 
 from bridge.config.security import KafkaSecurity
+from bridge.drivers.failures import was_reached
 from bridge.errors import BridgeError, ConfigError, SetupError, UnavailableError
 from bridge.kafka.client.tls import trust
 
@@ -26,6 +27,7 @@ _REUSE_S = 60.0
 
 _MSK_HOST = re.compile(r"\.kafka(?:-serverless)?\.([a-z0-9-]+)\.amazonaws\.com")
 _TRANSIENT_HTTP_STATUS = (408, 429)
+_REJECTING_HTTP_STATUS = (400, 401, 403)
 
 
 class Token(NamedTuple):
@@ -36,9 +38,13 @@ class Token(NamedTuple):
 
 
 class TokenSource:
-    """Hands out a token, and fetches a new one when it is old. Failures are not remembered."""
+    """Hands out a token, and fetches a new one when it is old. Failures are not remembered.
 
-    def __init__(self, fetch: Callable[[], Token]) -> None:
+    Args:
+        fetch: takes whether it has succeeded before.
+    """
+
+    def __init__(self, fetch: Callable[[bool], Token]) -> None:
         self._fetch = fetch
         self._cached: tuple[Token, float] | None = None
 
@@ -50,7 +56,12 @@ class TokenSource:
         """
         cached, now_s = self._cached, time.time()
         if cached is None or now_s >= cached[1]:
-            token = self._fetch()
+            try:
+                token = self._fetch(cached is not None)
+            except UnavailableError:
+                if cached is None or time.time() + _REQUEST_LIMIT_S >= cached[0].expires_s:
+                    raise
+                return cached[0]  # it outlasts a short outage
             cached = self._cached = token, now_s + min(_REUSE_S, (token.expires_s - now_s) / 2)
         return cached[0]
 
@@ -76,32 +87,36 @@ def _regional_msk_tokens(region: str) -> TokenSource:
     return TokenSource(partial(_sign_for_msk, region))
 
 
-def _sign_for_msk(region: str) -> Token:
+def _sign_for_msk(region: str, worked: bool) -> Token:
     try:
         from aws_msk_iam_sasl_signer import MSKAuthTokenProvider  # noqa: PLC0415 - an extra
         from botocore import exceptions  # noqa: PLC0415
+
+        from bridge.drivers import aws_credentials  # noqa: PLC0415 - needs botocore
     except ImportError as e:
         raise ConfigError(
             "Kafka: sasl.mechanism AWS_MSK_IAM needs the extra `msk`",
             "pip install 'journal-bridge[msk]'",
             code="extra-missing",
         ) from e
-    what = "Kafka: no AWS credentials for AWS_MSK_IAM"
-    hint = "give the process an IAM role, or set AWS_PROFILE or AWS_ACCESS_KEY_ID"
+    error: Exception
     try:
         value, expires_ms = MSKAuthTokenProvider.generate_auth_token(region)
-    except (exceptions.ConnectionError, exceptions.HTTPClientError) as e:
-        raise UnavailableError(
-            f"{what}: {e}", "check that AWS STS is reachable", code="kafka-unavailable"
-        ) from e
-    except AttributeError as e:  # the signer's reaction to an empty credential chain
-        raise SetupError(f"{what}: the AWS SDK found none", hint, code="kafka-login") from e
-    except (exceptions.BotoCoreError, exceptions.ClientError, ValueError) as e:
-        raise SetupError(f"{what}: {e}", hint, code="kafka-login") from e
-    return Token(value, expires_ms / 1000)
+    except AttributeError:  # the signer's reaction to an empty credential chain
+        error = exceptions.NoCredentialsError()
+    except (exceptions.BotoCoreError, exceptions.ClientError, RuntimeError, ValueError) as e:
+        error = e
+    else:
+        return Token(value, expires_ms / 1000)
+    what = f"Kafka: no AWS credentials for AWS_MSK_IAM: {error}"
+    if aws_credentials.is_credentials_outage(error, worked=worked):
+        hint = aws_credentials.CREDENTIALS_HINT
+        raise UnavailableError(what, hint, code="kafka-unavailable") from error
+    hint = "give the process an IAM role, or set AWS_PROFILE or AWS_ACCESS_KEY_ID"
+    raise SetupError(what, hint, code="kafka-login") from error
 
 
-def oidc_tokens(security: KafkaSecurity) -> TokenSource:
+def oidc_tokens(security: KafkaSecurity, bootstrap_servers: str) -> TokenSource:
     """Return the tokens of the client credentials grant, requested as librdkafka requests them.
 
     Raises:
@@ -128,20 +143,27 @@ def oidc_tokens(security: KafkaSecurity) -> TokenSource:
     )
     basic = b64encode(f"{client}:{secret}".encode()).decode()
     request.add_unredirected_header("Authorization", f"Basic {basic}")
-    return TokenSource(partial(_request_token, request, trust(properties, "https")))
+    context = trust(properties, "https")
+    # librdkafka requests its tokens itself: if it has reached the brokers, the endpoint has worked.
+    return TokenSource(
+        lambda worked: _request_token(request, context, worked or was_reached(bootstrap_servers))
+    )
 
 
-def _request_token(request: urllib.request.Request, context: ssl.SSLContext) -> Token:
+def _request_token(request: urllib.request.Request, context: ssl.SSLContext, worked: bool) -> Token:
+    """If the URL has `worked`, a 404 or a page without a token is a proxy's, during an outage."""
     try:
         with urllib.request.urlopen(request, timeout=_REQUEST_LIMIT_S, context=context) as response:
             body = response.read()
     except (OSError, HTTPException) as e:
-        raise _endpoint_error(e, request.full_url) from e
+        raise _endpoint_error(e, request.full_url, worked) from e
     try:
         found = json.loads(body)
         lifetime_s = float(found.get("expires_in", 0))
         return Token(found["access_token"], time.time() + lifetime_s)
     except (AttributeError, KeyError, TypeError, ValueError):
+        if worked:
+            raise _unavailable(request.full_url, "it returned no access_token") from None
         raise SetupError(
             f"Kafka: the token endpoint {request.full_url} returned no access_token",
             "check sasl.oauthbearer.token.endpoint.url",
@@ -149,11 +171,12 @@ def _request_token(request: urllib.request.Request, context: ssl.SSLContext) -> 
         ) from None
 
 
-def _endpoint_error(error: Exception, url: str) -> BridgeError:
+def _endpoint_error(error: Exception, url: str, worked: bool) -> BridgeError:
     endpoint = f"Kafka: the token endpoint {url}"
     if isinstance(error, urllib.error.HTTPError):
         error.close()
-        if error.code < 500 and error.code not in _TRANSIENT_HTTP_STATUS:
+        is_final = error.code < 500 and error.code not in _TRANSIENT_HTTP_STATUS
+        if error.code in _REJECTING_HTTP_STATUS or (is_final and not worked):
             return SetupError(
                 f"{endpoint} rejected the login: HTTP {error.code}",
                 "check sasl.oauthbearer.client.id, .client.secret, .scope and .token.endpoint.url",
@@ -166,8 +189,12 @@ def _endpoint_error(error: Exception, url: str) -> BridgeError:
             "set https.ca.location or https.ca.pem to its CA",
             code="kafka-tls",
         )
+    return _unavailable(url, str(error))
+
+
+def _unavailable(url: str, reason: str) -> UnavailableError:
     return UnavailableError(
-        f"{endpoint} is unavailable: {error}",
+        f"Kafka: the token endpoint {url} is unavailable: {reason}",
         "check that the identity provider is up",
         code="kafka-unavailable",
     )
