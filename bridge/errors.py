@@ -12,6 +12,7 @@ __all__ = [
     "ErrorCode",
     "FencedError",
     "OperatorError",
+    "PausedError",
     "SetupError",
     "UnavailableError",
     "needs_operator",
@@ -65,6 +66,7 @@ ErrorCode = Literal[
     "unavailable",
     # Exit code 5
     "relays-running",
+    "paused",
     "fenced",
     # Exit code 6
     "event-unsendable",
@@ -156,7 +158,13 @@ class FencedError(BridgeError):
     """Another relay has taken over: stop, and do not restart automatically."""
 
     exit_code = 5
-    code = "fenced"
+    code: ErrorCode = "fenced"
+
+
+class PausedError(FencedError):
+    """An operator or a command has paused the journal: wait until the pause ends."""
+
+    code = "paused"
 
 
 class OperatorError(BridgeError):

@@ -2,12 +2,13 @@
 
 import json
 import sys
-from contextlib import closing
+from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING, TextIO
 
 import click
 
 from bridge.cli.options import journal_option, journals_option, json_option
+from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import SetupError
 
@@ -17,8 +18,6 @@ if TYPE_CHECKING:
 __all__ = ["cursors"]
 
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
-
-_DONE = "done: start the relays"
 
 
 @click.group()
@@ -59,7 +58,7 @@ def show(state: CliState, journal: str | None, as_json: bool) -> None:
 def reshard(state: CliState, journal: str | None, shards: int, dry_run: bool) -> None:
     """Change the number of shards of a journal.
 
-    Stop the relays first. If it is interrupted, run it again with the same number to resume.
+    It pauses the relays. If it is interrupted, run it again with the same number to resume.
     """
     from bridge.ops.cursors.reshard import Resharder
 
@@ -74,8 +73,9 @@ def reshard(state: CliState, journal: str | None, shards: int, dry_run: bool) ->
         left = ", ".join(str(shard) for shard in resharder.plan.unfinished)
         click.echo(f"  remaining: shards {left}; nothing was changed")
         return
-    resharder.run()
-    click.echo(f"  done: set relay.shards={shards} and start the relays")
+    with paused_for_command(state, name):
+        resharder.run()
+        click.echo(f"  done: set relay.shards={shards}; relays with another number wait unready")
 
 
 @cursors.command()
@@ -85,7 +85,7 @@ def reshard(state: CliState, journal: str | None, shards: int, dry_run: bool) ->
 def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> None:
     """Accept a change that sends events to other topics.
 
-    Needed after a change of topics.name, topics.map, topics.all or columns. Stop the relays first.
+    Needed after a change of topics.name, topics.map, topics.all or columns. It pauses the relays.
     Published events stay in their topics; later events follow the new configuration.
     """
     from bridge.ops.cursors.accept_routing import RoutingUpdater
@@ -104,8 +104,9 @@ def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> No
     if dry_run:
         click.echo("nothing was changed")
         return
-    rerouting.run()
-    click.echo("accepted: start the relays; earlier events stay in the topics that have them")
+    with paused_for_command(state, name):
+        rerouting.run()
+        click.echo("accepted: earlier events stay in the topics that have them")
 
 
 @cursors.command()
@@ -115,7 +116,7 @@ def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> No
 def accept_format(state: CliState, journal: str | None, *, dry_run: bool) -> None:
     """Accept a change of the record format.
 
-    Needed after a change under records that alters keys or values. Stop the relays first.
+    Needed after a change under records that alters keys or values. It pauses the relays.
     Published records keep their format, so consumers must be able to read both.
     """
     from bridge.ops.cursors.accept_format import FormatUpdater
@@ -129,8 +130,9 @@ def accept_format(state: CliState, journal: str | None, *, dry_run: bool) -> Non
     if dry_run:
         click.echo("nothing was changed")
         return
-    updater.run()
-    click.echo("accepted: start the relays; earlier records keep their format")
+    with paused_for_command(state, name):
+        updater.run()
+        click.echo("accepted: earlier records keep their format")
 
 
 @cursors.command()
@@ -140,8 +142,9 @@ def accept_format(state: CliState, journal: str | None, *, dry_run: bool) -> Non
 def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
     """Expire the missing ids of a journal with ordering gaps.
 
-    Use it if the database does not show which transactions may still hold these ids. Stop the
-    relays and all writers first: an event that commits later with one of these ids may be lost.
+    Use it if the database does not show which transactions may still hold these ids. Stop all
+    writers first: an event that commits later with one of these ids may be lost. It pauses the
+    relays.
     """
     from bridge.ops.cursors.forget_missing import MissingIdExpirer
 
@@ -154,8 +157,9 @@ def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
         click.confirm(
             "Have all transactions that may have written to the journal ended?", abort=True
         )
-    expirer.run()
-    click.echo("expired: start the relays, then the writers")
+    with paused_for_command(state, name):
+        expirer.run()
+        click.echo("expired: start the writers")
 
 
 @cursors.command()
@@ -198,7 +202,7 @@ def reanchor(
     """Resume after a database restore, failover or upgrade.
 
     Compares the journal with its topics, prints the differences and asks for confirmation. Then
-    publishes the events that the topics lack. Keep the relays stopped until it has finished. If it
+    publishes the events that the topics lack. It pauses the relays, except with --dry-run. If it
     is interrupted, run it again.
     """
     from bridge.ops.reanchor.reanchorer import Reanchorer
@@ -213,25 +217,26 @@ def reanchor(
             "delete the journal's topics, including the internal ones, and publish it again",
             code="unsupported",
         )
-    if same_history:
-        kept = SameHistoryReanchorer(state.config, name)
-        click.echo(f"journal {name}: {kept.summary}")
-        if _confirm(dry_run=dry_run, yes=yes):
-            kept.run()
-            click.echo(_DONE)
-        return
-    reanchorer = Reanchorer(
-        state.config, name, by_number=by_number, report=report, if_unknown=if_unknown
-    )
-    with closing(reanchorer):
-        click.echo(f"journal {name}")
-        for line in reanchorer.findings.lines():
-            click.echo(f"  {line}")
+    with ExitStack() as stack:
         if not dry_run:
-            reanchorer.require_decided()
+            stack.enter_context(paused_for_command(state, name))
+        reanchorer: Reanchorer | SameHistoryReanchorer
+        if same_history:
+            reanchorer = SameHistoryReanchorer(state.config, name)
+            click.echo(f"journal {name}: {reanchorer.summary}")
+        else:
+            reanchorer = Reanchorer(
+                state.config, name, by_number=by_number, report=report, if_unknown=if_unknown
+            )
+            stack.enter_context(closing(reanchorer))
+            click.echo(f"journal {name}")
+            for line in reanchorer.findings.lines():
+                click.echo(f"  {line}")
+            if not dry_run:
+                reanchorer.require_decided()
         if _confirm(dry_run=dry_run, yes=yes):
             reanchorer.run()
-            click.echo(_DONE)
+            click.echo("done")
 
 
 def _confirm(*, dry_run: bool, yes: bool) -> bool:

@@ -15,6 +15,7 @@ from bridge.cli.demo import demo
 from bridge.cli.dlq import dlq
 from bridge.cli.importing import import_
 from bridge.cli.install import init, uninstall
+from bridge.cli.pause import pause, resume
 from bridge.cli.project import project
 from bridge.cli.projection import projection
 from bridge.cli.projection_dlq import projection_dlq
@@ -46,6 +47,8 @@ _COMMANDS: Final[tuple[click.Command, ...]] = (
     config,
     import_,
     relay,
+    pause,
+    resume,
     project,
     projection,
     status,

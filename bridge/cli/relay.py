@@ -44,18 +44,22 @@ def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
 def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
     from bridge.kafka.factory import kafka_topics
     from bridge.relay.factory import assemble_relay
+    from bridge.relay.process.gate import PauseGate
     from bridge.relay.process.gc_tuning import tune_gc
 
     _log_start(config, journal, None)
-    instance = assemble_relay(config, journal, until_caught_up=True)
+    gate = PauseGate(lambda: config, journal)
+    instance = assemble_relay(config, journal, until_caught_up=True, gate=gate)
     stop.on_stop(instance.stop)
     tune_gc()
-    instance.run()
+    with gate.pauses.running():
+        instance.run()
     kafka_topics(config).await_visible(instance.topics)
 
 
 def _serve(state: CliState, journal: str, stop: StopRequest) -> None:
     from bridge.relay.factory import assemble_relay
+    from bridge.relay.process.gate import RelayGate
     from bridge.relay.process.gc_tuning import tune_gc
     from bridge.relay.process.supervisor import RelaySupervisor
     from bridge.relay.shard.runtime import ThreadRuntime
@@ -75,11 +79,20 @@ def _serve(state: CliState, journal: str, stop: StopRequest) -> None:
             observer = monitor.activity
             stack.enter_context(serving(monitor, service.host, service.port))
             stack.enter_context(monitor.checking())
+        reanchor = None
+        if state.config.relay.on_database_change == "reanchor":
+            from bridge.ops.reanchor.automatic import AutomaticReanchoring
+
+            reanchor = AutomaticReanchoring(journal)
+        gate = RelayGate(lambda: supervisor.config, journal, supervisor.wake)
+        stack.enter_context(gate.pauses.running())
         tune_gc()
         supervisor.run(
             lambda config, owner: assemble_relay(
-                config, journal, until_caught_up=False, owner=owner, observer=observer
-            )
+                config, journal, until_caught_up=False, owner=owner, observer=observer, gate=gate
+            ),
+            gate,
+            reanchor,
         )
 
 

@@ -3,6 +3,7 @@
 import click
 
 from bridge.cli.options import journal_option, journals_option
+from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import BridgeError
 
@@ -79,7 +80,7 @@ def plan(
 def accept_partitions(state: CliState, journal: str | None, *, dry_run: bool) -> None:
     """Accept that topics have been given more partitions.
 
-    Stop the relays first. Records the offsets at which entities move to other partitions, so that
+    Pauses the relays, and records the offsets at which entities move to other partitions, so that
     projections keep their order. If it is interrupted, run it again.
     """
     from bridge.ops.cursors.accept_partitions import PartitionUpdater  # noqa: PLC0415 - slow
@@ -95,7 +96,8 @@ def accept_partitions(state: CliState, journal: str | None, *, dry_run: bool) ->
     if dry_run:
         click.echo("nothing was changed")
         return
-    for topic, switch in updater.run():
-        for partition, offset in switch.offsets:
-            click.echo(f"  {topic}[{partition}] switches at offset {offset}")
-    click.echo("accepted: start the relays. Projections need Read on the cursor topic")
+    with paused_for_command(state, name):
+        for topic, switch in updater.run():
+            for partition, offset in switch.offsets:
+                click.echo(f"  {topic}[{partition}] switches at offset {offset}")
+        click.echo("accepted: projections need Read on the cursor topic")

@@ -118,6 +118,8 @@ class Relay(Section):
             are reread from Kafka at each start.
         on_poison: what to do with an event that cannot be published. `park` sends it and its
             entity's later events to the dead-letter topic; `stop` stops the relay before it.
+        on_database_change: what to do if the database may have lost published events: `stop`, or
+            `reanchor` to compare it with the topics, report the lost events and go on.
         on_fatal: what the process does after an error that stops the relay: `exit`, or `hold` to
             stay up, unready, and retry.
         hold_retry_ms: the pause between those retries when the error needs an operator.
@@ -136,6 +138,7 @@ class Relay(Section):
     poll_interval_ms: PollIntervalMs = 20
     cache_dir: Annotated[Path | None, Field(strict=False)] = None
     on_poison: Literal["park", "stop"] = "park"
+    on_database_change: Literal["stop", "reanchor"] = "stop"
     on_fatal: Literal["exit", "hold"] = "exit"
     hold_retry_ms: HoldRetryMs = 60_000
 

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
+from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.parking import (
     ParkedEntity,
     ParkingKey,
@@ -15,7 +16,9 @@ from bridge.envelope.avro_object import AvroObject, Record
 from bridge.errors import OperatorError
 
 __all__ = [
+    "PAUSE_KEY_PREFIX",
     "ParkedLedger",
+    "decode_request",
     "discarded_key",
     "encode_entity",
     "encode_lost",
@@ -38,6 +41,9 @@ _LOST = AvroObject("lost events", "parked-lost.avsc")
 _MAX_TEXT = 2_000
 _BEFORE_TYPE = b"\xff"
 """Separates id and aggregate type in a key; UTF-8 never has this byte."""
+
+PAUSE_KEY_PREFIX = f"request/{STAND_IN_PREFIX}pause/".encode()
+"""The start of the keys of `bridge.envelope.pause_codec`; no entity has such an id."""
 
 _DECODE_ERRORS = (EOFError, ValueError, IndexError, KeyError, TypeError)
 
@@ -64,7 +70,8 @@ def request_key(key: ParkingKey) -> bytes:
 
 def is_request(key: bytes | None, value: bytes | None) -> bool:
     """Return whether a command wrote this record; relays write only tombstones for requests."""
-    return value is not None and key is not None and key.startswith(request_key(""))
+    prefix = PAUSE_KEY_PREFIX if value is None else request_key("")
+    return key is not None and key.startswith(prefix)
 
 
 def discarded_key(persistence_id: str, sequence_nr: int) -> bytes:
@@ -154,9 +161,11 @@ class ParkedLedger:
         Raises:
             OperatorError: the record does not belong in this topic.
         """
+        if key is not None and key.startswith(PAUSE_KEY_PREFIX):
+            return
         kind, _, rest = (key or b"").partition(b"/")
         holds_request = kind in (b"request", b"discarded")
-        request = None if value is None or not holds_request else _decode_request(value)
+        request = None if value is None or not holds_request else decode_request(value)
         match kind:
             case b"entity":
                 found, type_ = _parse_key(rest)
@@ -234,7 +243,8 @@ def _runs(records: list[Record]) -> Runs:
     return tuple((run["first"], run["last"]) for run in records)
 
 
-def _decode_request(data: bytes) -> ReleaseRequest:
+def decode_request(data: bytes) -> ReleaseRequest:
+    """Decode a release request; raises `OperatorError` if the record is corrupt."""
     try:
         record = _REQUEST.decode(data)
         return ReleaseRequest(**{**record, "persistence_id": _text(record["persistence_id"])})

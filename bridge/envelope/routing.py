@@ -53,7 +53,7 @@ def require_same_routing(cursor: Cursor, configured: Routing) -> None:
         raise OperatorError(
             f"journal {cursor.journal}: the configuration would change the format of records from "
             f"({cursor.format}) to ({configured.format})",
-            "undo the change, or prepare the consumers for both formats, stop the relays and run "
+            "undo the change, or prepare the consumers for both formats and run "
             "`bridge cursors accept-format`",
             code="format-changed",
         )
@@ -65,7 +65,7 @@ def require_same_routing(cursor: Cursor, configured: Routing) -> None:
         f"journal {cursor.journal}: the configuration would move events: "
         f"{'; '.join(found[:_SHOWN])}{more}",
         f"undo the change (journals.{cursor.journal}.topics keeps one journal's topic names), or "
-        "stop the relays and run `bridge cursors accept-routing`",
+        "run `bridge cursors accept-routing`",
         code="routing-changed",
     )
 

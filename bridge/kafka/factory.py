@@ -22,6 +22,7 @@ from bridge.kafka.consume.membership import GroupInspector, relay_group_name
 from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.kafka.state.parked import KafkaParkedStore
+from bridge.kafka.state.pauses import KafkaPauses
 from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 
 __all__ = [
@@ -30,6 +31,7 @@ __all__ = [
     "kafka_topics",
     "literal_tags",
     "parked_store",
+    "pause_store",
     "published_heads",
     "read_parked",
     "relay_group",
@@ -69,6 +71,12 @@ def parked_store(
     """Return the reader of a shard's parked entities; the topic must exist."""
     topic = parked_topic_name(config.app, journal)
     return KafkaParkedStore(settings or kafka_settings(config), topic, shard)
+
+
+def pause_store(config: Config, journal: str) -> KafkaPauses:
+    """Return the store of a journal's pauses."""
+    topic = parked_topic_name(config.app, journal)
+    return KafkaPauses(kafka_settings(config), kafka_topics(config), topic)
 
 
 def read_parked(

@@ -19,7 +19,12 @@ from bridge.kafka.consume.membership import (
     GroupMembership,
     relay_group_name,
 )
-from bridge.relay.process.instance import InstanceSettings, RelayInstance, StandaloneMembership
+from bridge.relay.process.instance import (
+    Gate,
+    InstanceSettings,
+    RelayInstance,
+    StandaloneMembership,
+)
 from bridge.relay.process.outbox_purger import OutboxPurger, published_by_all
 from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.runtime import ThreadRuntime
@@ -41,6 +46,7 @@ def assemble_relay(
     brokers: Brokers | None = None,
     owner: str | None = None,
     observer: ShardObserver | None = None,
+    gate: Gate | None = None,
 ) -> RelayInstance:
     """Build the relay for one journal.
 
@@ -72,6 +78,7 @@ def assemble_relay(
         until_caught_up=until_caught_up,
         membership=membership,
         observer=observer,
+        gate=gate,
     )
     settings = InstanceSettings(
         journal,
@@ -82,13 +89,13 @@ def assemble_relay(
     )
     purger = _purger(config, journal, brokers, runtime)
     if membership is not None:
-        return RelayInstance(settings, membership, factory, runtime, purger)
+        return RelayInstance(settings, membership, factory, runtime, purger, gate)
     alone = StandaloneMembership(
         shards,
         lambda: None if given else require_no_running_relays(config, journal, brokers),
         runtime,
     )
-    return RelayInstance(settings, alone, factory, runtime, purger)
+    return RelayInstance(settings, alone, factory, runtime, purger, gate)
 
 
 def _purger(
@@ -129,6 +136,7 @@ def require_no_running_relays(config: Config, journal: str, brokers: Brokers) ->
             names = ", ".join(member.owner for member in members or ()) or "unknown ones"
             raise FencedError(
                 f"journal {journal}: relays are running for it: {names}",
-                "stop them first; `bridge status` shows how far they have published",
+                "stop them first, or run `bridge pause`, which relays before version 0.3.0 ignore; "
+                "`bridge status` shows how far they have published",
                 code="relays-running",
             )

@@ -30,6 +30,7 @@ from bridge.kafka.record_formats import formatter_of, schema_ids_of
 from bridge.kafka.schema_registry.schema_ids import MAX_WAITING_EVENTS
 from bridge.kafka.state.cursors import KafkaSiblings
 from bridge.kafka.state.heads import KafkaHeads
+from bridge.relay.process.instance import Gate
 from bridge.relay.process.standby import ShardClients, Standby
 from bridge.relay.shard.bounded_journal import BoundedJournal
 from bridge.relay.shard.driver import RelayDriver
@@ -97,7 +98,9 @@ class KafkaShardFactory:
         membership: GroupMembership | None = None,
         step: ReshardingStep | None = None,
         observer: ShardObserver | None = None,
+        gate: Gate | None = None,
     ) -> None:
+        self._gate = gate
         self._observer = observer
         self._config = config
         self._journal = journal
@@ -173,7 +176,7 @@ class KafkaShardFactory:
 
     def driver(self, shard: int) -> RelayDriver:
         config, journal, runtime = self._config, self._journal, self._runtime
-        settings = self._brokers.settings
+        settings, group = self._brokers.settings, self._membership
         names = topic_names(config, journal)
         source = config.journals[journal].source.format(app=config.app, journal=journal)
         prefix = f"{config.app}--"
@@ -232,7 +235,7 @@ class KafkaShardFactory:
                 cursors,
                 KafkaSiblings(settings, cursor_topic, shard, self._shards),
                 parked_store(config, journal, shard, settings),
-                None if self._membership is None else _GroupOwnership(self._membership, shard),
+                None if group is None else _GroupOwnership(group, shard, self._gate),
                 config.relay.transaction_max_ms,
                 runtime,
                 heads=self._heads,
@@ -333,10 +336,18 @@ def _stored_in(journal: Journal) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class _GroupOwnership:
-    """Implements `Ownership` by querying the relay group."""
+    """Implements `Ownership` by querying the relay group, and then the pauses.
+
+    In this order: a pause that the query misses was written after this relay became a member, so
+    its writer waits until the relay has left.
+    """
 
     membership: GroupMembership
     shard: int
+    gate: Gate | None
 
     def is_held(self) -> bool:
-        return self.membership.holds(self.shard)
+        held = self.membership.holds(self.shard)
+        if held and self.gate is not None:
+            self.gate.require_unpaused()
+        return held

@@ -15,7 +15,14 @@ __all__ = ["Health", "HealthLog", "Monitor", "ProcessState", "error_json"]
 _log = structlog.get_logger("bridge.service")
 
 ProcessState = Literal[
-    "starting", "leading", "standby", "running", "unavailable", "needs_operator", "stopping"
+    "starting",
+    "leading",
+    "standby",
+    "paused",
+    "running",
+    "unavailable",
+    "needs_operator",
+    "stopping",
 ]
 
 _MAX_MESSAGE = 1_000
@@ -36,7 +43,7 @@ class Health:
     @property
     def ready(self) -> bool:
         """Whether the process works, or could take over the work at once."""
-        return self.state in ("leading", "standby", "running")
+        return self.state in ("leading", "standby", "paused", "running")
 
     @property
     def code(self) -> ErrorCode | None:

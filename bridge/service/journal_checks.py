@@ -7,14 +7,18 @@ from dataclasses import dataclass
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
+from bridge.envelope.lost_events import LostEvents
 from bridge.errors import BridgeError, OperatorError, SetupError, UnavailableError
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, RetainedLog
 from bridge.journals.registry import open_health, open_installer
-from bridge.kafka.factory import kafka_topics
+from bridge.kafka.admin.topics import parked_topic_name
+from bridge.kafka.factory import kafka_topics, parked_store
+from bridge.kafka.state.parked import KafkaParkedStore
 from bridge.ops.cursors.show import read_cursors
 from bridge.ops.status.collect import BYPASSED_LIMIT, open_journal_health, unpublished_rows
+from bridge.relay.process.takeover_check import installation_problem
 
-__all__ = ["BypassedRows", "JournalFacts", "JournalProbe", "LagMeter", "MeasuredLag"]
+__all__ = ["BypassedRows", "JournalFacts", "JournalProbe", "LagMeter", "LossReader", "MeasuredLag"]
 
 _REST_FACTOR = 50
 """Pause this many times as long as a query took, so that it uses at most 2 % of the time."""
@@ -57,7 +61,8 @@ class JournalProbe:
         """Probe the journal. Raises BridgeError."""
         health = self._health = self._health or open_health(self._config, self._journal)
         health.ping()
-        unfit = None if self._fit or self._is_leading() else self._inspect()
+        known = self._fit or self._is_leading()
+        unfit = None if known else installation_problem(self._config, self._journal)
         self._fit = unfit is None
         blockers = kept_log = None
         # Neither affects readiness: the relay itself fails if it needs them.
@@ -72,10 +77,6 @@ class JournalProbe:
         health, self._health, self._fit = self._health, None, False
         if health is not None:
             health.close()
-
-    def _inspect(self) -> BridgeError | None:
-        errors = open_installer(self._config, self._journal).inspect().errors
-        return SetupError(errors[0].what, errors[0].hint, code="journal-unfit") if errors else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,3 +188,28 @@ class BypassedRows:
                 took_s = time.monotonic() - began_s
                 self._due_s = time.monotonic() + max(self._interval_s, _REST_FACTOR * took_s)
         return self._rows
+
+
+class LossReader:
+    """Reads the loss that an automatic re-anchoring has recorded, whichever relay ran it."""
+
+    def __init__(self, config: Callable[[], Config], journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._store: KafkaParkedStore | None = None
+        self.lost: LostEvents | None = None
+
+    def measure(self) -> None:
+        """Update `lost`, which keeps its value during an outage; raises BridgeError."""
+        config = self._config()
+        if config.relay.on_database_change != "reanchor":
+            return
+        if self._store is None:
+            if not kafka_topics(config).facts([parked_topic_name(config.app, self._journal)]):
+                return
+            self._store = parked_store(config, self._journal, 0)
+        self.lost = LostEvents.from_notes(self._store.follow().notes)
+
+    def close(self) -> None:
+        """Drop the reader; the next one starts over, with the current credentials."""
+        self._store = None

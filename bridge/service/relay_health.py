@@ -13,6 +13,7 @@ RELAY_STATES: Sequence[ProcessState] = (
     "starting",
     "leading",
     "standby",
+    "paused",
     "unavailable",
     "needs_operator",
     "stopping",
@@ -29,6 +30,8 @@ class RelayFacts:
         unreachable: why the check of the journal or of the group fails.
         unfit: why the journal could not be relayed with this process's configuration.
         waiting_in_group: the coordinator lists this relay without shards, and the journal responds.
+        paused: it waits for the end of a pause; `held` then says why it could not go on.
+        rejoining: it was ready in a pause, and has not reached another state since.
     """
 
     report: InstanceReport | None = None
@@ -37,12 +40,16 @@ class RelayFacts:
     unreachable: BridgeError | None = None
     unfit: BridgeError | None = None
     waiting_in_group: bool = False
+    paused: bool = False
+    rejoining: bool = False
 
 
 def relay_health(facts: RelayFacts) -> Health:
     """Return the state. The relay's own error takes precedence, because it is more specific."""
     if facts.stopping:
         return Health("stopping")
+    if facts.paused:
+        return Health("paused") if facts.held is None else Health.failing(facts.held)
     report = facts.report or InstanceReport()
     shards = report.shards.values()
     # Keep a held error during the next attempt, or alerts would reset at each one.
@@ -61,4 +68,6 @@ def relay_health(facts: RelayFacts) -> Health:
         return Health.failing(error)
     if leading:
         return Health("leading")
-    return Health("standby" if facts.waiting_in_group else "starting")
+    if facts.waiting_in_group:
+        return Health("standby")
+    return Health("paused" if facts.rejoining else "starting")

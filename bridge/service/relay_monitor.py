@@ -17,7 +17,13 @@ from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
 from bridge.relay.process.supervisor import RelaySupervisor
 from bridge.service.health import Health, HealthLog, error_json
-from bridge.service.journal_checks import BypassedRows, JournalProbe, LagMeter, MeasuredLag
+from bridge.service.journal_checks import (
+    BypassedRows,
+    JournalProbe,
+    LagMeter,
+    LossReader,
+    MeasuredLag,
+)
 from bridge.service.metrics import gauge, health_gauges, new_registry
 from bridge.service.periodic import OVERDUE_S, PeriodicCheck, run_checks
 from bridge.service.relay_activity import LastCommit, RelayActivity
@@ -52,6 +58,7 @@ class RelayMonitor:
         self._resolved: BridgeError | None = None
         self._outdated: dict[int, LastCommit | None] = {}
         self._group: GroupInspector | None = None
+        self._was_paused = False
         self._held_at_s = float("-inf")
         interval_s = config.service.check_interval_ms / 1000
         contact = JournalProbe(config, self._journal, lambda: bool(self._led()))
@@ -65,13 +72,19 @@ class RelayMonitor:
         self._lag = PeriodicCheck("the lag", meter.measure, interval_s)
         bypassed = BypassedRows(config, self._journal, self._counts_bypassed)
         self._bypassed = PeriodicCheck("for bypassed rows", bypassed.measure, interval_s)
+        self._loss = LossReader(lambda: process.config, self._journal)
+        self._losses = PeriodicCheck(
+            "for lost events", self._loss.measure, interval_s, close=self._loss.close
+        )
 
     def checking(self) -> AbstractContextManager[None]:
         """Run the checks while the block runs."""
         state = PeriodicCheck(
             "the state", self.health, _LOG_INTERVAL_S
         )  # logs changes even without probes
-        return run_checks(self._contact, self._members, self._lag, self._bypassed, state)
+        return run_checks(
+            self._contact, self._members, self._lag, self._bypassed, self._losses, state
+        )
 
     def stuck(self) -> str | None:
         silent_ms = self._process.silent_ms
@@ -91,8 +104,11 @@ class RelayMonitor:
                 unreachable=contact.error or members.error,
                 unfit=contact.value.unfit if contact.value else None,
                 waiting_in_group=waiting and contact.value is not None,
+                paused=process.pause is not None,
+                rejoining=self._was_paused,
             )
             health = relay_health(facts)
+            self._was_paused = health.state == "paused"
             if health.ready:
                 self._resolved = held
             return self._log.note(health)
@@ -111,6 +127,8 @@ class RelayMonitor:
             "journal": self._journal,
             "owner": self._process.owner,
             **self.health().as_json(),
+            "pause": (pause := self._process.pause) and pause.as_json(),
+            "lost_events": (lost := self._loss.lost) and lost.as_json(),
             "last_error": last_error
             and {**(error_json(last_error[0]) or {}), "at_ms": last_error[1]},
             "relays": None
@@ -141,6 +159,11 @@ class RelayMonitor:
             return gauge(f"bridge_{name}", description, [(journal, value)])
 
         yield from health_gauges("bridge_relay", journal, RELAY_STATES, self.health())
+        yield single(
+            "pause_alert_timestamp_seconds",
+            "When the current pause counts as forgotten.",
+            None if (pause := self._process.pause) is None else pause.alert_at_ms / 1000,
+        )
         yield by_shard(
             "leader", "1 if this process leads the shard.", {s: s in led for s in self._shards}
         )
@@ -177,6 +200,11 @@ class RelayMonitor:
         yield single(
             "bypassed_rows", "Rows that the trigger did not see.", self._bypassed.result.value
         )
+        if (lost := self._loss.lost) is not None:
+            yield single("lost_events", "Published events that the database has lost.", lost.count)
+            yield single(
+                "lost_events_timestamp_seconds", "When that loss was found.", lost.at_ms / 1000
+            )
         if facts is None:
             return
         ages = [one.age_s for one in facts.blockers or () if one.age_s is not None]

@@ -5,7 +5,10 @@ from typing import Any
 
 import pytest
 
+from bridge.config import load_config
 from bridge.core.model.sharding import Shard
+from bridge.kafka.client.lifecycle import in_background
+from bridge.relay.factory import assemble_relay
 from tests.hostile.events import Event
 from tests.hostile.relays import Relay
 from tests.integration.administration import Administrator
@@ -117,14 +120,21 @@ def test_a_different_shard_count_in_the_configuration_is_refused(make_stage: Sta
         assert "bridge cursors reshard --shards 1" in relay.printed()
 
 
-def test_resharding_is_refused_while_relays_run(make_stage: StageFactory) -> None:
+def test_resharding_is_refused_while_a_relay_ignores_the_pause(make_stage: StageFactory) -> None:
     stage = _stage(make_stage, 1)
-    with stage.relay() as relay:
-        stage.append(_backlog("a", 1))
+    stage.append(_backlog("a", 1))
+    config = load_config(stage.bridge.config, {})
+    relay = assemble_relay(config, "orders", until_caught_up=False)  # no gate, as before 0.3.0
+    running = in_background(relay.run)
+    try:
         stage.wait_for(stage.stored())  # so there is a cursor to reshard
         with Relay(stage.bridge, "cursors", "reshard", "--shards", "2") as reshard:
             assert reshard.wait(60) == _FENCED
-        relay.check_alive()
+        assert _status(stage)["pause"] is None
+        assert not running.done()
+    finally:
+        relay.stop()
+        running.result(60)
 
 
 @pytest.mark.parametrize(

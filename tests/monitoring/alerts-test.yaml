@@ -55,6 +55,36 @@ tests:
         exp_samples:
           - {labels: '{journal="stuck"}', value: 1}
 
+  - name: a pause fires nothing until its set time, and then only its own alert
+    interval: 1m
+    input_series:
+      - {series: 'bridge_leader{job="journal-bridge", instance="a", journal="orders", shard="0"}', values: 0x60}
+      - {series: 'bridge_lag_seconds{job="journal-bridge", instance="a", journal="orders", shard="0"}', values: 0+60x60}
+      - {series: 'bridge_pause_alert_timestamp_seconds{job="journal-bridge", instance="a", journal="orders"}', values: 2400x60}
+    promql_expr_test:
+      - expr: max_over_time(ALERTS{alertstate="firing"}[39m])
+        eval_time: 39m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 42m
+        exp_samples:
+          - {labels: '{alertname="BridgePaused"}', value: 1}
+
+  - name: lost events fire for a day, also from a process that has started since
+    interval: 1m
+    input_series:
+      - {series: 'bridge_leader{job="journal-bridge", journal="orders", shard="0"}', values: 1x20}
+      - {series: 'bridge_lost_events{job="journal-bridge", journal="orders"}', values: 3x20}
+      - {series: 'bridge_lost_events_timestamp_seconds{job="journal-bridge", journal="orders"}', values: -85800x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="BridgeEventsLost"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+
   - name: trouble that a relay reports
     interval: 1m
     input_series:

@@ -28,6 +28,10 @@ def _one_fails(error):
         (RelayFacts(_CLAIMED), "leading", None),
         (RelayFacts(_NO_SHARD, waiting_in_group=True), "standby", None),
         (RelayFacts(_STARTING, waiting_in_group=True), "standby", None),
+        (RelayFacts(paused=True, unreachable=_DOWN), "paused", None),
+        (RelayFacts(paused=True, held=_BROKEN), "needs_operator", _BROKEN),
+        (RelayFacts(_STARTING, rejoining=True), "paused", None),
+        (RelayFacts(_CLAIMED, rejoining=True), "leading", None),
         (RelayFacts(_WORKING, stopping=True), "stopping", None),
         (RelayFacts(InstanceReport(error=_DOWN)), "unavailable", _DOWN),
         (RelayFacts(_one_fails(_DOWN)), "unavailable", _DOWN),
@@ -47,4 +51,4 @@ def _one_fails(error):
 def test_state(facts, state, error):
     health = relay_health(facts)
     assert (health.state, health.error) == (state, error)
-    assert health.ready is (state in ("leading", "standby"))
+    assert health.ready is (state in ("leading", "standby", "paused"))

@@ -99,7 +99,8 @@ def test_standby_with_a_wrong_schema_is_not_ready(make_stage, database_url):
         first.wait_for_state("leading")
         with served(wrong, "second") as second:
             assert "no_such_schema" in second.wait_for_state("needs_operator").text
-            second.wait(lambda: second.lines("stands_by"), "it has tried to join")
+            second.wait(lambda: len(second.lines("holding")) >= 2, "it has tried to join twice")
+            assert not second.lines("stands_by")
             assert second.get("/readyz").status == 503
             assert not any(line["ready"] for line in second.lines("state_changed"))
 

@@ -95,7 +95,7 @@ def require_same_topic(stored: TopicIdentity, found: TopicFacts | None) -> None:
         require_acceptable_topic(stored, found)
         raise OperatorError(
             f"{_counts(stored, found)}: entities would move to other partitions",
-            "stop the relays and run `bridge topics accept-partitions`",
+            "run `bridge topics accept-partitions`",
             code="topic-changed",
         )
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from concurrent import futures
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import structlog
@@ -207,7 +208,7 @@ class GroupMembership:
         consumer, self._consumer = self._consumer, None
         if consumer is not None:
             # The client's close() has no limit. If it is abandoned, the session times out instead.
-            closing = in_background(consumer.close)
+            closing = in_background(partial(_leave, consumer, idle=not self.assigned))
             if futures.wait([closing], _LEAVE_LIMIT_S).done:
                 closing.result()
 
@@ -254,6 +255,15 @@ _REBALANCING = (
     ConsumerGroupState.COMPLETING_REBALANCING,
     ConsumerGroupState.UNKNOWN,
 )
+
+
+def _leave(consumer: Consumer, *, idle: bool) -> None:
+    # Without an assignment, close() alone sends no LeaveGroup (librdkafka 2.16, cooperative
+    # protocol), and the group would wait for this member until its session times out.
+    if idle:
+        with suppress(KafkaException):
+            consumer.unsubscribe()
+    consumer.close()
 
 
 def _member(found: Any) -> GroupMember:

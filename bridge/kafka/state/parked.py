@@ -14,7 +14,7 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.state.state_partition import StatePartition
 
-__all__ = ["KafkaParkedStore", "request_release"]
+__all__ = ["KafkaParkedStore", "request_release", "write_requests"]
 
 _DELIVERY_TIMEOUT_S = 15.0
 """How long a request may take to reach the brokers."""
@@ -81,7 +81,18 @@ class KafkaParkedStore:
 def request_release(
     settings: KafkaSettings, topic: str, partition: int, requests: Iterable[ReleaseRequest]
 ) -> None:
-    """Write release requests for the relay to carry out.
+    """Write release requests for the relay to carry out; raises as `write_requests`."""
+    records = [(request_key(request.key), encode_request(request)) for request in requests]
+    write_requests(settings, topic, partition, records)
+
+
+def write_requests(
+    settings: KafkaSettings,
+    topic: str,
+    partition: int,
+    records: Iterable[tuple[bytes, bytes | None]],
+) -> None:
+    """Write keys and values outside any transaction.
 
     Raises:
         UnavailableError: the brokers did not acknowledge them in time.
@@ -94,8 +105,7 @@ def request_release(
 
     producer = create_client(Producer, settings.plain_producer(int(_DELIVERY_TIMEOUT_S * 1000)))
     try:
-        for request in requests:
-            key, value = request_key(request.key), encode_request(request)
+        for key, value in records:
             producer.produce(topic, value, key, partition, on_delivery=delivered)
         wait = BrokerWait(_DELIVERY_TIMEOUT_S, settings)
         while producer.flush(POLL_S) > 0:

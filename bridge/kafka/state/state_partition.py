@@ -29,14 +29,22 @@ class StatePartition:
 
     Args:
         wait_s: how long to wait for another producer's open transaction.
+        committed_only: False also reads the records of open and aborted transactions.
 
     Attributes:
         display_name: ``topic[partition]``, for messages.
     """
 
     def __init__(
-        self, settings: KafkaSettings, topic: str, partition: int, wait_s: float = 30.0
+        self,
+        settings: KafkaSettings,
+        topic: str,
+        partition: int,
+        wait_s: float = 30.0,
+        *,
+        committed_only: bool = True,
     ) -> None:
+        self._isolation = {} if committed_only else {"isolation.level": "read_uncommitted"}
         self._settings = settings
         self._tp = (topic, partition)
         self.display_name = f"{topic}[{partition}]"
@@ -77,7 +85,9 @@ class StatePartition:
 
         That function raises UnavailableError if a transaction stays open for too long.
         """
-        with closing(create_client(Consumer, self._settings.reader())) as consumer:
+        with closing(
+            create_client(Consumer, self._settings.reader() | self._isolation)
+        ) as consumer:
             yield lambda start, end: self._committed(consumer, start, end)
 
     def _committed(self, consumer: Consumer, start: int, end: int) -> Iterator[LogRecord]:

@@ -69,6 +69,7 @@ class Resharder:
             BridgeError: a step failed; running it again resumes there.
         """
         require_no_running_relays(self._config, self._journal, self._brokers)
+        self.plan = self._read_plan()  # the relays may have published until now
         self._require_even_topics()
         for cursor in self.plan.old.values():
             require_same_routing(cursor, routing_of(self._config, self._journal))

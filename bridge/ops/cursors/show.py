@@ -13,6 +13,7 @@ from bridge.kafka.admin.topic_identity import require_empty_topics
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.factory import cursor_store, topic_names
 from bridge.kafka.state.cursors import CommittedCursor
+from bridge.relay.process.takeover_check import confirmed_mismatch
 
 __all__ = [
     "cursor_json",
@@ -61,11 +62,7 @@ def identity_mismatch(
     config: Config, journal: str, health: JournalHealth, cursor: Cursor
 ) -> str | None:
     """Return why the database does not match the cursor, or None if it does."""
-    if health.identity_problem(cursor.identity) is None:
-        return None
-    # The database keeps two witnesses; a running relay may have replaced both by now.
-    latest = cursor_store(config, journal, cursor.shard).latest() or cursor
-    return health.identity_problem(latest.identity)
+    return confirmed_mismatch(health, cursor, cursor_store(config, journal, cursor.shard).latest)
 
 
 def slowest_cursor(found: list[CommittedCursor]) -> CommittedCursor | None:
@@ -93,6 +90,7 @@ def cursor_json(found: CommittedCursor) -> dict[str, Any]:
             "system": identity.system,
             "timeline": identity.timeline,
             "witness": identity.witness,
+            "log": identity.log,
         },
         "topics": [_topic_json(topic) for topic in cursor.topics],
         "routing": cursor.routing and _routing_json(cursor.routing),

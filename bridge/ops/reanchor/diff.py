@@ -1,6 +1,6 @@
 """Compare a restored journal with its topics."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from typing import TextIO
 
@@ -21,7 +21,7 @@ from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.journal_rows import id_column, rows_from
 from bridge.ops.reanchor.report import DiffReport, IfUnknown
 from bridge.ops.reanchor.start_point import StartPoint
-from bridge.ops.reanchor.topic_index import TopicIndex
+from bridge.ops.reanchor.topic_index import LostRecord, TopicIndex
 from bridge.ops.verify.placement import Placement, grown_topics
 from bridge.ops.verify.retention import Retention
 from bridge.ops.verify.sources import open_source
@@ -57,6 +57,7 @@ class TopicDiff:
 
     Attributes:
         findings: the differences.
+        matched: the number of records whose events the journal holds.
         row_filter: passes the records that the topics lack.
         notes: to be committed when the cursors are reset.
 
@@ -119,6 +120,10 @@ class TopicDiff:
         _, spans = tag_topics(self._config, self._journal, self._brokers)
         return _ends(spans) == _ends(self._spans)
 
+    def lost(self) -> Iterator[LostRecord]:
+        """Return the records whose events the journal has lost, by entity and sequence number."""
+        return self._index.lost()
+
     def close(self) -> None:
         """Delete the temporary index."""
         self._index.close()
@@ -150,7 +155,8 @@ class TopicDiff:
             if start.unproven:  # its ids may not even reach the start position
                 raise start.refusal(e.what) from e
             raise
-        if start.unproven and not self._index.agrees():
+        self.matched = self._index.matched()
+        if start.unproven and not self.matched:
             raise start.refusal("none of its events after that position is in the topics")
 
     def _read_journal(self, start: Cursor) -> None:

@@ -108,5 +108,5 @@ class SameHistoryReanchorer:
 
 def _renamed(cursor: Cursor, found: JournalIdentity) -> Cursor:
     """Return the cursor with the database's new system id and timeline, and its old witness."""
-    named = replace(cursor.identity, system=found.system, timeline=found.timeline)
+    named = replace(cursor.identity, system=found.system, timeline=found.timeline, log=None)
     return replace(cursor, identity=named)

@@ -137,4 +137,4 @@ def _may_predate(
                     f"restore the topics with their newest records, or {_RESET_HINT}",
                     code="reanchor-refused",
                 )
-        return health.identity_problem(slowest.identity) is not None
+        return any(health.identity_problem(cursor.identity) for cursor in cursors)

@@ -147,10 +147,10 @@ class TopicIndex(TempDatabase):
             return Presence.YES
         return Presence.OVERTAKEN if self._rows(_IS_OVERTAKEN, event) else Presence.NO
 
-    def agrees(self) -> bool:
-        """Return whether any event that was looked up is in its topic."""
+    def matched(self) -> int:
+        """Return the number of records whose events were looked up; call it before `explain`."""
         self._flush_updates()
-        return bool(self._rows(f"SELECT 1 FROM found WHERE state = {_MATCHED} LIMIT 1"))
+        return int(self._rows(f"SELECT count(*) FROM found WHERE state = {_MATCHED}")[0][0])
 
     def unexplained(self, after: bytes | None) -> list[bytes]:
         """Return the next page of entities that have unmatched records."""

@@ -11,13 +11,21 @@ from bridge.core.gaps import MAX_MISSING
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.relay.resharding import unfinished
+from bridge.envelope.lost_events import LostEvents
+from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, OperatorError
 from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize, RetainedLog
 from bridge.journals.registry import open_health, open_installer
 from bridge.kafka.admin.topic_identity import require_same_topic
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.consume.membership import GroupMember
-from bridge.kafka.factory import kafka_topics, published_heads, read_parked, relay_group
+from bridge.kafka.factory import (
+    kafka_topics,
+    pause_store,
+    published_heads,
+    read_parked,
+    relay_group,
+)
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail, slowest_cursor
 from bridge.ops.dlq.listing import ParkedSummary, summary_of
@@ -58,6 +66,8 @@ class JournalStatus:
         kept_log: the WAL retained for the relays; None unless they read it.
         discovery: how events were found; None for a journal with a commit order.
         parked: totals of parked events; None if they cannot be read.
+        pause: the oldest pause in force.
+        lost_events: the latest loss that an automatic re-anchoring has found.
         problems: conditions that stop the relay until an operator acts.
         failure: the error that interrupted the queries of the journal.
     """
@@ -77,6 +87,8 @@ class JournalStatus:
     kept_log: RetainedLog | None = None
     discovery: DiscoveryStatus | None = None
     parked: ParkedSummary | None = None
+    pause: Pause | None = None
+    lost_events: LostEvents | None = None
     problems: tuple[str, ...] = ()
     failure: BridgeError | None = None
 
@@ -135,11 +147,12 @@ class _Collector:
         topics = kafka_topics(self._config)
         cursors = self._cursors(topics)
         found = slowest_cursor(cursors)
-        parked = self._parked(topics)
+        parked, lost_events = self._parked(topics)
         seen = _PartialResults()
         failure = None
         health = open_journal_health(self._config, self._journal, topics)
         try:
+            self._query_identity(health, cursors, seen)
             self._query_journal(health, found.cursor if found else None, seen)
         except BridgeError as e:
             failure = e
@@ -162,6 +175,8 @@ class _Collector:
             kept_log=seen.kept_log,
             discovery=discovery,
             parked=parked,
+            lost_events=lost_events,
+            pause=next(iter(pause_store(self._config, self._journal).active()), None),
             problems=tuple(self._problems),
             failure=failure,
         )
@@ -178,20 +193,28 @@ class _Collector:
             self._problems += _changed_topics(slow.cursor, topics)
         return found
 
-    def _parked(self, topics: KafkaTopics) -> ParkedSummary | None:
+    def _parked(self, topics: KafkaTopics) -> tuple[ParkedSummary | None, LostEvents | None]:
         try:
-            return summary_of(read_parked(self._config, self._journal, topics))
+            ledger = read_parked(self._config, self._journal, topics)
+            return summary_of(ledger), LostEvents.from_notes(ledger.notes)
         except OperatorError as e:
             self._problems.append(e.what)
-            return None
+            return None, None
+
+    def _query_identity(
+        self, health: JournalHealth, cursors: Sequence[CommittedCursor], seen: "_PartialResults"
+    ) -> None:
+        """Check every shard: a new primary may cover one shard's cursor and not another's."""
+        for one in cursors:
+            problem = identity_mismatch(self._config, self._journal, health, one.cursor)
+            seen.identity_ok = problem is None
+            if problem is not None:
+                self._problems.append(problem)
+                return
 
     def _query_journal(
         self, health: JournalHealth, cursor: Cursor | None, seen: "_PartialResults"
     ) -> None:
-        if cursor is not None:
-            problem = identity_mismatch(self._config, self._journal, health, cursor)
-            seen.identity_ok = problem is None
-            self._problems += [problem] if problem else []
         seen.kept_log = health.kept_log()
         if seen.kept_log is not None:
             limit = self._config.journals[self._journal].kept_log_max_bytes

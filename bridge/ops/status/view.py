@@ -6,8 +6,8 @@ from typing import Any
 
 from bridge.core.model.id_ranges import IdRanges
 from bridge.core.model.positions import GapsPosition
+from bridge.envelope.lost_events import LostEvents
 from bridge.journals.ports.health import Blocker, Lag, OutboxSize
-from bridge.kafka.consume.membership import GroupMember
 from bridge.ops.cursors.show import cursor_json, cursor_lines
 from bridge.ops.dlq.listing import ParkedSummary
 from bridge.ops.status.collect import BYPASSED_LIMIT, JournalStatus
@@ -19,6 +19,7 @@ __all__ = ["status_json", "status_text"]
 
 _LABEL_WIDTH = 12
 _SHOWN_RANGES = 5
+_SHOWN_LOST = 10
 
 
 def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
@@ -35,6 +36,7 @@ def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
         "relays": None
         if status.relays is None
         else [{"owner": one.owner, "shards": list(one.shards)} for one in status.relays],
+        "pause": status.pause.as_json() if status.pause else None,
         "lag": _lag_json(status.lag, now_ms) if status.lag else None,
         "missing": _missing_json(position) if isinstance(position, GapsPosition) else None,
         "blockers": None
@@ -48,6 +50,7 @@ def status_json(status: JournalStatus, now_ms: int) -> dict[str, Any]:
         "kept_log": asdict(status.kept_log) if status.kept_log else None,
         "discovery": discovery_json(status.discovery) if status.discovery else None,
         "parked": _parked_json(status.parked, now_ms) if status.parked else None,
+        "lost_events": status.lost_events.as_json() if status.lost_events else None,
         "problems": list(status.problems),
         "failure": {"what": failure.what, "hint": failure.hint} if failure else None,
     }
@@ -72,7 +75,7 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
         yield "cursor age", age(since_s)
     for one in status.shards if len(status.shards) > 1 else ():
         yield f"shard {one.cursor.shard}", f"{one.cursor.owner}, {one.cursor.position}"
-    yield from _relay_lines(status.relays)
+    yield from _relay_lines(status, now_ms)
     if status.lag is not None:
         yield "lag", _lag_text(status.lag, now_ms)
     if status.cursor and isinstance(position := status.cursor.cursor.position, GapsPosition):
@@ -89,6 +92,7 @@ def _lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
         yield "log", retained_wal_text(status.kept_log)
     if status.parked is not None:
         yield "parked", _parked_text(status.parked, now_ms)
+    yield from _lost_lines(status.lost_events, now_ms)
     for problem in status.problems:
         yield "PROBLEM", problem
     if status.failure is not None:
@@ -105,14 +109,27 @@ def _blocker_lines(blockers: Sequence[Blocker] | None) -> Iterator[tuple[str, st
         yield "open", _blocker_text(blocker)
 
 
-def _relay_lines(relays: Sequence[GroupMember] | None) -> Iterator[tuple[str, str]]:
+def _relay_lines(status: JournalStatus, now_ms: int) -> Iterator[tuple[str, str]]:
+    relays, pause = status.relays, status.pause
+    if pause is not None:
+        until = "that command ends" if pause.expires_at_ms else "`bridge resume`"
+        yield "PAUSED", f"for {age((now_ms - pause.since_ms) / 1000)} {pause}; until {until}"
     if relays is None:
         yield "relays", "rebalancing"
     elif not relays:
-        yield "relays", "none is running"
+        yield "relays", "none is running" if pause is None else "none publishes"
     for relay in relays or ():
         shards = ", ".join(str(shard) for shard in relay.shards)
         yield "relay", f"{relay.owner}: {f'runs shard {shards}' if shards else 'standby'}"
+
+
+def _lost_lines(lost: LostEvents | None, now_ms: int) -> Iterator[tuple[str, str]]:
+    if lost is None:
+        return
+    shown = ", ".join(f"{pid!r}/{number}" for pid, number in lost.events[:_SHOWN_LOST])
+    more = "; --json lists more" if lost.count > _SHOWN_LOST else ""
+    since = age((now_ms - lost.at_ms) / 1000)
+    yield "LOST", f"{lost.count} published events, found {since} ago: {shown}{more}"
 
 
 def _missing_json(position: GapsPosition) -> dict[str, Any]:

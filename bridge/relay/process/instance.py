@@ -7,7 +7,7 @@ from typing import Protocol
 import structlog
 
 from bridge.core.model.backoff import Backoff
-from bridge.errors import BridgeError, FencedError, UnavailableError
+from bridge.errors import BridgeError, FencedError, PausedError, UnavailableError
 from bridge.kafka.acl.errors import AclError
 from bridge.relay.process.shard_task import ShardTask
 from bridge.relay.shard.driver import RelayDriver
@@ -16,6 +16,7 @@ from bridge.relay.shard.ports import Purger
 from bridge.relay.shard.runtime import Runtime
 
 __all__ = [
+    "Gate",
     "InstanceSettings",
     "Membership",
     "RelayInstance",
@@ -85,6 +86,25 @@ class StandaloneMembership:
     def close(self) -> None: ...
 
 
+class Gate(Protocol):
+    """Decides whether the instance may run; see `bridge.relay.process.gate`.
+
+    A method that raises `BridgeError` ends the instance; `PausedError` stands for a pause.
+    """
+
+    def admit(self) -> None:
+        """Check, before the group is joined, that this relay may take shards."""
+
+    def require_unpaused(self) -> None:
+        """Query whether the journal is paused right now; thread-safe."""
+
+    def watch(self, report: InstanceReport | None) -> None:
+        """Raise what is known by now, without blocking. `report` is None outside the group."""
+
+    def must_leave(self, error: BridgeError, has_others: Callable[[], bool]) -> bool:
+        """Return whether a shard's error ends the instance, although its other shards may run."""
+
+
 class ShardFactory(Protocol):
     """Creates the drivers of shards."""
 
@@ -139,6 +159,7 @@ class RelayInstance:
 
     Args:
         purger: None if there is no outbox.
+        gate: None ignores pauses, and takes any shard that the group assigns.
 
     Attributes:
         report: the current state; replaced atomically, so any thread may read it.
@@ -152,7 +173,9 @@ class RelayInstance:
         factory: ShardFactory,
         runtime: Runtime,
         purger: Purger | None = None,
+        gate: Gate | None = None,
     ) -> None:
+        self._gate = gate
         self._purger = purger
         self._settings = settings
         self._membership = membership
@@ -194,11 +217,13 @@ class RelayInstance:
             BridgeError: the instance cannot continue.
         """
         self._prepare()
-        self._membership.join(self._revoke)
+        if not self._stopping:  # else the gate may not have admitted it
+            self._membership.join(self._revoke)
         try:
             while not self._is_over():
                 self._membership.poll(self._settings.poll_ms)
                 self._reconcile()
+                self._consult_gate()
                 self.heartbeat_ms = self._runtime.clock_ms()
             if self._purger is not None and self._settings.until_caught_up and not self._failures:
                 self._purger.finish()
@@ -220,7 +245,11 @@ class RelayInstance:
         while not self._stopping:
             self.heartbeat_ms = self._runtime.clock_ms()
             try:
-                return self._factory.prepare()
+                if self._gate is None:
+                    return self._factory.prepare()
+                self._gate.watch(None)
+                self._factory.prepare()
+                return self._gate.admit()
             except UnavailableError as e:
                 self.report = InstanceReport(error=e.detached())
                 tries += 1
@@ -230,6 +259,14 @@ class RelayInstance:
                 _log.warning("unavailable", code=e.code, error=e.what, retry_in_s=pause_ms / 1000)
                 self._runtime.pause(pause_ms)
         return None
+
+    def _consult_gate(self) -> None:
+        if self._gate is None or self._stopping:
+            return
+        self._gate.watch(self.report)
+        for failure in self._failures.values():
+            if self._gate.must_leave(failure.error, self._others_may_help):
+                raise failure.error
 
     def _is_over(self) -> bool:
         if self._stopping:
@@ -293,6 +330,8 @@ class RelayInstance:
             return
         if not isinstance(error, BridgeError):
             raise error
+        if isinstance(error, PausedError):  # the gate ends the instance
+            return
         if self._stopping:
             _log.warning("failed_at_the_end", shard=shard, error=error.what)
             return

@@ -5,7 +5,10 @@ groups:
       - alert: BridgeNoLeader
         # The second half keeps a shard in view for a day after its last relay has gone.
         expr: |
-          max by (job, journal, shard) (bridge_leader{job="journal-bridge"}) == 0
+          (
+            max by (job, journal, shard) (bridge_leader{job="journal-bridge"}) == 0
+            unless on (job, journal) bridge_pause_alert_timestamp_seconds{job="journal-bridge"}
+          )
           or
           (
             max by (job, journal) (max_over_time(bridge_leader{job="journal-bridge"}[1d]))
@@ -28,6 +31,7 @@ groups:
           and
           min by (job, journal, shard) (bridge_lag_seconds{job="journal-bridge"})
             > min by (job, journal, shard) (bridge_lag_seconds{job="journal-bridge"} offset 10m)
+          unless on (job, journal) bridge_pause_alert_timestamp_seconds{job="journal-bridge"}
         for: 10m
         labels:
           severity: warning
@@ -50,6 +54,27 @@ groups:
           summary: A relay of journal {{ $labels.journal }} needs an operator ({{ $labels.code }}).
           description: Its /readyz and its log name the cause and what to do.
           runbook: docs/operations/runbooks.md#bridgeneedsoperator
+
+      - alert: BridgePaused
+        expr: time() > min by (job, journal) (bridge_pause_alert_timestamp_seconds{job="journal-bridge"})
+        labels:
+          severity: critical
+        annotations:
+          summary: Journal {{ $labels.journal }} is paused for longer than planned.
+          description: Events stay in the journal and are not published. None is lost.
+          runbook: docs/operations/runbooks.md#bridgepaused
+
+      - alert: BridgeEventsLost
+        expr: |
+          max by (job, journal) (bridge_lost_events{job="journal-bridge"})
+          and
+          max by (job, journal) (bridge_lost_events_timestamp_seconds{job="journal-bridge"}) > time() - 86400
+        labels:
+          severity: critical
+        annotations:
+          summary: The database of journal {{ $labels.journal }} has lost {{ $value }} published events.
+          description: The relays have re-anchored and are publishing. `bridge status` lists the events.
+          runbook: docs/operations/runbooks.md#bridgeeventslost
 
       - alert: BridgeParkedEntity
         expr: sum by (job, journal) (bridge_parked_entities{job="journal-bridge"}) > 0

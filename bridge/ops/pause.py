@@ -1,0 +1,148 @@
+"""`bridge pause` and `bridge resume`, and the pause that commands take by themselves.
+
+A paused relay leaves its group, so an empty group shows that all have stopped. A pause only keeps
+relays and commands out of each other's way: commands still fence the shards that they change.
+"""
+
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+
+import structlog
+
+from bridge.config import Config
+from bridge.envelope.pause_codec import OPERATOR, Pause
+from bridge.errors import BridgeError, FencedError, PausedError
+from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.factory import pause_store
+from bridge.kafka.state.pauses import KafkaPauses
+from bridge.ops.identity import operator_name
+from bridge.relay.factory import process_name, require_no_running_relays
+from bridge.relay.shard.internal_topics import ensure_internal_topics
+from bridge.relay.shard_factory import BATCH_BYTES, publisher_of
+
+__all__ = ["pause_relays", "relays_paused", "resume_relays"]
+
+_log = structlog.get_logger("bridge.relay")
+
+LEASE_MS = 30_000
+"""A command's pause ends this long after its last renewal, so a killed command leaves none."""
+
+_RENEWALS_PER_LEASE = 6
+_COMMAND_ALERT_MS = 3_600_000
+
+
+def pause_relays(config: Config, journal: str, reason: str, alert_after_ms: int) -> None:
+    """Pause a journal until `resume_relays`, and return once no relay of its group can publish.
+
+    Raises:
+        FencedError: some relays ignore the pause; it stays in force for the others.
+        BridgeError: the brokers cannot be reached.
+    """
+    brokers, store = brokers_of(config), pause_store(config, journal)
+    if not store.topic_exists():
+        ensure_internal_topics(brokers.topics, config.app, journal, config.relay.shards)
+    now_ms = _now_ms()
+    since_ms = next((one.since_ms for one in store.read() if one.name == OPERATOR), now_ms)
+    store.write(Pause(OPERATOR, operator_name(), reason, since_ms, now_ms + alert_after_ms))
+    try:
+        require_no_running_relays(config, journal, brokers)
+    except FencedError as e:
+        raise FencedError(
+            f"{e.what}; the others are paused",
+            "stop these relays, which may be older than version 0.3.0, or run `bridge resume`",
+            code=e.code,
+        ) from e
+    if all(one.name == OPERATOR for one in store.active()):  # a command fences by itself
+        _fence(config, journal, brokers, store.partitions())
+
+
+def resume_relays(config: Config, journal: str) -> tuple[bool, Pause | None]:
+    """End the operator's pause. Return whether there was one, and a command's that remains."""
+    store = pause_store(config, journal)
+    active = {pause.name: pause for pause in store.active()}
+    was_paused = active.pop(OPERATOR, None) is not None
+    if was_paused:
+        store.remove([OPERATOR])
+    return was_paused, next(iter(active.values()), None)
+
+
+@contextmanager
+def relays_paused(
+    config: Config, journal: str, reason: str, *, exclusive: bool = False
+) -> Iterator[None]:
+    """Request a pause while the block runs; the block still has to wait for the relays.
+
+    An operator's pause stays. Those of earlier commands are removed, so that relays need not wait
+    for the lease of a killed one; a command that still runs renews its own.
+
+    Args:
+        exclusive: yield to every earlier pause. Of several callers, exactly one enters the block.
+
+    Raises:
+        PausedError: `exclusive` is set, and another pause came first.
+    """
+    store = pause_store(config, journal)
+    if not store.topic_exists():
+        yield
+        return
+    now_ms, name = _now_ms(), process_name()
+    by = name if exclusive else operator_name()
+    pause = Pause(name, by, reason, now_ms, now_ms + _COMMAND_ALERT_MS)
+    with _leased(store, pause):
+        others = [one for one in store.read() if one.name not in (OPERATOR, name)]
+        if exclusive:
+            first = next(iter(store.active()), pause)
+            if first.name != name:
+                raise PausedError(f"journal {journal} is paused {first}")
+            others = [one for one in others if not one.is_active(now_ms)]
+        store.remove(one.name for one in others)
+        yield
+
+
+@contextmanager
+def _leased(store: KafkaPauses, pause: Pause) -> Iterator[None]:
+    """Keep the pause in force while the block runs."""
+
+    def write() -> None:
+        store.write(replace(pause, expires_at_ms=_now_ms() + LEASE_MS))
+
+    def renew() -> None:
+        while not ended.wait(LEASE_MS / _RENEWALS_PER_LEASE / 1000):
+            with _logged_failure():
+                write()
+
+    write()
+    ended = threading.Event()
+    renewing = threading.Thread(target=renew, name="bridge-pause", daemon=True)
+    renewing.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        renewing.join()
+        with _logged_failure():
+            store.remove([pause.name])
+
+
+@contextmanager
+def _logged_failure() -> Iterator[None]:
+    """Tolerate a failed write: the lease expires, and the command's own result matters more."""
+    try:
+        yield
+    except BridgeError as e:
+        _log.warning("pause_not_written", code=e.code, error=e.what)
+
+
+def _fence(config: Config, journal: str, brokers: Brokers, shards: int) -> None:
+    """Fence every shard: a frozen relay has lost its session, but could still commit."""
+    for shard in range(shards):
+        with closing(publisher_of(config, journal, shard, brokers)) as publisher:
+            if failure := publisher.open(BATCH_BYTES):
+                raise failure.error
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,128 @@
+"""``relay.on_database_change: reanchor``: a relay re-anchors its journal without an operator."""
+
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import closing, suppress
+from itertools import groupby
+
+import structlog
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.envelope.lost_events import LostEvent, LostEvents
+from bridge.envelope.parked_codec import ParkedLedger
+from bridge.errors import BridgeError, FencedError, OperatorError
+from bridge.journals.registry import open_health
+from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.factory import kafka_topics, read_parked
+from bridge.ops.cursors.fenced_commit import cursors_in_use
+from bridge.ops.pause import relays_paused
+from bridge.ops.reanchor.reanchorer import Reanchorer
+from bridge.ops.reanchor.report import Difference
+from bridge.relay.factory import require_no_running_relays
+
+__all__ = ["AutomaticReanchoring"]
+
+_log = structlog.get_logger("bridge.relay")
+
+_BEGUN_BY = "reanchoring-relay"
+"""The note with the cursors' owner during an automatic re-anchoring. If the owner is another one,
+an operator's command has flagged the cursors, and no relay may finish its work.
+"""
+
+
+class AutomaticReanchoring:
+    """Implements `bridge.relay.process.supervisor.Reanchor` for one relay process."""
+
+    def __init__(self, journal: str) -> None:
+        self._journal = journal
+        self._refused: tuple[object, OperatorError] | None = None
+
+    def __call__(self, config: Config, error: BridgeError) -> None:
+        journal, brokers = self._journal, brokers_of(config)
+        if config.journals[journal].strategy == "watermark":
+            raise error
+        cursors = cursors_in_use(config, journal, brokers)
+        if error.code == "change-unfinished" and not self._may_finish(config, cursors):
+            raise error
+        # A comparison reads everything, so a held relay does not repeat one that was refused.
+        situation = (error.what, [cursor.identity for cursor in cursors])
+        if self._refused is not None and self._refused[0] == situation:
+            raise self._refused[1].detached()
+        try:
+            # Another relay publishes or re-anchors. The next instance finds out how to go on.
+            with suppress(FencedError):
+                self._reanchor(config, cursors, error)
+        except OperatorError as e:
+            what = f"{error.what}; the relay cannot re-anchor by itself: {e.what}"
+            hint = f"run `bridge cursors reanchor`; {e.hint}"
+            self._refused = situation, OperatorError(what, hint, code=error.code)
+            raise self._refused[1].detached() from e
+
+    def _reanchor(self, config: Config, cursors: list[Cursor], error: BridgeError) -> None:
+        journal, brokers = self._journal, brokers_of(config)
+        # No pause yet. After a real change, every relay fails on the shard and leaves by itself.
+        # A relay that stays has a database that matches, and then this relay's url is wrong.
+        require_no_running_relays(config, journal, brokers)
+        with relays_paused(config, journal, "automatic re-anchoring", exclusive=True):
+            if cursors_in_use(config, journal, brokers) != cursors:
+                return
+            _log.warning("reanchoring", error=error.what)
+            with closing(_UnattendedReanchorer(config, journal)) as reanchorer:
+                reanchorer.run()
+            missing = (Difference.MISSING, Difference.REPLACED)
+            _log.info("reanchoring_done", published=sum(map(reanchorer.findings.count, missing)))
+
+    def _may_finish(self, config: Config, cursors: list[Cursor]) -> bool:
+        """Return whether a relay has begun the unfinished change, with this relay's database."""
+        owner = read_parked(config, self._journal, kafka_topics(config)).notes.get(_BEGUN_BY)
+        flagged = [cursor for cursor in cursors if cursor.resharding is not None]
+        if not flagged or flagged[0].owner.encode() != owner:
+            return False
+        with closing(open_health(config, self._journal)) as health:
+            return health.identity_problem(flagged[0].identity) is None
+
+
+class _UnattendedReanchorer(Reanchorer):
+    """Refuses what an operator would not confirm, and records the lost events."""
+
+    _loss: Mapping[str, bytes] = {}
+
+    def require_decided(self) -> None:
+        super().require_decided()
+        matched, lost = self._comparison.matched, self.findings.count(Difference.LOST)
+        same_system = all(
+            cursor.identity.system == self._start.cursor.identity.system for cursor in self._cursors
+        )
+        if not matched or (not same_system and matched <= lost):
+            raise OperatorError(
+                f"the database holds the events of {matched} published records and lacks those of "
+                f"{lost}, so it may be an empty or unrelated one",
+                "check the journal's url first",
+                code="reanchor-refused",
+            )
+        self._report_loss()  # `run` calls this method after each comparison
+
+    def _begin(self, notes: Mapping[str, bytes]) -> None:
+        """Commit the loss with the first cursor, so that no crash can hide it."""
+        super()._begin({**notes, **self._loss, _BEGUN_BY: self._owner.encode()})
+
+    def _finish(self, notes: Mapping[str, bytes]) -> None:
+        super()._finish({**notes, **self._loss})
+
+    def _report_loss(self) -> None:
+        ledger = read_parked(self._config, self._journal, self._brokers.topics)
+        lost = LostEvents.of(self._newly_lost(ledger), time.time_ns() // 1_000_000)
+        # An interrupted run has noted its whole loss, and may since have marked a part as known.
+        if lost.count and not any(cursor.resharding for cursor in self._cursors):
+            _log.error("events_lost", **lost.as_json())
+            self._loss = lost.notes()
+
+    def _newly_lost(self, ledger: ParkedLedger) -> Iterator[LostEvent]:
+        """Yield the lost events that no earlier re-anchoring has reported."""
+        for (pid, number), group in groupby(self._comparison.lost(), key=lambda one: one[:2]):
+            event = LostEvent(pid.decode("utf-8", "surrogatepass"), number)
+            topics = [record.topic for record in group]
+            # Two records in one topic: the number was used again, and that event is lost too.
+            if not ledger.has_lost(*event) or len(set(topics)) < len(topics):
+                yield event
