@@ -2,6 +2,8 @@
 
 import asyncio
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -15,15 +17,18 @@ from sqlalchemy import (
     String,
     Table,
     Text,
+    make_url,
 )
 
 from bridge.alembic import include_name, include_object
+from bridge.config import load_config
+from bridge.journals.registry import open_installer
 from bridge.projections import SqlStore
 from bridge.projections.stores.base import opened
 from bridge.testing import create_journal
 from tests.docs.pages import sections
 from tests.ops.shop import Shop
-from tests.projections.stores.databases import sync_engine, url_of
+from tests.projections.stores.databases import run_sql, sync_engine, url_of
 
 FILTERS = {"include_name": include_name, "include_object": include_object}
 
@@ -86,7 +91,6 @@ def test_only_the_applications_tables_are_compared(server, request):
     [
         ("sqlite", "outbox", ("remove_table", "bridge_outbox")),
         _on_server("mariadb", "outbox", ("remove_table", "bridge_purged")),
-        _on_server("psycopg", "outbox", ("remove_index", "bridge_outbox_position")),
         _on_server("psycopg", "columns", ("remove_column", "bridge_txid")),
     ],
 )
@@ -98,9 +102,52 @@ def test_what_init_adds_to_an_existing_journal_is_kept(
     models = _existing_journal(engine)
     shop = Shop(tmp_path, "shop", url, "127.0.0.1:1", capsys)
     shop.configure({"layout": "actor-ts", "install": install})
-    assert shop.bridge("init").code == 0
+    said = shop.bridge("init").out
+    assert ("have no schema of their own" in said) == (server != "psycopg")
     assert endangered in _changes(engine, models)
     assert _changes(engine, models, **FILTERS) == set()
+
+
+@pytest.fixture
+def installed(database_url, tmp_path, capsys):
+    """A journal with an outbox on PostgreSQL, with the default search path, and its models."""
+    shop = Shop(tmp_path, "shop", database_url, "unused.invalid:9092", capsys)
+    shop.execute(f"ALTER DATABASE {make_url(database_url).database} RESET search_path")
+    models = _existing_journal(sync_engine(database_url))
+    shop.configure({"layout": "actor-ts"})
+    assert "bridge's objects are in schema bridge_public_events" in shop.bridge("init").out
+    shop.execute("INSERT INTO events VALUES ('a', 1, '{}', 'red', 1)")
+    return shop, models
+
+
+@pytest.mark.servers
+@pytest.mark.filterwarnings("ignore:Did not recognize type 'xid8'")
+def test_autogenerate_needs_no_filter_for_an_outbox_on_postgresql(installed):
+    shop, models = installed
+    engine = sync_engine(shop.url)
+    assert _changes(engine, models) == set()
+    assert ("remove_table", "bridge_outbox") in _changes(engine, models, include_schemas=True)
+    assert _changes(engine, models, include_schemas=True, **FILTERS) == set()
+
+
+@pytest.mark.servers
+def test_a_diff_tool_that_drops_triggers_fails_no_write_and_keeps_the_outbox(installed, postgres):
+    """`results dbdiff` is the successor of migra."""
+    shop, models = installed
+    wanted = postgres.create_database()
+    try:
+        models.create_all(sync_engine(wanted))
+        tool = [Path(sys.executable).with_name("results"), "dbdiff", "--schema", "public"]
+        diff = subprocess.run(
+            [*tool, shop.url, wanted], capture_output=True, text=True, check=False
+        )
+    finally:
+        postgres.drop_database(wanted)
+    assert re.fullmatch(r'drop trigger [^;]*"bridge_outbox_copy"[^;]*;\s*', diff.stdout), diff
+    shop.execute(diff.stdout, "INSERT INTO events VALUES ('a', 2, '{}', 'red', 1)")
+    assert run_sql(shop.url, "SELECT sequence_nr FROM bridge_public_events.bridge_outbox") == [(1,)]
+    [error, *_] = open_installer(load_config(shop.config, {}), "orders").inspect().errors
+    assert "trigger bridge_outbox_copy is missing" in error.what
 
 
 def test_every_documented_table_is_filtered():

@@ -21,6 +21,7 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
     Applications can keep writing meanwhile.
     """
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
+    from bridge.ops.placement import placement  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
     installer = open_installer(state.config, name)
@@ -29,6 +30,8 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
         return
     installer.install(relay_role)
     click.echo(f"journal {name}: installed")
+    if where := placement(state.config.journals[name], installer):
+        click.echo(f"journal {name}: {where}")
 
 
 @click.command()
@@ -36,7 +39,9 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
 @dry_run_option
 @relay_role_option("Revoke the privileges that init granted to this role.")
 @click.option(
-    "--drop-events", is_flag=True, help="Drop a journal of layout bridge even if it holds events."
+    "--drop-events",
+    is_flag=True,
+    help="Also drop unpublished events, and a journal of layout bridge that holds events.",
 )
 @pass_state
 def uninstall(
@@ -44,13 +49,18 @@ def uninstall(
 ) -> None:
     """Remove the database objects that init created."""
     from bridge.journals.registry import open_installer  # noqa: PLC0415 - slow
+    from bridge.ops.uninstall import uninstall_journal  # noqa: PLC0415 - slow
 
     name = state.journal(journal)
-    installer = open_installer(state.config, name)
     if dry_run:
+        installer = open_installer(state.config, name)
         _print_statements(installer.removal_plan(relay_role, drop_events=drop_events))
         return
-    installer.uninstall(relay_role, drop_events=drop_events)
+    removal = uninstall_journal(state.config, name, relay_role, drop_events=drop_events)
+    for removed in removal.objects:
+        click.echo(f"journal {name}: removed {removed}")
+    if removal.lost:
+        click.echo(f"journal {name}: dropped {removal.lost}")
     click.echo(f"journal {name}: uninstalled")
 
 

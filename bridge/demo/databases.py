@@ -12,6 +12,7 @@ from bridge.core.model.rows import RowKey
 from bridge.demo.scenario import TAG, Deposit
 from bridge.drivers.extras import require_driver
 from bridge.errors import ConfigError
+from bridge.journals.postgres.db.table import own_schema_name
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.sqlite.db.connection import database_errors, path_of
 
@@ -192,7 +193,7 @@ class SqliteDatabase:
 
 
 class PostgresDatabase:
-    """A new schema, which is dropped afterwards with all its contents."""
+    """A new schema, which is dropped afterwards with all its contents and with bridge's own."""
 
     name = "PostgreSQL"
 
@@ -201,7 +202,8 @@ class PostgresDatabase:
         self._schema = schema
         self._created = False
         self.config: Mapping[str, Any] = {"url": url, "layout": "actor-ts", "schema": schema}
-        self.leftovers = f"schema {schema} (DROP SCHEMA {schema} CASCADE)"
+        self._schemas = f"{schema}, {own_schema_name(schema, 'events')}"
+        self.leftovers = f"schema {schema} (DROP SCHEMA IF EXISTS {self._schemas} CASCADE)"
 
     def create(self) -> None:
         with _closing(self.connect()) as session:
@@ -227,7 +229,7 @@ class PostgresDatabase:
             return
         with _closing(self.connect()) as session:
             limit = f"SET LOCAL lock_timeout = {int(_LOCK_WAIT_S * 1000)}"
-            session.execute(f"{limit}; DROP SCHEMA IF EXISTS {self._schema} CASCADE")
+            session.execute(f"{limit}; DROP SCHEMA IF EXISTS {self._schemas} CASCADE")
 
 
 def open_database(url: str, run: str) -> DemoDatabase:

@@ -25,13 +25,17 @@ _OF_SQLITE = (
 )
 
 
-def schema_dump(url: str) -> str:
+def schema_dump(url: str, *options: str, data: bool = False) -> str:
     """Dump a SQLite, MySQL, MariaDB or PostgreSQL schema. Except on PostgreSQL, an empty database
-    gives an empty string.
+    gives an empty string. `options` and `data` are for pg_dump.
     """
     if url.startswith("sqlite:"):
         return _of_sqlite(url.removeprefix("sqlite:///"))
-    return _of_mysql(url) if url.startswith("mysql:") else _of_postgres(url)
+    return (
+        _of_mysql(url)
+        if url.startswith("mysql:")
+        else _of_postgres(url, *options, "--inserts" if data else "--schema-only")
+    )
 
 
 def _of_sqlite(path: str) -> str:
@@ -48,11 +52,11 @@ def _of_mysql(url: str) -> str:
     return "\n".join(lines)
 
 
-def _of_postgres(url: str) -> str:
+def _of_postgres(url: str, *options: str) -> str:
     """Omit the random token that newer versions print."""
     on_path, binaries = shutil.which("pg_dump"), find_postgres_binaries()
     program = on_path or (str(binaries / "pg_dump") if binaries else None)
     assert program is not None, "install the PostgreSQL client programs"
-    command = [program, "--schema-only", "--dbname", url]
+    command = [program, *options, "--dbname", url]
     text = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     return "\n".join(line for line in text.splitlines() if "restrict " not in line)

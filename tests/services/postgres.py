@@ -36,6 +36,9 @@ __all__ = [
 
 _OLDEST_MAJOR = 15
 _READY_LIMIT_S = 60.0
+_JOURNALS = ("bridge_events", "events", "event_journal", "mt_events", "outbox")
+_SEARCH_PATH = ", ".join(['"$user"', "public", *(f"bridge_public_{name}" for name in _JOURNALS)])
+"""Lets tests name bridge's tables as on other databases. Each has one journal in `public`."""
 
 
 class PostgresServer:
@@ -64,6 +67,7 @@ class PostgresServer:
         with psycopg.connect(self.url(), autocommit=True) as connection:
             options = f"ENCODING {encoding!r} LOCALE 'C' TEMPLATE template0" if encoding else ""
             connection.execute(f'CREATE DATABASE "{name}" {options}')
+            connection.execute(f'ALTER DATABASE "{name}" SET search_path = {_SEARCH_PATH}')
         return self.url(name)
 
     def drop_database(self, url: str) -> None:

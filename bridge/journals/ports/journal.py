@@ -80,6 +80,18 @@ class Installer(Protocol):
     def inspect(self) -> Inspection:
         """Return the errors and risks in the database's set-up."""
 
+    def own_schema(self) -> str | None:
+        """Return the schema that holds only bridge's objects for this journal, if there is one."""
+        return None
+
+    def objects(self) -> Sequence[str]:
+        """Describe bridge's existing objects, as in ``table bridge_state``; none if not known."""
+        return ()
+
+    def only_in_log(self, position: Position | None) -> int:  # noqa: ARG002
+        """Count the deleted events after a position, in a log that `uninstall` would release."""
+        return 0
+
     def bypassed(self, limit: int) -> int:  # noqa: ARG002
         """Count the rows that bypassed the installed trigger, up to `limit`; 0 without one."""
         return 0

@@ -32,6 +32,7 @@ from bridge.ops.check.topics import (
     check_tag_topic,
 )
 from bridge.ops.cursors.show import identity_mismatch, read_cursors_or_fail
+from bridge.ops.placement import placement
 from bridge.ops.status.collect import (
     BYPASSED_LIMIT,
     bypassed_problem,
@@ -74,6 +75,8 @@ def _check_database(config: Config, name: str) -> Iterator[CheckResult]:
     if inspection.errors:
         return
     yield CheckResult("ok", about, "the database is reachable and prepared")
+    if where := placement(config.journals[name], installer):
+        yield CheckResult("ok", about, where)
     bypassed = installer.bypassed(BYPASSED_LIMIT)
     if bypassed:
         what, hint = bypassed_problem(name, bypassed)

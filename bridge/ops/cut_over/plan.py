@@ -32,6 +32,8 @@ from bridge.ops.verify.topics import read_records
 
 __all__ = ["Choices", "CutOverPlan", "refusal"]
 
+_REINSTALL = "run `bridge uninstall --drop-events` and `bridge init` while the connector runs"
+
 _log = structlog.get_logger("bridge.relay")
 
 _SHOWN = 3
@@ -155,7 +157,7 @@ class CutOverPlan:
                     journal,
                     f"event {row.persistence_id!r}/{number} has no value for the header id",
                     "list the column of the connector's table.field.event.id in `columns.headers` "
-                    "and `columns.event_id`, then run `bridge uninstall` and `bridge init`",
+                    f"and `columns.event_id`, then {_REINSTALL}",
                 )
             before_init = is_backfill if copied is None else number <= copied
             rest = (crc32(placement.key(pid)), before_init, row.timestamp_ms)
@@ -172,8 +174,7 @@ class CutOverPlan:
                     self._journal,
                     f"a relay has purged the outbox, so not every event can be matched: {why}",
                     "if it is this app's, keep the connector stopped and start the relay; else "
-                    "stop it, and run `bridge uninstall` and `bridge init` while the connector "
-                    "runs",
+                    f"stop it, and {_REINSTALL}",
                 )
             if shape is None or shape.sequence_nr:
                 return None
@@ -182,7 +183,7 @@ class CutOverPlan:
                     self._journal,
                     "an older version of bridge has installed it, and did not record the last "
                     "event from before `bridge init`",
-                    "run `bridge uninstall` and `bridge init` while the connector runs",
+                    _REINSTALL,
                 )
             return copied
 
@@ -216,8 +217,7 @@ class CutOverPlan:
             raise refusal(
                 self._journal,
                 f"{repeated} has the id of an earlier event, so its record cannot be identified",
-                "make the application use unique ids, then run `bridge uninstall` and `bridge "
-                "init` while the connector runs",
+                f"make the application use unique ids, then {_REINSTALL}",
             )
 
     def _count_published(self, index: ConnectorIndex) -> None:

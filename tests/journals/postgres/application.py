@@ -66,8 +66,11 @@ class Application(PostgresSubject):
         self.installer().install(None)
 
     def init_format_1(self) -> None:
+        self.init_format(1)
+
+    def init_format(self, number: int) -> None:
         name = f"{self._layout}-{self._how}.sql"
-        self.run((Path(__file__).parent / "format_1" / name).read_text())
+        self.run((Path(__file__).parent / f"format_{number}" / name).read_text())
 
     def findings(self, severity: str) -> str:
         found = self.installer().inspect().findings

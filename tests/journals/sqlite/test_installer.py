@@ -1,5 +1,6 @@
 """Installing, inspecting and uninstalling on a SQLite file."""
 
+import sqlite3
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
@@ -170,3 +171,30 @@ def test_a_table_without_rowids_can_be_installed_on(foreign: SqliteSubject) -> N
     foreign.commit(("p", 1))
     assert len(Reading(foreign).poll()) == 1
     assert foreign.installer().bypassed(100) == 0
+
+
+@pytest.mark.parametrize(
+    ("fault", "says"),
+    [
+        ("ALTER TABLE bridge_outbox ADD tenant TEXT NOT NULL", "column tenant of bridge_outbox"),
+        ("ALTER TABLE bridge_purged DROP last_nr", "no such column: noted.last_nr"),
+    ],
+)
+def test_a_trigger_that_cannot_run_is_reported(
+    foreign: SqliteSubject, fault: str, says: str
+) -> None:
+    foreign.installer().install(None)
+    [(trigger,)] = foreign.run("SELECT sql FROM sqlite_master WHERE type = 'trigger'")
+    for statement in ("DROP TRIGGER bridge_outbox_copy", fault, str(trigger)):  # a table rebuild
+        foreign.run(statement)
+    with pytest.raises(sqlite3.DatabaseError):
+        foreign.run("INSERT INTO events VALUES ('p', 1, '', '', 1)")
+    [problem] = foreign.installer().inspect().errors
+    assert "cannot run" in problem.what
+    assert says in problem.what
+
+
+def test_a_function_of_the_application_is_no_fault(foreign: SqliteSubject) -> None:
+    foreign.installer().install(None)
+    foreign.run("CREATE TRIGGER theirs AFTER INSERT ON events BEGIN SELECT notify_app(); END")
+    assert foreign.installer().inspect().findings == ()

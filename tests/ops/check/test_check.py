@@ -68,7 +68,13 @@ def test_a_correct_setup_passes(shop: Shop) -> None:
     found = checks(shop, 0, "--connect")
     assert of_level("warning", found) == []
     said = "\n".join(of_level("ok", found))
-    for part in ("prepared", "matches the cursor", "cursor topic", f"{shop.app}.red"):
+    for part in (
+        "prepared",
+        "are in schema",
+        "matches the cursor",
+        "cursor topic",
+        f"{shop.app}.red",
+    ):
         assert part in said
     assert "have all the ACLs" in said
     assert "ok       kafka:" in shop.bridge("check", "--connect").out
@@ -95,10 +101,11 @@ def test_a_missing_installation(bare_shop: Shop) -> None:
 def test_missing_privileges(shop: Shop) -> None:
     role = f"weak_{shop.app.replace('-', '_')}"
     shop.execute(f"CREATE ROLE {role} LOGIN", f"GRANT SELECT ON bridge_events TO {role}")
+    shop.execute(f"GRANT USAGE ON SCHEMA bridge_public_bridge_events TO {role}")
     try:
         shop.configure(journal={"url": shop.url.replace("postgres@", f"{role}@")})
         [error] = of_level("error", checks(shop, 3, "--connect"))
-        assert f"role {role} lacks SELECT, INSERT, UPDATE on public.bridge_state" in error
+        assert f"role {role} lacks SELECT, INSERT, UPDATE on bridge_public_bridge_events." in error
     finally:
         shop.execute(f"DROP OWNED BY {role}", f"DROP ROLE {role}")
 

@@ -20,8 +20,11 @@ __all__ = [
     "Trigger",
     "columns",
     "indexes",
+    "may_create_schema",
+    "may_read",
     "members",
     "missing_privileges",
+    "objects",
     "relation",
     "relation_oids",
     "schema",
@@ -119,9 +122,26 @@ def relation(conn: Connection, schema: str, table: str) -> CatalogRelation | Non
     return _one(conn, CatalogRelation, "relation", schema=schema, table=table)
 
 
+def may_create_schema(conn: Connection) -> bool:
+    return conn.execute(load("catalog")["may_create_schema"]).fetchone() == (True,)
+
+
+def may_read(conn: Connection, schema: str, table: str) -> bool:
+    """Return whether a table exists, and the current role can query it."""
+    params = {"schema": schema, "table": table}
+    return conn.execute(load("catalog")["may_read"], params).fetchone() == (True,)
+
+
 def columns(conn: Connection, oid: int) -> list[PostgresColumn]:
     """Return a table's columns in their order."""
     return _all(conn, PostgresColumn, "columns", oid=oid)
+
+
+def objects(conn: Connection, table: JournalTable, *schemas: str, slot: str = "") -> list[str]:
+    """Describe bridge's objects on a table, in its schema and in further schemas."""
+    journal = relation(conn, table.schema, table.table)
+    params = {"schemas": [table.schema, *schemas], "oid": journal and journal.oid, "slot": slot}
+    return [name for (name,) in conn.execute(load("catalog")["objects"], params)]
 
 
 def members(conn: Connection, oid: int) -> list[Relation]:

@@ -1,5 +1,7 @@
 """A journal table's description, and the names of the objects that are installed for it."""
 
+import hashlib
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
@@ -12,13 +14,14 @@ __all__ = [
     "COLUMNS_INDEX",
     "FUNCTIONS",
     "INSERT_TRIGGER",
-    "MAX_NAME_BYTES",
     "PURGED_TABLE",
     "STATE_TABLE",
     "UPDATE_TRIGGER",
     "Install",
     "JournalTable",
     "Relation",
+    "own_schema_name",
+    "require_valid",
 ]
 
 Install = Literal["outbox", "columns"]
@@ -43,7 +46,8 @@ FUNCTIONS: Mapping[Install | None, Mapping[str, str]] = {
 """For each install, its triggers and their functions."""
 COLUMNS_INDEX = "bridge_columns_position"
 
-MAX_NAME_BYTES = 63
+_MAX_NAME_BYTES = 63
+_DIGEST_CHARS = 8
 _DOLLAR_QUOTE = "$bridge$"
 
 
@@ -94,7 +98,7 @@ class JournalTable:
                 "use install outbox",
             )
         for name in (self.schema, self.table):
-            _require_valid(name)
+            require_valid(name)
 
     def _require_own(self) -> None:
         if self.install is not None:
@@ -123,6 +127,11 @@ class JournalTable:
     def untouched(self) -> bool:
         """Whether this is a third-party table that is read from the WAL, and so never altered."""
         return self.shape is not None and self.reader is not None
+
+    @property
+    def own_schema_name(self) -> str:
+        """The name that `own_schema` has, or would have."""
+        return own_schema_name(self.schema, self.table)
 
     @property
     def home(self) -> str:
@@ -182,6 +191,7 @@ class Relation:
         leaf: True when the member holds rows itself.
         attached: True when its index is a partition of the index of `columns` already.
         invalid: True when a build of its index was interrupted and left an INVALID one.
+        index: name of the index of `columns` on this member, in its schema.
     """
 
     oid: int
@@ -191,16 +201,26 @@ class Relation:
     leaf: bool
     attached: bool
     invalid: bool
-
-    @property
-    def index(self) -> str:
-        """Name of the index of `columns` on this member, in its schema."""
-        return COLUMNS_INDEX if self.parent is None else f"{COLUMNS_INDEX}_{self.oid}"
+    index: str = COLUMNS_INDEX
 
 
-def _require_valid(name: str) -> None:
-    if not name or "\0" in name or len(name.encode()) > MAX_NAME_BYTES or _DOLLAR_QUOTE in name:
+def own_schema_name(schema: str, table: str) -> str:
+    """Return the name of bridge's schema for a table. It is a stored format, and needs no quotes.
+
+    A digest keeps names apart that are cut, simplified or ambiguous (`a_b.c` and `a.b_c`).
+    """
+    name = f"bridge_{schema}_{table}"
+    simple = re.sub("[^a-z0-9_]", "_", name.lower())
+    if simple == name and "_" not in schema and len(name) <= _MAX_NAME_BYTES:
+        return name
+    digest = hashlib.sha256(f"{schema}\0{table}".encode()).hexdigest()
+    return f"{simple[: _MAX_NAME_BYTES - _DIGEST_CHARS - 1]}_{digest[:_DIGEST_CHARS]}"
+
+
+def require_valid(name: str) -> None:
+    """Raise `ConfigError` for a name that cannot be used in bridge's statements."""
+    if not name or "\0" in name or len(name.encode()) > _MAX_NAME_BYTES or _DOLLAR_QUOTE in name:
         raise ConfigError(
-            f"{name!r} cannot be a table or schema name here",
-            f"use 1 to {MAX_NAME_BYTES} bytes without NUL and without {_DOLLAR_QUOTE}",
+            f"{name!r} cannot be a table, schema or role name here",
+            f"use 1 to {_MAX_NAME_BYTES} bytes without NUL and without {_DOLLAR_QUOTE}",
         )

@@ -3,6 +3,7 @@
 from psycopg import sql
 
 from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, known_keys, stored_source
@@ -28,7 +29,7 @@ def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
     """
     if table.install is None or table.shape is None or table.shape.sequence_nr is None:
         return 0
-    [(count,)] = conn.execute(bypassed_query(table, limit).encode()).fetchall()
+    [(count,)] = conn.execute(bypassed_query(located(conn, table), limit).encode()).fetchall()
     return int(count)
 
 

@@ -16,6 +16,7 @@ from bridge.journals.postgres.db.table import (
     UPDATE_TRIGGER,
     JournalTable,
     Relation,
+    require_valid,
 )
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup.install_record import Damage, record_statement
@@ -100,8 +101,9 @@ def installation(
     partitioned = any(not member.leaf for member in members)
     last = [names.install("renumbering"), names.install("renumber")] if table.is_changed else []
     last += repairs(names, traits, damage, partitioned=partitioned)
+    schema = [names.install("create_schema")] if table.own_schema else []
     return [
-        transaction([names.install("create_state"), *body, *grants]),
+        transaction([*schema, names.install("create_state"), *body, *grants]),
         *indexes,
         *([transaction(last)] if last else []),
     ]
@@ -130,7 +132,8 @@ def removal(
         *_drops(names, drop_events),
         names.remove("drop_sequence"),
     ]
-    return transaction([*(drops if table.is_changed else []), forget, *revokes])
+    schema = [names.remove("drop_schema")] if table.own_schema else []
+    return transaction([*(drops if table.is_changed else []), forget, *revokes, *schema])
 
 
 def _flat(steps: Iterable[InstallStep]) -> tuple[str, ...]:
@@ -165,6 +168,7 @@ def _outbox(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
         *_identity(names, PURGED_TABLE, "purged", "purged_key" if shape.identity else None),
         *locked(names.install("lock_for_trigger")),
         names.install("prepare_outbox", **payload),
+        names.install("resume_sequence", assigns_numbers=sql.Literal(not shape.sequence_nr)),
         *_identity(
             names, names.table.read_table, "outbox", "event_key" if shape.identity else None
         ),
@@ -237,7 +241,7 @@ def _grants(names: Names, relay_role: str) -> list[str]:
         readable.append(names.own(table.read_table))
     purge = ("grant_delete", "grant_purged") if names.table.install == "outbox" else ()
     return [
-        names.install("grant_schema", role=role),
+        *(names.install("grant_schema", schema=name, role=role) for name in _schemas(table)),
         *(names.install("grant_read", relation=name, role=role) for name in readable),
         *(names.install(statement, role=role) for statement in purge),
         names.install("grant_state", role=role),
@@ -245,13 +249,27 @@ def _grants(names: Names, relay_role: str) -> list[str]:
 
 
 def _revokes(names: Names, relay_role: str) -> list[str]:
+    require_valid(relay_role)
     role = sql.Identifier(relay_role)
     table = names.table
     kept = _application_relations(table) if table.shape else []
     return [
         *(names.remove("revoke_read", relation=name, role=role) for name in kept),
-        names.remove("revoke_schema", role=role),
+        *(
+            names.remove(
+                "revoke_schema",
+                schema=name,
+                schema_name=sql.Literal(name.as_string(None)),
+                role=role,
+                role_name=sql.Literal(role.as_string(None)),
+            )
+            for name in _schemas(table)
+        ),
     ]
+
+
+def _schemas(table: JournalTable) -> list[sql.Identifier]:
+    return [sql.Identifier(name) for name in dict.fromkeys((table.schema, table.home))]
 
 
 def _application_relations(table: JournalTable) -> list[sql.Identifier]:

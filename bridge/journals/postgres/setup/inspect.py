@@ -7,6 +7,7 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import CatalogRelation, Connection
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable, Relation
+from bridge.journals.postgres.db.timelines import check_switch_over
 from bridge.journals.postgres.setup.checks import (
     check_allocation,
     check_column_sources,
@@ -26,8 +27,10 @@ from bridge.journals.postgres.setup.entity_checks import (
     check_merged_ids,
 )
 from bridge.journals.postgres.setup.install_record import drift
-from bridge.journals.postgres.setup.plan_and_apply import MIN_SERVER_VERSION, installed
+from bridge.journals.postgres.setup.placement import installed
+from bridge.journals.postgres.setup.plan_and_apply import MIN_SERVER_VERSION
 from bridge.journals.postgres.setup.required_columns import wrong_columns, wrong_read_columns
+from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.wal.checks import check_log
 from bridge.layouts import TagTable
 
@@ -49,13 +52,14 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     yield from server
     if server and conn.info.server_version < MIN_SERVER_VERSION:
         return
-    schema = catalog.schema(conn, table.schema)
-    if schema is None or not schema.may_use:
-        yield error(
-            f"role {conn.info.user} sees no schema {table.schema}",
-            "create it, or grant USAGE on it",
-        )
-        return
+    if not server:
+        yield from check_switch_over(conn)
+    for name in (table.schema, table.home):
+        schema = catalog.schema(conn, name)
+        if schema is None or not schema.may_use:
+            hint = "run `bridge init` with this role as the relay's role" if schema else "create it"
+            yield error(f"role {conn.info.user} sees no schema {name}", hint)
+            return
     state = list(_check_state(conn, table))
     yield from state
     is_installed = not state
@@ -74,6 +78,7 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         return
     yield from _check_read_table(conn, table)
     yield from check_sequence(conn, table)
+    yield from check_trigger_runs(conn, table)
     yield from check_allocation(conn, table)
     yield from check_compaction(conn, table, journal)
     yield from check_merged_ids(conn, table, journal)
@@ -111,7 +116,7 @@ def _check_record(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         if table.install == "outbox" and record["install"] == "outbox" and journal != table.table:
             yield error(
                 f"{table.home}.{table.read_table} belongs to table {journal}, not {table.table}",
-                "name that table, or move the journal to a schema of its own",
+                "name that table, or run `bridge init` for this one",
             )
     own = records.get(table.table)
     if own is None:

@@ -17,10 +17,16 @@ from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
 
 __all__ = ["FORMAT", "Damage", "Drift", "drift", "record_statement"]
 
-FORMAT = 2
+FORMAT = 3
 """Version of the triggers and tables that `bridge init` creates. Format 1 has no record."""
 
+_READABLE_FROM = 2
+"""The record's `version`: relays of an older format refuse the installation."""
+
 _REPLACE = "run `bridge init`, which replaces the trigger while writers keep writing"
+_NEEDED = {"outbox": "outbox", "sequence": "sequence", "added": "column with the order"}
+"""The recorded objects without which the trigger lets rows pass, and their names in messages."""
+_UPGRADE = "run `bridge init`; writers and relays can keep running"
 _RECOVER = "run `bridge init`, and then `bridge cursors reanchor` if the relay asks for it"
 
 
@@ -47,7 +53,8 @@ class Drift:
 def record_statement(table: JournalTable) -> str:
     """Return the statement that records the installation as it is at that moment."""
     mapping = sql.Literal(json.dumps(_mapping(table)))
-    return _statement(table, "write", version=sql.Literal(FORMAT), mapping=mapping)
+    versions = {"version": sql.Literal(_READABLE_FROM), "format": sql.Literal(FORMAT)}
+    return _statement(table, "write", mapping=mapping, **versions)
 
 
 def drift(conn: Connection, table: JournalTable) -> list[Drift]:
@@ -67,6 +74,7 @@ def drift(conn: Connection, table: JournalTable) -> list[Drift]:
         *_replaced(table, record["objects"], now),
         *_stale(table, record, now),
         *_interrupted(table, state),
+        *([] if "format" in record or not table.install else [_format_2(table)]),
     ]
 
 
@@ -86,6 +94,9 @@ def _replaced(table: JournalTable, then: dict[str, Any], now: dict[str, Any]) ->
     elif then["table"] != now["table"]:
         what = f"{table.display_name} was swapped or recreated after `bridge init`"
         yield Drift(Damage.SWAPPED, error(what, _RECOVER))
+    elif lost := [key for key in _NEEDED if then.get(key, now[key]) != now[key]]:
+        what = f"the {_NEEDED[lost[0]]} of {table.display_name} was dropped since `bridge init`"
+        yield Drift(Damage.MISSED, error(what, _RECOVER))
     elif _has_touched_trigger(then["triggers"] or {}, now):
         what = f"a trigger on {table.display_name} was disabled or recreated since `bridge init`"
         yield Drift(Damage.MISSED, error(what, _RECOVER))
@@ -116,14 +127,20 @@ def _other_configuration(table: JournalTable, keys: str) -> Drift:
     return Drift(Damage.STALE, error(what, _REPLACE))
 
 
+def _format_2(table: JournalTable) -> Drift:
+    risk = "its trigger fails inserts once bridge's objects are dropped"
+    if table.install == "outbox":
+        risk += ", and a copy of it on another table publishes that table's events"
+    what = f"{table.display_name} was installed in format 2: {risk}"
+    return Drift(Damage.NONE, warning(what, _UPGRADE))
+
+
 def _format_1(conn: Connection, table: JournalTable) -> Iterator[Drift]:
     risk = "a swapped table goes unnoticed while no relay runs"
     if table.install == "outbox":
         risk = "its trigger fails inserts with unusual values and leaves out binary Marten events"
     what = f"{table.display_name} was installed in format 1: {risk}"
-    yield Drift(
-        Damage.NONE, warning(what, "run `bridge init`; writers and relays can keep running")
-    )
+    yield Drift(Damage.NONE, warning(what, _UPGRADE))
     if table.install == "outbox" and table.shape is not None:
         found = conn.execute(_statement(table, "function_source").encode()).fetchone()
         if found and (keys := _format_1_mismatch(table.shape, found[0])):
@@ -191,5 +208,14 @@ def _statement(table: JournalTable, name: str, **more: sql.Composable) -> str:
         "schema_text": sql.Literal(table.home),
     }
     names = Names(table)
+    outbox, sequence = (
+        names.own(one).as_string(None) for one in (table.read_table, table.sequence)
+    )
+    added = [table.txid_column, table.ordering_column] if table.install == "columns" else []
+    values |= {
+        "outbox_name": sql.Literal(outbox if table.install == "outbox" else None),
+        "trigger_sequence_name": sql.Literal(sequence if table.install else None),
+        "added_names": sql.Literal(added),
+    }
     objects = sql.SQL(names.fill("record", "objects", **values))
     return names.fill("record", name, objects=objects, **values, **more)

@@ -11,6 +11,9 @@ from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, Journal
 
 __all__ = ["InstallStep", "Names", "locked", "on_member", "transaction"]
 
+_CREATED = "Created by `bridge init`; `bridge uninstall` removes it"
+"""The comment that marks a schema as bridge's own. It is a stored format."""
+
 
 @dataclass(frozen=True)
 class InstallStep:
@@ -32,7 +35,9 @@ class Names:
         read_table = sql.Identifier(table.read_schema, table.read_table)
         purged = sql.Identifier(table.home, PURGED_TABLE)
         self._values: dict[str, sql.Composable] = {
-            "schema": sql.Identifier(table.schema),
+            "home": sql.Identifier(table.home),
+            "home_name": _text(sql.Identifier(table.home)),
+            "created": sql.Literal(_CREATED),
             "journal": journal,
             "journal_name": _text(journal),
             "read_table": read_table,

@@ -10,6 +10,7 @@ from psycopg.rows import TupleRow
 
 from bridge.journals.ports.findings import Inspection
 from bridge.journals.ports.journal import Installer
+from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import JournalTable
@@ -46,7 +47,9 @@ class PostgresInstaller(Installer):
             )
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        return ddl.removal_plan(self._table, relay_role, drop_events=drop_events, relay=self._relay)
+        with self._connection() as conn:
+            table = located(conn, self._table)
+        return ddl.removal_plan(table, relay_role, drop_events=drop_events, relay=self._relay)
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         with self._connection() as conn:
@@ -64,9 +67,17 @@ class PostgresInstaller(Installer):
         with self._connection() as conn:
             return inspect(conn, self._table)
 
+    def own_schema(self) -> str | None:
+        with self._connection() as conn:
+            return located(conn, self._table).own_schema
+
+    def objects(self) -> Sequence[str]:
+        with self._connection() as conn:
+            return catalog.objects(conn, self._table, self._table.own_schema_name)
+
     def bypassed(self, limit: int) -> int:
         with self._connection() as conn:
-            return bypassed_rows(conn, located(conn, self._table), limit)
+            return bypassed_rows(conn, self._table, limit)
 
     @contextmanager
     def _connection(self, timeout_s: float | None = None) -> Iterator[Connection[TupleRow]]:

@@ -1,6 +1,5 @@
 """Install bridge's objects in a PostgreSQL database, and uninstall them."""
 
-import json
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
@@ -13,8 +12,9 @@ from bridge.journals.ports.findings import Finding, warning
 from bridge.journals.ports.outbox import MAX_UNNUMBERED
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import INSERT_TRIGGER, STATE_TABLE, JournalTable, Relation
+from bridge.journals.postgres.db.table import INSERT_TRIGGER, JournalTable, Relation
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup.checks import check_copy, check_our_triggers
@@ -22,12 +22,19 @@ from bridge.journals.postgres.setup.entity_checks import KEY_HINT, check_key, ha
 from bridge.journals.postgres.setup.install_record import Damage, drift
 from bridge.journals.postgres.setup.install_step import InstallStep
 from bridge.journals.postgres.setup.lock_retry import execute
+from bridge.journals.postgres.setup.placement import (
+    installed,
+    placed,
+    require_alone,
+    require_same_name,
+)
 from bridge.journals.postgres.setup.required_columns import has_formatted_headers, wrong_columns
+from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events
 
-__all__ = ["MIN_SERVER_VERSION", "install", "installed", "plan_for", "uninstall"]
+__all__ = ["MIN_SERVER_VERSION", "install", "plan_for", "uninstall"]
 
 MIN_SERVER_VERSION = 130000
 """BEFORE row triggers on partitioned tables and the 64-bit xid8 came with PostgreSQL 13."""
@@ -50,6 +57,7 @@ def plan_for(
     conn: Connection, table: JournalTable, *, relay_role: str | None = None
 ) -> tuple[str, ...]:
     """Return the statements that `install` would execute now; raises the same errors."""
+    table = placed(conn, table)
     found = _precheck(conn, table)
     return ddl.plan(table, relay_role, found.members, found.traits, found.damage)
 
@@ -64,8 +72,8 @@ def install(
 ) -> None:
     """Prepare the database. It is idempotent, also after an interruption, and writers may write.
 
-    The current role must own an existing journal and have CREATE on its schema; no superuser is
-    needed.
+    The current role must own an existing journal. Without CREATE on the database it needs CREATE on
+    the journal's schema, which then gets bridge's objects. No superuser is needed.
 
     Args:
         conn: an autocommit connection to the writable primary.
@@ -78,9 +86,13 @@ def install(
             has another journal's installation, or a lock was not granted.
     """
     _require_autocommit(conn)
+    table = placed(conn, table)
     found = _precheck(conn, table)
     steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
     _execute(conn, table, steps, LockRetry(pause, limit_s))
+    for problem in check_trigger_runs(conn, table):
+        if problem.severity == "error":
+            raise SetupError(problem.what, problem.hint, code="journal-unfit")
 
 
 def uninstall(
@@ -103,18 +115,10 @@ def uninstall(
             not granted.
     """
     _require_autocommit(conn)
-    _require_alone(conn, table)
+    table = located(conn, table)
+    require_alone(conn, table)
     step = ddl.removal(table, relay_role, drop_events, relay)
     _execute(conn, table, [step], LockRetry(pause, limit_s))
-
-
-def installed(conn: Connection, table: JournalTable) -> dict[str, dict[str, object]]:
-    """Return the installations that the schema's `bridge_state` records, by journal table."""
-    if catalog.relation(conn, table.home, STATE_TABLE) is None:
-        return {}
-    state = sql.Identifier(table.home, STATE_TABLE)
-    rows = conn.execute(compose("state", "installs", state=state).encode()).fetchall()
-    return {str(journal): json.loads(value) for journal, value in rows}
 
 
 def _execute(
@@ -146,7 +150,8 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
     """Raise for errors and log risks, before anything is changed."""
     _require_server(conn)
     _require_schema(conn, table)
-    _require_alone(conn, table)
+    require_alone(conn, table)
+    require_same_name(conn, table)
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None:
         if table.shape is None:
@@ -176,8 +181,13 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
         binary_payload=any(column.name == shape.binary_payload for column in columns),
         formatted_headers=has_formatted_headers(shape, columns),
     )
+    is_new = not table.untouched and table.table not in installed(conn, table)
+    # These installations copy, record or compare the rows that exist.
+    surveys = not shape.sequence_nr or not traits.unique_key or shape.updates_rows or members[1:]
+    if (damage and table.install) or (is_new and surveys and table.install == "outbox"):
+        _require_all_rows(conn, table, journal)
     risks = [*check_key(conn, table, journal), *_missed_rows(table, damage)]
-    if not table.untouched and table.table not in installed(conn, table):
+    if is_new:
         if shape.sequence_nr and not traits.unique_key:
             _require_distinct_keys(conn, table)
         risks += [*check_copy(table), *_uncertain_order(conn, table)]
@@ -191,9 +201,15 @@ def _damage(conn: Connection, table: JournalTable, members: list[Relation]) -> D
         return Damage.NONE
     found = [difference.damage for difference in drift(conn, table)]
     triggers = catalog.triggers(conn, [member.oid for member in members])
-    if any(check_our_triggers(table, members, triggers)):
+    if any(check_our_triggers(table, members, triggers)) or _lacks_objects(conn, table):
         found.append(Damage.MISSED)
     return max(found, default=Damage.NONE)
+
+
+def _lacks_objects(conn: Connection, table: JournalTable) -> bool:
+    """Return whether the outbox or the sequence is gone, which older records do not show."""
+    needed = [table.sequence, *([table.read_table] if table.install == "outbox" else [])]
+    return bool(table.install) and not all(catalog.relation(conn, table.home, n) for n in needed)
 
 
 def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
@@ -255,27 +271,12 @@ def _require_schema(conn: Connection, table: JournalTable) -> None:
         raise SetupError(
             f"schema {table.schema} does not exist", "create it first", code="journal-unfit"
         )
-    if not schema.may_create:
+    if not schema.may_create and (table.own_schema is None or table.shape is None):
         raise SetupError(
             f"role {conn.info.user} may not create anything in schema {table.schema}",
             f"GRANT CREATE, USAGE ON SCHEMA {table.schema} to it",
             code="database-privilege",
         )
-
-
-def _require_alone(conn: Connection, table: JournalTable) -> None:
-    """Allow one third-party journal for each schema, because bridge's object names are fixed."""
-    if table.untouched:
-        return
-    for journal, record in installed(conn, table).items():
-        if record["install"] is None or table.install is None:
-            continue
-        if journal != table.table or record["install"] != table.install:
-            raise SetupError(
-                f"schema {table.schema} has install {record['install']} for table {journal}",
-                "uninstall that first; each further journal needs a schema of its own",
-                code="install-conflict",
-            )
 
 
 def _require_usable(table: JournalTable, journal: catalog.CatalogRelation) -> None:
@@ -291,6 +292,18 @@ def _require_usable(table: JournalTable, journal: catalog.CatalogRelation) -> No
             "it",
             "run this as the owner of the table, or as a member of that role",
             code="database-privilege",
+        )
+
+
+def _require_all_rows(
+    conn: Connection, table: JournalTable, journal: catalog.CatalogRelation
+) -> None:
+    if journal.rows_hidden:
+        raise SetupError(
+            f"row level security on {table.display_name} hides rows from role {conn.info.user}, "
+            "and `bridge init` has to read them all",
+            "give the role BYPASSRLS, at least while `bridge init` runs",
+            code="journal-unfit",
         )
 
 

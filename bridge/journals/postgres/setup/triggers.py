@@ -73,6 +73,7 @@ def outbox_function(names: Names, name: str, shape: Layout, traits: TableTraits)
         "trigger",
         "outbox",
         **parts,
+        guard=_guard(names),
         insert=insert,
         max_bytes=sql.Literal(MAX_ID_BYTES),
         prefix=sql.Literal(STAND_IN_PREFIX),
@@ -91,6 +92,12 @@ def columns_function(names: Names, name: str, shape: Layout, body: str) -> str:
     key = (*shape.persistence_id, shape.sequence_nr or "")
     new = sql.SQL(", ").join(sql.SQL("NEW.") + sql.Identifier(column) for column in key)
     return _function(names, name, names.fill("trigger", body, key=new), {})
+
+
+def _guard(names: Names) -> sql.Composable:
+    schema = sql.Literal(names.table.schema)
+    tables = sql.SQL(names.fill("record", "recorded_tables"))
+    return sql.SQL(names.fill("trigger", "guard", schema_text=schema, recorded_tables=tables))
 
 
 def _function(names: Names, name: str, body: str, settings: dict[str, str]) -> str:

@@ -13,6 +13,38 @@ SELECT c.oid, c.relkind::text AS kind, c.relpersistence::text AS persistence,
 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 WHERE n.nspname = %(schema)s AND c.relname = %(table)s
 
+-- name: may_create_schema
+SELECT pg_catalog.has_database_privilege(pg_catalog.current_database(), 'CREATE')
+
+-- name: may_read
+SELECT pg_catalog.has_schema_privilege(n.oid, 'USAGE')
+       AND pg_catalog.has_table_privilege(c.oid, 'SELECT')
+FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+WHERE n.nspname = %(schema)s AND c.relname = %(table)s
+
+-- name: objects
+-- Everything with one of bridge's names that an installation for a table may consist of.
+WITH schemas AS (SELECT oid, nspname FROM pg_catalog.pg_namespace WHERE nspname = ANY (%(schemas)s))
+SELECT 'trigger ' || tgname FROM pg_catalog.pg_trigger
+WHERE tgrelid = %(oid)s::oid AND tgname ~ '^(zzzz_)?bridge_'
+UNION ALL
+SELECT 'column ' || attname FROM pg_catalog.pg_attribute
+WHERE attrelid = %(oid)s::oid AND attname ~ '^bridge_'
+UNION ALL
+SELECT 'function ' || nspname || '.' || proname
+FROM pg_catalog.pg_proc JOIN schemas ON schemas.oid = pronamespace WHERE proname ~ '^bridge_'
+UNION ALL
+SELECT CASE relkind WHEN 'S' THEN 'sequence ' ELSE 'table ' END || nspname || '.' || relname
+FROM pg_catalog.pg_class JOIN schemas ON schemas.oid = relnamespace
+WHERE relname ~ '^bridge_' AND relkind IN ('r', 'p', 'S')
+UNION ALL
+SELECT 'schema ' || nspname FROM schemas
+UNION ALL
+SELECT 'publication ' || pubname FROM pg_catalog.pg_publication WHERE pubname = %(slot)s
+UNION ALL
+SELECT 'replication slot ' || slot_name FROM pg_catalog.pg_replication_slots
+WHERE slot_name = %(slot)s
+
 -- name: columns
 -- `type` is the base type of a domain, and `enum` for all enums.
 SELECT a.attname AS name,
@@ -58,7 +90,15 @@ SELECT t.relid::oid AS oid, n.nspname AS schema, c.relname AS name,
          SELECT FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class x ON x.oid = i.indexrelid
          WHERE i.indrelid = t.relid AND NOT i.indisvalid
            AND pg_catalog.starts_with(x.relname::text, %(index)s)
-       ) AS invalid
+       ) AS invalid,
+       -- Index names are unique in a schema, which may hold several journals.
+       CASE WHEN t.level > 0 THEN %(index)s || '_' || t.relid::oid ELSE coalesce(
+         (SELECT min(x.relname::text)
+          FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class x ON x.oid = i.indexrelid
+          WHERE i.indrelid = t.relid AND pg_catalog.starts_with(x.relname::text, %(index)s)),
+         (SELECT %(index)s || '_' || t.relid::oid FROM pg_catalog.pg_class x
+          WHERE x.relnamespace = n.oid AND x.relname::text = %(index)s),
+         %(index)s) END AS index
 FROM tree t
 JOIN pg_catalog.pg_class c ON c.oid = t.relid
 JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace

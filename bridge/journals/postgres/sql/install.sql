@@ -35,6 +35,17 @@ LOCK TABLE {journal} IN SHARE ROW EXCLUSIVE MODE
 -- name: lock_for_columns
 LOCK TABLE {journal} IN ACCESS EXCLUSIVE MODE
 
+-- CREATE SCHEMA IF NOT EXISTS needs CREATE on the database even if the schema exists.
+-- name: create_schema
+DO $bridge$
+BEGIN
+  IF to_regnamespace({home_name}) IS NULL THEN
+    CREATE SCHEMA {home};
+    COMMENT ON SCHEMA {home} IS {created};
+  END IF;
+END
+$bridge$
+
 -- name: create_state
 CREATE TABLE IF NOT EXISTS {state} (
   app text NOT NULL,
@@ -74,6 +85,19 @@ SELECT persistence_id, sequence_nr, payload, tags, "timestamp", event_type, meta
        NULL::xid8 AS txid, NULL::bigint AS ordering
 FROM {source} AS source
 WITH NO DATA
+
+-- A sequence that was recreated, or copied without its value, must not repeat a number.
+-- name: resume_sequence
+DO $bridge$
+BEGIN
+  IF NOT (SELECT is_called FROM {sequence}) THEN
+    PERFORM setval({sequence_name}::regclass, highest)
+    FROM greatest((SELECT max(ordering) FROM {read_table}),
+                  (SELECT max(last_nr) FROM {purged} WHERE {assigns_numbers})) AS highest
+    WHERE highest > 0;
+  END IF;
+END
+$bridge$
 
 -- Completes a new outbox, or migrates one of format 1. ALTER TABLE takes ACCESS EXCLUSIVE even if
 -- it changes nothing, hence the conditions.

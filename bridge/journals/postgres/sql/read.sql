@@ -65,12 +65,6 @@ SELECT {columns}, sequence_nr FROM {journal} AS journal, {content}
 WHERE {entity} AND {is_backfill}
 ORDER BY 2
 
--- name: now
--- The insert LSN is read after the snapshot is taken, so it covers every commit the snapshot sees.
-SELECT pg_current_snapshot()::text,
-       pg_current_wal_insert_lsn()::text,
-       pg_current_wal_flush_lsn()::text
-
 -- name: in_window
 -- The row is visible in the new snapshot but not in the old one.
 ({txid} >= %(old_xmax)s::xid8 OR {txid} = ANY (%(old_xip)s::xid8[]))

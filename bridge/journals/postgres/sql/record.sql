@@ -13,6 +13,10 @@
    'origin', (SELECT system_identifier FROM pg_catalog.pg_control_system())
              || ':' || {state_name}::regclass::oid,
    'table', to_regclass({journal_name})::oid,
+   'outbox', to_regclass({outbox_name})::oid,
+   'sequence', to_regclass({trigger_sequence_name})::oid,
+   'added', (SELECT json_object_agg(attname, attnum) FROM pg_catalog.pg_attribute
+             WHERE attrelid = to_regclass({journal_name}) AND attname = ANY ({added_names}::name[])),
    'types', (SELECT json_object_agg(attname, typname)
              FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type AS t ON t.oid = atttypid
              WHERE attrelid = to_regclass({journal_name}) AND attname = ANY ({column_names}::name[])),
@@ -29,12 +33,23 @@
 -- name: write
 INSERT INTO {state} (app, journal, key, value)
 VALUES ('', {table_text}, 'format', json_build_object(
-  'version', {version}, 'mapping', {mapping}::text, 'objects', {objects})::text)
+  'version', {version}, 'format', {format}, 'mapping', {mapping}::text, 'objects', {objects})::text)
 ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
 -- name: read
 SELECT (SELECT json_object_agg(key, value) FROM {state} WHERE app = '' AND journal = {table_text}),
        {objects}
+
+-- name: recorded_tables
+-- The tables that have triggers by this `bridge_state`. Oids of a restored record are left out.
+(SELECT journal, (objects ->> 'table')::oid AS oid
+         FROM (SELECT journal, value::json -> 'objects' AS objects FROM {state}
+               WHERE app = '' AND key = 'format' OFFSET 0) AS records
+         WHERE split_part(objects ->> 'origin', ':', 2)::oid = {state_name}::regclass
+           AND objects ->> 'functions' IS NOT NULL)
+
+-- name: recorded_as
+SELECT journal FROM {tables} AS recorded WHERE oid = {oid}::oid
 
 -- name: function_source
 SELECT prosrc FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid = pronamespace

@@ -10,6 +10,10 @@ SELECT EXISTS (SELECT FROM {state} WHERE (app, journal, key) = ({key}))
 -- name: has_rows
 SELECT EXISTS (SELECT FROM {relation})
 
+-- name: deleted_among
+SELECT count(*) FROM unnest(%s::text[], %s::bigint[]) AS logged (id, nr)
+WHERE NOT EXISTS (SELECT FROM {journal} AS j WHERE stored_id = logged.id AND stored_nr = logged.nr)
+
 -- name: has_more_rows
 SELECT EXISTS (SELECT FROM {relation} OFFSET {limit})
 

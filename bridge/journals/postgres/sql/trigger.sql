@@ -14,6 +14,7 @@ DECLARE
   copy_id text; copy_nr bigint; copy_payload {payload_type}; copy_tags text; copy_time bigint;
   copy_type text; copy_metadata text; copy_key bytea; copy_binary bytea; copy_place bigint;
 BEGIN
+  {guard};
   BEGIN
     IF NOT ({wanted}) THEN
       RETURN NULL;
@@ -42,6 +43,34 @@ BEGIN
           copy_place);
   RETURN NULL;
 END
+
+-- name: guard
+-- Returns from a copy of the trigger. The journal is known by its name, which survives a dump, or
+-- by its recorded oid, which survives a rename. Without the outbox, relays stop and writers go on.
+-- A subscriber that replicates the outbox gets the publisher's copies, which ours would collide with.
+IF TG_TABLE_SCHEMA <> {schema_text} OR TG_TABLE_NAME <> {table_text} THEN
+    PERFORM FROM pg_partition_ancestors(TG_RELID)
+    WHERE relid::text = format('%I.%I', {schema_text}, {table_text});
+    IF NOT FOUND THEN
+      BEGIN
+        PERFORM FROM {recorded_tables} AS recorded
+        WHERE oid = TG_RELID OR oid IN (SELECT relid FROM pg_partition_ancestors(TG_RELID));
+        IF NOT FOUND THEN
+          RETURN NULL;
+        END IF;
+      EXCEPTION WHEN undefined_table OR invalid_schema_name OR insufficient_privilege THEN
+        RETURN NULL;
+      END;
+    END IF;
+  END IF;
+  IF to_regclass({read_table_name}) IS NULL OR to_regclass({sequence_name}) IS NULL THEN
+    RETURN NULL;
+  END IF;
+  IF current_setting('session_replication_role') = 'replica' THEN
+    IF EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = to_regclass({read_table_name})) THEN
+      RETURN NULL;
+    END IF;
+  END IF;
 
 -- name: copy_columns
 persistence_id, sequence_nr, payload, tags, "timestamp", event_type, metadata, event_key,
@@ -77,7 +106,7 @@ IF current_setting('transaction_isolation') = 'read committed' THEN
 -- name: columns_insert
 -- Overrides the values that the writer sent, unless the row is being moved between partitions. In
 -- that case the update trigger has just run for this row, which keeps its sort key (NULL for a row
--- from before the installation).
+-- from before the installation). If the columns or the sequence are gone, the row counts as bypassed.
 DECLARE
   moving text := current_setting('bridge.moving', true);
 BEGIN
@@ -91,8 +120,15 @@ BEGIN
       NULL;
     END;
   END IF;
-  NEW.bridge_txid := pg_current_xact_id();
-  NEW.bridge_ordering := nextval({sequence_name}::regclass);
+  BEGIN
+    NEW.bridge_ordering := NULL;
+    NEW.bridge_txid := pg_current_xact_id();
+    NEW.bridge_ordering := nextval({sequence_name}::regclass);
+  EXCEPTION WHEN undefined_column THEN
+    NULL;
+  WHEN undefined_table OR invalid_schema_name OR insufficient_privilege THEN
+    NEW.bridge_txid := NULL;
+  END;
   RETURN NEW;
 END
 
@@ -101,11 +137,11 @@ END
 DECLARE
   moving text;
 BEGIN
-  IF current_setting('bridge.renumbering', true) IS DISTINCT FROM 'on' THEN
-    NEW.bridge_txid := OLD.bridge_txid;
-    NEW.bridge_ordering := OLD.bridge_ordering;
-  END IF;
   BEGIN
+    IF current_setting('bridge.renumbering', true) IS DISTINCT FROM 'on' THEN
+      NEW.bridge_txid := OLD.bridge_txid;
+      NEW.bridge_ordering := OLD.bridge_ordering;
+    END IF;
     moving := json_build_array({key}, NEW.bridge_txid::text, NEW.bridge_ordering)::text;
   EXCEPTION WHEN OTHERS THEN
     moving := '';

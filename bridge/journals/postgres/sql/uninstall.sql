@@ -49,7 +49,7 @@ BEGIN
     LOCK TABLE {state} IN ACCESS EXCLUSIVE MODE;
     DELETE FROM {state}
     WHERE (app = '' AND journal = {table_text}) OR (app = {app} AND journal = {journal_text})
-      OR ({with_outbox} AND key = 'outbox');
+      OR ({with_outbox} AND (key = 'outbox' OR (app, journal) = ('', 'bridge_outbox')));
     IF NOT EXISTS (SELECT FROM {state}) THEN
       DROP TABLE {state};
     END IF;
@@ -61,5 +61,27 @@ $bridge$
 -- name: revoke_read
 REVOKE SELECT ON TABLE {relation} FROM {role}
 
+-- The role may still read another journal in the schema.
 -- name: revoke_schema
-REVOKE USAGE ON SCHEMA {schema} FROM {role}
+DO $bridge$
+BEGIN
+  IF to_regnamespace({schema_name}) IS NOT NULL AND NOT EXISTS (
+    SELECT FROM pg_class, aclexplode(relacl) AS granted
+    WHERE relnamespace = to_regnamespace({schema_name}) AND grantee = to_regrole({role_name})
+  ) THEN
+    REVOKE USAGE ON SCHEMA {schema} FROM {role};
+  END IF;
+END
+$bridge$
+
+-- A schema stays if `bridge init` did not create it, or another reader of the table still uses it.
+-- name: drop_schema
+DO $bridge$
+BEGIN
+  IF obj_description(to_regnamespace({home_name}), 'pg_namespace') = {created} THEN
+    DROP SCHEMA {home};
+  END IF;
+EXCEPTION WHEN dependent_objects_still_exist THEN
+  NULL;
+END
+$bridge$

@@ -5,32 +5,42 @@ It adds nothing to a third-party table: it creates a publication, a slot and bri
 
 import random
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
+from bridge.core.model.positions import Position, WalPosition
 from bridge.errors import SetupError
 from bridge.journals.ports.findings import Inspection
 from bridge.journals.ports.journal import Installer
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, database_errors, is_pooled
+from bridge.journals.postgres.db.home import located
+from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import journal_source, with_parameters
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
+from bridge.journals.postgres.setup.placement import placed
+from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.checks import check_server
 from bridge.journals.postgres.wal.publication_watch import tables_of
+from bridge.journals.postgres.wal.rows import LoggedKey
 from bridge.journals.postgres.wal.slot import WalNames, damage, recorded, slot_name, slot_status
 from bridge.journals.postgres.wal.slot_creation import (
     create_publication,
     create_slot,
+    enable_failover,
+    failover_statements,
     removal_statements,
     slot_statements,
 )
 from bridge.journals.shared.lock_retry import random_pause
+from bridge.journals.shared.messages import holds_events
 
 __all__ = ["WalInstaller"]
 
@@ -44,14 +54,17 @@ class WalInstaller(Installer):
         self._pause = random_pause(time.sleep, random.Random())
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        with self._connection() as (conn, names):
+        with self._connection(placed) as (conn, names):
             base = install.plan_for(conn, self._table, relay_role=relay_role)
-            slot = () if _is_intact(conn, self._table, names) else slot_statements(names)
+            if _is_intact(conn, self._table, names):
+                slot = failover_statements(conn, names)
+            else:
+                slot = slot_statements(names, conn.info.server_version)
             return (*base, *_tables(names, relay_role), *slot)
 
     def install(self, relay_role: str | None) -> None:
         """Keep an intact slot, and recreate any other."""
-        with self._connection() as (conn, names):
+        with self._connection(placed) as (conn, names):
             self._require_replication(conn)
             unfit = tables_of(conn, names).problem(self._table.display_name)
             for found in (*check_server(conn, names), unfit):
@@ -66,19 +79,23 @@ class WalInstaller(Installer):
             )
             for statement in _tables(names, relay_role):
                 conn.execute(statement.encode())
-            if not _is_intact(conn, self._table, names):
+            if _is_intact(conn, self._table, names):
+                enable_failover(conn, self._url, names)
+            else:
                 create_publication(conn, names)
                 create_slot(conn, self._url, names)
                 conn.execute(names.statement("forget_witnesses").encode())
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        rest = ddl.removal_plan(self._table, relay_role, drop_events, self._table.reader)
         with self._connection() as (_, names):
+            rest = ddl.removal_plan(self._table, relay_role, drop_events, self._table.reader)
             return (*removal_statements(names), *rest)
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         """Drop the slot first, because it retains WAL."""
         with self._connection() as (conn, names):
+            if not drop_events:
+                _require_no_events(conn, self._table)
             for statement in removal_statements(names):
                 conn.execute(statement.encode())
             install.uninstall(
@@ -96,17 +113,37 @@ class WalInstaller(Installer):
             self._require_replication(conn)
             return inspect(conn, self._table)
 
+    def own_schema(self) -> str | None:
+        with self._connection():
+            return self._table.own_schema
+
+    def objects(self) -> Sequence[str]:
+        with self._connection() as (conn, names):
+            return catalog.objects(conn, self._table, self._table.own_schema_name, slot=names.slot)
+
+    def only_in_log(self, position: Position | None) -> int:
+        with self._connection() as (conn, names):
+            if not _is_intact(conn, self._table, names):
+                return 0
+            retained = WalPosition(slot_status(conn, names).confirmed or 0)
+            start = max(position, retained) if isinstance(position, WalPosition) else retained
+            blocks = pending_rows(self._url, "bridge install", self._table, start)
+            return sum(_deleted(conn, self._table, keys) for keys in blocks if keys)
+
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
         """Raise `SetupError` if a pooler does not pass replication connections through."""
         if is_pooled(conn):
             connect(self._url, "bridge install", replication=True).close()
 
     @contextmanager
-    def _connection(self) -> Iterator[tuple[Connection[TupleRow], WalNames]]:
+    def _connection(
+        self, locate: Callable[[Connection[TupleRow], JournalTable], JournalTable] = located
+    ) -> Iterator[tuple[Connection[TupleRow], WalNames]]:
         with (
             closing(connect(self._url, "bridge install")) as conn,
             database_errors(f"journal {self._table.display_name}"),
         ):
+            self._table = locate(conn, self._table)
             yield conn, WalNames(self._table, slot_name(conn, self._table))
 
 
@@ -115,6 +152,23 @@ def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:
     if relay_role is None:
         return (create,)
     return (create, names.statement("grant_before", role=sql.Identifier(relay_role)))
+
+
+def _require_no_events(conn: Connection[TupleRow], table: JournalTable) -> None:
+    """Refuse while the slot still exists; the removal checks again under its lock."""
+    if table.shape is None and catalog.relation(conn, table.schema, table.table):
+        relation = sql.Identifier(table.schema, table.table)
+        if conn.execute(compose("state", "has_rows", relation=relation).encode()).fetchone() == (
+            True,
+        ):
+            raise holds_events(table.display_name)
+
+
+def _deleted(conn: Connection[TupleRow], table: JournalTable, keys: Sequence[LoggedKey]) -> int:
+    statement = compose("state", "deleted_among", journal=with_parameters(journal_source(table)))
+    params = [[key.persistence_id for key in keys], [key.sequence_nr for key in keys]]
+    [(count,)] = conn.execute(statement.encode(), params).fetchall()
+    return int(count)
 
 
 def _is_intact(conn: Connection[TupleRow], table: JournalTable, names: WalNames) -> bool:

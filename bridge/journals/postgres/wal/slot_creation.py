@@ -39,7 +39,7 @@ _PUBLICATION = (*_DROP, "drop_publication", "create_publication")
 _BEFORE = ("forget_before", "note_before")
 
 
-def slot_statements(names: WalNames, server_version: int = 0) -> tuple[str, ...]:
+def slot_statements(names: WalNames, server_version: int) -> tuple[str, ...]:
     """Return the statements that `create_publication` and `create_slot` execute."""
     return tuple(map(names.statement, (*_PUBLICATION, _creation(server_version), *_BEFORE)))
 

@@ -99,6 +99,10 @@ class SqliteInstaller(Installer):
         with self._connection() as conn:
             return inspect(conn, self._table)
 
+    def objects(self) -> Sequence[str]:
+        with self._connection() as conn:
+            return [name for (name,) in conn.execute(self._sql("objects"))]
+
     def bypassed(self, limit: int) -> int:
         """Identify new rows by their rowid; a table WITHOUT ROWID is therefore not counted."""
         with self._connection() as conn:

@@ -1,5 +1,6 @@
 """Check that the trigger matches the configuration, and has copied every row."""
 
+import re
 import sqlite3
 from collections.abc import Iterator
 
@@ -21,6 +22,8 @@ __all__ = [
 ]
 
 _FORMAT = "/* format 2 */"
+_APPLICATIONS_OWN = re.compile("(no such|unknown) (function|collation|module|tokenizer)")
+"""Errors about extensions that the application loads into its own connections."""
 _AUDITED = "audited"
 """Key in `bridge_state` of the last audit's schema version and highest rowid."""
 
@@ -44,6 +47,11 @@ def check_trigger(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
         yield error(
             f"trigger {INSERT_TRIGGER} does not match the configuration of {table.table}",
             "run `bridge init`, which replaces it",
+        )
+    elif failure := _failure(conn, table):
+        yield error(
+            f"trigger {INSERT_TRIGGER} cannot run, so inserts into {table.table} fail: {failure}",
+            "undo that change, or drop the table that it names and run `bridge init`",
         )
 
 
@@ -83,6 +91,19 @@ def audit(conn: sqlite3.Connection, table: SqliteTable) -> None:
             record_interruption(conn, table, "the schema was changed, and a new row has no copy")
     highest = conn.execute(table.sql("install", "last_rowid")).fetchone()[0] if has_rowid else ""
     write_state(conn, ("", table.table), {_AUDITED: f"{now} {highest}"}, once=False)
+
+
+def _failure(conn: sqlite3.Connection, table: SqliteTable) -> str | None:
+    """Compile an insert with its triggers, without running it; return why it would fail."""
+    try:
+        conn.execute(table.sql("inspect", "compile_insert")).close()
+    except sqlite3.OperationalError as e:
+        if e.sqlite_errorcode != sqlite3.SQLITE_ERROR:
+            raise
+        if not _APPLICATIONS_OWN.match(str(e)):
+            return str(e)
+    found = conn.execute(table.sql("inspect", "unfilled_column")).fetchone()
+    return found and f"column {found[0]} of {OUTBOX} is NOT NULL and has no default"
 
 
 def _last_audit(conn: sqlite3.Connection, table: SqliteTable) -> tuple[int | None, int | None]:

@@ -25,3 +25,10 @@ FROM pragma_index_list(:table) AS keys, pragma_index_info(keys.name) AS parts
 WHERE keys."unique" AND NOT keys.partial GROUP BY keys.name
 UNION ALL
 SELECT json_group_array(name) FROM pragma_table_info(:table) WHERE pk GROUP BY pk > 0
+
+-- name: compile_insert
+EXPLAIN INSERT INTO {journal_table} DEFAULT VALUES
+
+-- name: unfilled_column
+SELECT name FROM pragma_table_info('bridge_outbox')
+WHERE "notnull" AND dflt_value IS NULL AND name NOT IN ('ordering', 'persistence_id', 'sequence_nr')

@@ -61,10 +61,14 @@ DROP TABLE IF EXISTS {read_table}
 DROP TABLE IF EXISTS bridge_purged
 
 -- name: delete_checkpoints
-DELETE FROM bridge_state WHERE key = 'outbox'
+DELETE FROM bridge_state WHERE key = 'outbox' OR (app, journal) = ('', 'bridge_outbox')
 
 -- name: drop_state
 DROP TABLE IF EXISTS bridge_state
+
+-- name: objects
+SELECT type || ' ' || name FROM sqlite_master
+WHERE type IN ('table', 'trigger') AND name GLOB 'bridge_*'
 
 -- name: last_rowid
 SELECT coalesce(max(rowid), 0) FROM {journal_table}

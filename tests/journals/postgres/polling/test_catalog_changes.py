@@ -28,8 +28,8 @@ LOSSES = {
     "disabled": "ALTER TABLE part DISABLE TRIGGER {trigger}; {insert}",
     "disabled for a moment": "ALTER TABLE part DISABLE TRIGGER {trigger}; {insert};"
     " ALTER TABLE part ENABLE ALWAYS TRIGGER {trigger}",
-    "replaced": "CREATE OR REPLACE FUNCTION {function}() RETURNS trigger LANGUAGE plpgsql"
-    " SECURITY DEFINER AS 'BEGIN RETURN NEW; END'; {insert}",
+    "replaced": "CREATE OR REPLACE FUNCTION bridge_public_events.{function}() RETURNS trigger"
+    " LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN RETURN NEW; END'; {insert}",
     "swapped": SWAP + "; {insert}",
 }
 
@@ -103,7 +103,7 @@ def test_maintenance_stops_no_relay(application: MakeApplication, how: str) -> N
         "CREATE TABLE later PARTITION OF events FOR VALUES IN ('b')",
         "CREATE TABLE x (LIKE events); ALTER TABLE events ATTACH PARTITION x FOR VALUES IN ('c')",
         "DROP TABLE later",
-        "GRANT ALL ON ALL FUNCTIONS IN SCHEMA public TO pg_monitor",
+        "GRANT ALL ON ALL FUNCTIONS IN SCHEMA bridge_public_events TO pg_monitor",
         "REINDEX TABLE CONCURRENTLY part",
     )
     for nr, statement in enumerate(maintenance, start=2):
@@ -143,7 +143,7 @@ def test_row_security_hides_nothing(
     with app.conn.transaction():
         for statement in pekko.inserts:
             app.conn.execute(statement.encode(), values)
-    with pytest.raises(SetupError, match=rf"(?s)row level security on public.{table}.*BYPASSRLS"):
+    with pytest.raises(SetupError, match=rf"(?s)row level security on \w+.{table}.*BYPASSRLS"):
         reading.page()
     app.run(f"ALTER ROLE {role} BYPASSRLS")
     reading.restart()
