@@ -1,13 +1,15 @@
 """The list of backends, and the only code that chooses one for a journal."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import closing
 from importlib import import_module
 from typing import Final
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import RowKey
 from bridge.core.model.sharding import Shard
 from bridge.drivers.extras import require_driver
 from bridge.journals.generic import backend as generic
@@ -18,7 +20,9 @@ from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import Outbox
 from bridge.journals.ports.verify import VerifySource
+from bridge.journals.shared.checkpoints import SqlOutbox
 from bridge.journals.shared.config_rules import PERCENT_ENCODE
+from bridge.journals.shared.purged_keys import ReaderWithPurgedKeys
 
 __all__ = [
     "backend_of",
@@ -94,9 +98,19 @@ def open_journal(
     """
     factories, target = _resolve(config, name)
     owned = Shard(shard, config.relay.shards)
-    return factories.reader(
+    reader = factories.reader(
         target, ReaderOptions(limits, owned, writes_checkpoint, heads or NoHeads(), only)
     )
+    if not target.purges_outbox:
+        return reader
+    return ReaderWithPurgedKeys(reader, lambda: _purged_keys(factories.outbox(target)))
+
+
+def _purged_keys(outbox: Outbox | None) -> Sequence[RowKey]:
+    if not isinstance(outbox, SqlOutbox):
+        return ()
+    with closing(outbox):
+        return outbox.purged_keys()
 
 
 def open_installer(config: Config, name: str) -> Installer:

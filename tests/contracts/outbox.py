@@ -9,6 +9,7 @@ from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.errors import OperatorError
 from bridge.journals.ports.outbox import Outbox, PurgeCheckpoint
+from bridge.journals.shared.checkpoints import SqlOutbox
 from tests.contracts.journal_subject import JournalSubject, Key, Reading, keys
 
 __all__ = ["OutboxContract", "OutboxSubject", "purge", "sizes"]
@@ -134,6 +135,18 @@ class OutboxContract:
         assert outbox.checkpoint() is None, "nothing more is to be had"
         reading.restart()
         assert [key.sequence_nr for key in reading.recent] == [7, 8, 9]
+
+    def test_only_the_keys_of_purged_events_stay(self, subject: OutboxSubject) -> None:
+        reading, outbox = Reading(subject), subject.outbox()
+        assert isinstance(outbox, SqlOutbox)
+        published: list[Key] = []
+        for first in (1, 8):
+            subject.write_many(first, 140)
+            published += keys(reading.poll())
+            purge(outbox, reading.cursor)
+        assert (subject.copies(), outbox.checkpoint()) == ([], None)
+        assert outbox.purged_keys() == published
+        assert subject.execute("SELECT 1 FROM bridge_state WHERE value LIKE '%%bytes of%%'") == []
 
     def test_the_outbox_does_not_grow_after_the_first_events(self, subject: OutboxSubject) -> None:
         first, *_, last = sizes(subject, rounds=6, rows=2_000, kept=500)

@@ -1,49 +1,26 @@
-"""Immediate purging of rows that a relay would purge only once more have accumulated."""
+"""Purging without a running relay."""
 
+from contextlib import closing
 from pathlib import Path
 
-from bridge.config import Config, load_config
-from bridge.journals.mysql.polling.factory import table_of as mysql_table
-from bridge.journals.mysql.polling.outbox import MysqlOutbox
-from bridge.journals.ports.backend import Target
-from bridge.journals.ports.outbox import Outbox
-from bridge.journals.postgres.polling.factory import table_of as postgres_table
-from bridge.journals.postgres.polling.outbox import PostgresOutbox
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.config import load_config
+from bridge.journals.registry import open_outbox
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.process.outbox_purger import published_by_all
+from tests.contracts.outbox import purge
 
 __all__ = ["purge_all"]
 
 
 def purge_all(file: Path, name: str = "orders") -> None:
-    """Run one purge round for a configured journal that retains no published rows."""
+    """Run one purge round, unless the outbox is empty."""
     config = load_config(file, {})
-    outbox = _outbox(config, name)
-    try:
-        checkpoint = outbox.checkpoint()
-        published = published_by_all(config, name, brokers_of(config))
-        assert checkpoint is not None
-        assert published is not None
-        outbox.release(checkpoint, published.cursor, published.parked)
-        while outbox.purge():
-            pass
-    finally:
-        outbox.close()
-
-
-def _outbox(config: Config, name: str) -> Outbox:
-    journal = config.journals[name]
-    url, target = journal.read_url(), Target(config.app, name, journal)
-    if journal.database == "mysql":
-        table = mysql_table(target)
-        return MysqlOutbox(
-            relay=(config.app, name), url=url, table=table, policy=PurgePolicy(kept=0, slack=0)
-        )
-    return PostgresOutbox(
-        app=config.app,
-        name=name,
-        url=url,
-        table=postgres_table(target),
-        policy=PurgePolicy(kept=0, slack=0),
+    outbox, published = (
+        open_outbox(config, name),
+        published_by_all(config, name, brokers_of(config)),
     )
+    assert outbox is not None
+    assert published is not None
+    with closing(outbox):
+        if outbox.checkpoint() is not None:
+            purge(outbox, published.cursor, published.parked)

@@ -69,7 +69,7 @@ def test_a_null_payload_holds_up_only_its_own_aggregate(outbox):
 
     purge_all(bridge.config)
     kept = outbox.db.execute("SELECT sequence_nr FROM bridge_outbox ORDER BY 1").fetchall()
-    assert kept == [(1,), (2,), (4,), (5,)]
+    assert kept == [(1,), (4,), (5,)]
     assert "parked" in bridge.call("verify")
     bridge.call("cursors", "reanchor", "--yes")
     bridge.call("cursors", "reshard", "--shards", "2")

@@ -1,7 +1,8 @@
 """Purging the outbox while the relay runs loses, duplicates and forgets nothing."""
 
+import sqlite3
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -9,8 +10,7 @@ import psycopg
 import pytest
 
 from bridge.config import load_config
-from bridge.journals.ports.journal import RECENT_EVENTS
-from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy
+from bridge.journals.shared.checkpoints import PURGE_ROWS
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.process.outbox_purger import published_by_all
 from bridge.relay.shard.runtime import ThreadRuntime
@@ -19,6 +19,7 @@ from tests.hostile.targets import ACTOR_TS_OUTBOX
 from tests.integration.administration import Administrator
 from tests.integration.foreign import Environment, ForeignStage, foreign_stage
 from tests.integration.purging import purge_all
+from tests.integration.sqlite_stage import SqliteStage
 from tests.integration.stage import TAG, event_ids, rows
 from tests.ops.verify.shop import EVENTS, Shop
 from tests.services import KafkaBroker
@@ -85,7 +86,7 @@ def test_a_relay_killed_during_a_purge_loses_and_duplicates_nothing(
     stage.execute("DELETE FROM events WHERE sequence_nr <= 300")
     _write(stage, _EVENTS, _EVENTS + 999)
     stage.catch_up()
-    assert RECENT_EVENTS <= _count(stage, "bridge_outbox") <= RECENT_EVENTS + PurgePolicy().slack
+    assert _count(stage, "bridge_outbox") == 0
     assert _count(stage, "bridge_purged") == _ENTITIES
     report = stage.bridge.verify()
     assert (report["records"], report["compacted"]) == (_EVENTS + 1_000, 300 * _ENTITIES)
@@ -105,14 +106,12 @@ def test_a_parked_event_outlives_purge_and_compaction(
     others = rows("s", 3)
     stage.append([*waiting, *others])
     stage.catch_up()
-    purge_all(stage.bridge.config)
     stage.execute("DELETE FROM events")
     assert _count(stage, "bridge_outbox") == len(waiting)
     administrator.set_topic(stage.topic(TAG), "max.message.bytes", "20000")
     assert stage.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0").code == 6
     stage.catch_up()
     assert event_ids(stage.records(TAG)) == [event.id for event in [*others, *waiting]]
-    purge_all(stage.bridge.config)
     assert _count(stage, "bridge_outbox") == 0
     assert stage.bridge.verify()["unexpected"] == 0
 
@@ -141,3 +140,17 @@ def test_a_shard_that_has_not_started_blocks_the_purge(
     with psycopg.connect(database_url) as connection:
         assert connection.execute("SELECT count(*) FROM bridge_outbox").fetchone() == (0,)
     assert shop.differences(code=0) == {}
+
+
+def test_a_restarted_relay_knows_the_order_of_purged_events(sqlite_stage: SqliteStage) -> None:
+    stage = sqlite_stage
+    stage.add("e", 1, 3, payload='"personal"')
+    stage.execute("DELETE FROM events")
+    assert stage.drain().code == 0
+    with closing(sqlite3.connect(stage.file)) as db:
+        assert "personal" not in "".join(db.iterdump())
+    stage.add("e", 2)
+    ended = stage.drain()
+    assert (ended.code, "out of order" in ended.err, len(stage.records())) == (6, True, 2), (
+        ended.err
+    )

@@ -22,12 +22,12 @@ def _state(file):
         return db.execute("SELECT * FROM bridge_state").fetchall()
 
 
-@pytest.mark.parametrize("entity", ["e", "other"], ids=["same keys", "other keys"])
+@pytest.mark.parametrize(("entity", "retention_ms"), [("e", -1), ("other", -1), ("other", 0)])
 def test_the_relay_stops_and_reanchor_publishes_the_rows_it_would_have_skipped(
-    sqlite_stage, tmp_path, entity
+    sqlite_stage, tmp_path, entity, retention_ms
 ):
     stage, backup = sqlite_stage, tmp_path / "backup.db"
-    stage.configure(journals={"orders": stage.journal | {"outbox_retention_ms": -1}})
+    stage.configure(journals={"orders": stage.journal | {"outbox_retention_ms": retention_ms}})
     stage.add("e", *range(1, 21))
     _copy(stage.file, backup)
     stage.add("e", *range(21, 26))
@@ -66,6 +66,18 @@ def test_purged_and_deleted_events_next_to_a_parked_one_are_not_taken_for_a_rest
     first = stage.drain()
     with closing(sqlite3.connect(stage.file)) as db, db:
         db.execute("DELETE FROM events WHERE persistence_id = 'e'")
-        db.execute("DELETE FROM bridge_outbox WHERE persistence_id = 'e'")  # as a purge does
     stage.add("e", 21)
     assert (stage.drain().code, len(stage.records())) == (first.code, 21)
+
+
+@pytest.mark.parametrize("change", ["UPDATE events SET payload = 'erased'", "DELETE FROM events"])
+def test_a_change_of_purged_events_is_not_taken_for_a_restore(sqlite_stage, change):
+    stage = sqlite_stage
+    stage.add("e", *range(1, 21))
+    assert stage.drain().code == 0
+    assert not is_witnessed(
+        cursor_store(load_config(stage.bridge.config, {}), "orders", 0).latest()
+    )
+    stage.execute(change)
+    stage.add("e", 21)
+    assert (stage.drain().code, len(stage.records())) == (0, 21)

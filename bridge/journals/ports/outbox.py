@@ -80,7 +80,7 @@ class Outbox(Protocol):
     """
 
     def checkpoint(self) -> PurgeCheckpoint | None:
-        """Return this reader's checkpoint; None while there is too little to purge.
+        """Return this reader's checkpoint; None while there is nothing to purge.
 
         Call it before reading the cursors that are passed to `release`.
         """

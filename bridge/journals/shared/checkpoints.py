@@ -5,15 +5,16 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from typing import Generic
+from typing import Any, Generic
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.parking import ParkedEntity
 from bridge.core.model.positions import Position
+from bridge.core.model.rows import RowKey
 from bridge.errors import OperatorError
-from bridge.journals.ports.journal import RECENT_EVENTS
 from bridge.journals.ports.outbox import ParkedRange, PurgeCheckpoint
 from bridge.journals.ports.state import CheckpointTable, Conn
+from bridge.journals.shared.purged_keys import appended, keys_in
 from bridge.journals.shared.witness import Witness, new_token
 
 __all__ = [
@@ -96,13 +97,13 @@ class PurgePolicy:
 
     Attributes:
         retention_ms: how long published rows are kept.
-        kept: published rows that always stay, so that a starting relay can see the latest events.
-        slack: further rows that must have accumulated before a purge is worth running.
+        kept: published rows that stay beyond their retention.
+        slack: further rows that must have accumulated before a purge runs.
     """
 
     retention_ms: int = 0
-    kept: int = RECENT_EVENTS
-    slack: int = 5_000
+    kept: int = 0
+    slack: int = 0
 
 
 class SqlOutbox(ABC, Generic[Conn]):
@@ -121,13 +122,21 @@ class SqlOutbox(ABC, Generic[Conn]):
         """Connect if necessary, and translate the driver's errors."""
 
     @abstractmethod
-    def _estimate_rows(self, conn: Conn, /) -> int:
-        """Estimate the rows in the outbox without scanning it."""
+    def _run(self, conn: Conn, statement: str, /, **params: object) -> Sequence[Any]:
+        """Execute a statement of the backend's `outbox.sql`, and return its rows."""
+
+    @abstractmethod
+    def close(self) -> None: ...
 
     def checkpoint(self) -> PurgeCheckpoint | None:
         with self._session() as conn:
-            enough = self._estimate_rows(conn) >= self._policy.kept + self._policy.slack
+            enough = self._run(conn, "row_after", rows=self._policy.kept + self._policy.slack)
             return Checkpoints(self._state).own(conn) if enough else None
+
+    def purged_keys(self) -> list[RowKey]:
+        """Return the keys of the events that were purged last, oldest first."""
+        with self._session() as conn:
+            return keys_in(dict(self._run(conn, "all_keys")))
 
     def release(
         self, checkpoint: PurgeCheckpoint, cursor: Cursor, parked: Sequence[ParkedEntity], /
@@ -141,6 +150,15 @@ class SqlOutbox(ABC, Generic[Conn]):
             advanced = checkpoint.advanced(released, parked, now_ms, self._policy.retention_ms)
             if advanced != checkpoint:
                 self._state.replace_checkpoint(conn, checkpoint.text, advanced.text)
+
+    def _keep_keys(self, conn: Conn, keys: Sequence[RowKey]) -> None:
+        """Record the keys of the deleted rows, in the deleting transaction and in their order."""
+
+        def stored(key: str) -> str | None:
+            return next((value for (value,) in self._run(conn, "read_keys", key=key)), None)
+
+        for key, value in appended(stored, keys).items() if keys else ():
+            self._run(conn, "write_keys", key=key, value=value)
 
     def _released(self, conn: Conn) -> tuple[list[str], frozenset[ParkedRange]]:
         """Return each reader's released position, and the parked events that must stay.

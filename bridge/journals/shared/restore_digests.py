@@ -10,6 +10,7 @@ from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Attached
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.journals.ports.journal import JournalReader
+from bridge.journals.shared.purged_keys import PurgedKey
 from bridge.journals.shared.witness import mismatch
 
 __all__ = ["require_last_events"]
@@ -27,9 +28,20 @@ def require_last_events(
         waiting = {entity.persistence_id for entity in ledger.entities.values()}
         return next((k for k in own if k[0] not in waiting and k not in ledger.discarded), None)
 
-    if sign := sign_of_restore(cursor, last_key, partial(_read, journal)):
+    sign = sign_of_restore(cursor, last_key, partial(_read, journal))
+    if sign and not _was_purged(cursor, attached):
         causes = "the database was restored, or the application has changed published events"
         raise mismatch((cursor.app, cursor.journal), f"{sign}: {causes}")
+
+
+def _was_purged(cursor: Cursor, attached: Attached) -> bool:
+    """Return whether the database has purged the last published event, and so once held it.
+
+    Its row, which the application may have changed or deleted since, then proves nothing.
+    """
+    events = cursor.last_events.events if cursor.last_events else ()
+    last = [RowKey(*event[:2]) for event in events if event.digest is not None][-1:]
+    return any(isinstance(key, PurgedKey) and key in last for key in attached.recent)
 
 
 def _read(journal: JournalReader, persistence_id: str, sequence_nr: int) -> JournalRow | None:

@@ -60,7 +60,8 @@ def _assert_only_pending_events_are_published(outbox):
 
     outbox.assert_delivered(expected)
     report = outbox.bridge.verify()
-    assert (report["foreign"], report["before_cut_over"]) == (9, published + keeps_rows)
+    rows_left = published + 1 if keeps_rows else 0  # the relay has purged the copies
+    assert (report["foreign"], report["before_cut_over"]) == (9, rows_left)
     assert (report["expired"], report["coverage"]["complete"]) == (0, False)
 
 
@@ -254,9 +255,9 @@ def test_an_installation_that_has_not_recorded_its_last_event_must_be_repeated(d
     with deleting.engine.begin() as db:  # as version 0.1.0 leaves it
         db.execute(text("DELETE FROM bridge_state WHERE key = 'copied_by_init'"))
     deleting.bridge.call("init")
-    assert "run `bridge uninstall` and `bridge init`" in deleting.refusal()
+    assert "run `bridge uninstall --drop-events` and `bridge init`" in deleting.refusal()
 
-    deleting.bridge.call("uninstall")
+    deleting.bridge.call("uninstall", "--drop-events")
     deleting.bridge.call("init")
     deleting.connector_publishes(deleting.write(_BOTH))
     assert deleting.counts("--dry-run") == {"records": 4, "published": 2}

@@ -5,10 +5,11 @@ a non-locking read and locks only those that it deletes, so writers are not bloc
 """
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import reduce
+from typing import Any
 
 from bridge.core.model.positions import GapsPosition
 from bridge.core.model.rows import RowKey
@@ -68,9 +69,8 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
         self._open: tuple[MysqlSession, MysqlStatements] | None = None
         self._scan: _PurgeScan | None = None
 
-    def _estimate_rows(self, conn: MysqlSession) -> int:
-        after = {"after": self._scan.after if self._scan else 0}
-        return int(conn.value(self._connected()[1].get("outbox", "numbers"), after))
+    def _run(self, conn: MysqlSession, statement: str, /, **params: object) -> Sequence[Any]:
+        return conn.rows(self._connected()[1].get("outbox", statement), params)
 
     @contextmanager
     def _session(self) -> Iterator[MysqlSession]:
@@ -105,6 +105,7 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
             tags = [tag for (tag,) in session.rows(sql.get("outbox", "tags_of"), ids)]
             session.rows(sql.get("outbox", "delete_tags"), {"ids": json.dumps(tags)})
         session.rows(sql.get("outbox", "delete"), ids)
+        self._keep_keys(session, list(rows.values()))
 
     def close(self) -> None:
         if self._open is not None:

@@ -10,9 +10,19 @@ WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s AND value = %(
 -- name: was_purged
 SELECT EXISTS (SELECT 1 FROM bridge_purged)
 
--- name: numbers
--- Estimates the number of rows after an id from the range of their ids.
-SELECT COALESCE(MAX(ordering) - MIN(ordering), 0) FROM bridge_outbox WHERE ordering > %(after)s
+-- name: row_after
+SELECT ordering FROM bridge_outbox FORCE INDEX (PRIMARY)
+WHERE ordering > 0 ORDER BY ordering DESC LIMIT %(rows)s, 1
+
+-- name: all_keys
+SELECT `key`, value FROM bridge_state WHERE app = '' AND journal = 'bridge_outbox'
+
+-- name: read_keys
+SELECT value FROM bridge_state WHERE app = '' AND journal = 'bridge_outbox' AND `key` = %(key)s
+
+-- name: write_keys
+INSERT INTO bridge_state (app, journal, `key`, value) VALUES ('', 'bridge_outbox', %(key)s, %(value)s)
+ON DUPLICATE KEY UPDATE value = %(value)s
 
 -- name: newest_to_go
 -- The newest released row that is followed by at least as many rows as must be kept.

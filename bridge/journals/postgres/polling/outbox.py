@@ -12,11 +12,13 @@ from psycopg.rows import TupleRow
 
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition, progress_key
+from bridge.core.model.rows import RowKey
 from bridge.journals.ports.outbox import ParkedRange
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, parameter_safe
-from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
+from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import usable_id, with_parameters
 from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy, SqlOutbox
 from bridge.journals.shared.witness import Witness
 
@@ -47,10 +49,11 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
         self._conn: Connection[TupleRow] | None = None
         self._scan: _PurgeScan | None = None
 
-    def _estimate_rows(self, conn: Connection[TupleRow]) -> int:
-        after = _named("after", self._scan.after if self._scan else _BEGINNING)
-        row = conn.execute(self._sql("numbers"), after).fetchone()
-        return int(row[0]) if row else 0
+    def _run(
+        self, conn: Connection[TupleRow], statement: str, /, **params: object
+    ) -> list[TupleRow]:
+        cursor = conn.execute(self._sql(statement), params)
+        return cursor.fetchall() if cursor.description else []
 
     def purge(self) -> bool:
         with self._session() as conn, conn.transaction():
@@ -68,7 +71,8 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
                 "limit": PURGE_ROWS,
             }
             row = conn.execute(self._purge_statement(conn), params).fetchone()
-            txid, ordering, rows = row or (*scan.last, 0)
+            txid, ordering, rows, keys = row or (*scan.last, 0, None)
+            self._keep_keys(conn, [RowKey(*key) for key in keys or ()])
         scan.after = (txid, ordering)
         return bool(rows == PURGE_ROWS)
 
@@ -105,7 +109,10 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
         else:
             runs = sql.SQL(self._sql("runs", events=sql.Identifier("gone")))
             key, note = "NULL", self._sql("note_runs", runs=runs)
-        return self._sql("purge", event_key=sql.SQL(key), note=sql.SQL(note))
+        published_id = with_parameters(sql.SQL(usable_id("persistence_id::text")))
+        return self._sql(
+            "purge", event_key=sql.SQL(key), note=sql.SQL(note), published_id=published_id
+        )
 
     def _records_keys(self, conn: Connection[TupleRow]) -> bool:
         """Checked for each purge, because `bridge init` may upgrade the tables at any time."""
@@ -121,6 +128,7 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
             name,
             outbox=parameter_safe(schema, self._table.read_table),
             purged=parameter_safe(schema, PURGED_TABLE),
+            state=parameter_safe(schema, STATE_TABLE),
             **more,
         )
 

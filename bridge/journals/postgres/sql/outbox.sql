@@ -5,12 +5,18 @@
 SELECT set_config('synchronous_commit', 'off', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)
 
--- name: numbers
--- Estimates the number of rows after a sort key from the range of their `ordering` values.
-SELECT coalesce((SELECT ordering FROM {outbox} ORDER BY txid DESC, ordering DESC LIMIT 1)
-                - (SELECT ordering FROM {outbox}
-                   WHERE (txid, ordering) > (%(after_txid)s::xid8, %(after_ordering)s)
-                   ORDER BY txid, ordering LIMIT 1), 0)
+-- name: row_after
+SELECT 1 FROM {outbox} ORDER BY txid DESC, ordering DESC OFFSET %(rows)s LIMIT 1
+
+-- name: all_keys
+SELECT key, value FROM {state} WHERE app = '' AND journal = 'bridge_outbox'
+
+-- name: read_keys
+SELECT value FROM {state} WHERE app = '' AND journal = 'bridge_outbox' AND key = %(key)s
+
+-- name: write_keys
+INSERT INTO {state} (app, journal, key, value) VALUES ('', 'bridge_outbox', %(key)s, %(value)s)
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
 -- name: newest_to_go
 -- The newest released row that is followed by at least as many rows as must be kept. ORDER BY
@@ -51,11 +57,13 @@ WITH page AS MATERIALIZED (
         AS parked (pid, first_nr, last_nr)
       WHERE parked.pid = released.persistence_id::text
         AND released.sequence_nr BETWEEN parked.first_nr AND parked.last_nr)))
-  RETURNING persistence_id, sequence_nr, {event_key} AS event_key
+  RETURNING persistence_id, sequence_nr, ordering, {event_key} AS event_key
 ), noted AS (
   {note}
 )
-SELECT txid::text::bigint, ordering, (SELECT count(*) FROM page)
+SELECT txid::text::bigint, ordering, (SELECT count(*) FROM page),
+       (SELECT json_agg(json_build_array({published_id}, sequence_nr) ORDER BY gone.ordering)
+        FROM gone)
 FROM page ORDER BY page.txid DESC, ordering DESC LIMIT 1
 
 -- name: runs

@@ -7,7 +7,9 @@ before the next one. Freed pages are reused: the file neither grows nor shrinks.
 import sqlite3
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 
+from bridge.core.model.rows import RowKey
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import ParkedRange
 from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy, SqlOutbox
@@ -49,9 +51,8 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
         self._after = 0
         self._waiting: frozenset[ParkedRange] = frozenset()
 
-    def _estimate_rows(self, conn: sqlite3.Connection) -> int:
-        first, last = conn.execute(_sql("numbers")).fetchone()
-        return int(last - first)
+    def _run(self, conn: sqlite3.Connection, statement: str, /, **params: object) -> list[Any]:
+        return conn.execute(_sql(statement), params).fetchall()
 
     def purge(self) -> bool:
         with self._session() as conn, immediate(conn):
@@ -66,6 +67,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
             rows, end = conn.execute(_sql("page_end")).fetchone()
             for statement in ("leave_waiting", "note", "delete"):
                 conn.execute(_sql(statement))
+            self._keep_keys(conn, [RowKey(*key) for key in self._run(conn, "page_keys")])
         self._after = end or self._after
         return bool(rows == PURGE_ROWS)
 

@@ -1,4 +1,4 @@
--- Outbox purging. Rows to delete are collected in temporary tables, so none is sent to Python.
+-- Outbox purging. Rows to delete are collected in temporary tables; Python sees only their keys.
 
 -- name: checkpoints
 SELECT value FROM bridge_state WHERE key = :key
@@ -10,10 +10,18 @@ WHERE app = :app AND journal = :journal AND key = :key AND value = :before
 -- name: was_purged
 SELECT EXISTS (SELECT 1 FROM bridge_purged)
 
--- name: numbers
--- Separate subqueries: with min() and max() in one query, SQLite scans the whole table.
-SELECT coalesce((SELECT min(ordering) FROM bridge_outbox), 0),
-       coalesce((SELECT max(ordering) FROM bridge_outbox), 0)
+-- name: row_after
+SELECT 1 FROM bridge_outbox ORDER BY ordering DESC LIMIT 1 OFFSET :rows
+
+-- name: all_keys
+SELECT key, value FROM bridge_state WHERE app = '' AND journal = 'bridge_outbox'
+
+-- name: read_keys
+SELECT value FROM bridge_state WHERE app = '' AND journal = 'bridge_outbox' AND key = :key
+
+-- name: write_keys
+INSERT INTO bridge_state (app, journal, key, value) VALUES ('', 'bridge_outbox', :key, :value)
+ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 
 -- name: page_table
 CREATE TEMP TABLE IF NOT EXISTS bridge_page (
@@ -64,6 +72,9 @@ FROM (SELECT persistence_id, min(sequence_nr) AS first_nr, max(sequence_nr) AS l
       GROUP BY persistence_id, run) AS runs
 WHERE true
 ON CONFLICT (persistence_id, first_nr) DO UPDATE SET last_nr = excluded.last_nr
+
+-- name: page_keys
+SELECT published_id, published_nr FROM temp.bridge_page ORDER BY ordering
 
 -- name: delete
 DELETE FROM bridge_outbox WHERE ordering IN (SELECT ordering FROM temp.bridge_page)

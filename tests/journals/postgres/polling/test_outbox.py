@@ -124,6 +124,7 @@ def test_a_purge_that_waited_for_a_new_reader_respects_it_at_any_default_isolati
         stack.callback(subject.close)
         beginner = stack.enter_context(psycopg.connect(database_url))
         state = PostgresState(("second", NAME), OUTBOX)
+        state.locate(beginner)
         state.lock(beginner)
         pool = stack.enter_context(ThreadPoolExecutor())
         purged = pool.submit(purge, subject.outbox(), reading.cursor)
@@ -183,10 +184,10 @@ def test_the_relays_role_may_purge_whatever_the_schema_is_called(foreign: Foreig
 
 def test_outbox_positions_are_found_by_index(database_url: str) -> None:
     subject = OutboxTables(database_url, OUTBOX)
-    params = {"after_txid": "0", "after_ordering": 0, "xmax": "9", "released": "9:9:", "kept": 5}
+    params = {"rows": 0, "xmax": "9", "released": "9:9:", "kept": 5}
     with psycopg.connect(database_url) as conn:
         conn.execute("SET enable_seqscan = off")
-        for name in ("numbers", "newest_to_go"):
+        for name in ("row_after", "newest_to_go"):
             statement = compose("outbox", name, outbox=sql.Identifier("bridge_outbox"))
             plan = str(conn.execute(f"EXPLAIN {statement}".encode(), params).fetchall())
             assert "bridge_outbox_position" in plan
