@@ -5,6 +5,7 @@ from typing import TypeVar
 
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.parking import (
+    REGISTRY_UNAVAILABLE,
     ParkedEntity,
     ParkingKey,
     ReleaseRequest,
@@ -35,7 +36,11 @@ __all__ = [
 K = TypeVar("K")
 V = TypeVar("V")
 
-_ENTITY = AvroObject("parked entity", "parked-entity.avsc")
+_ENTITY = AvroObject("parked entity", "parked-entity-2.avsc", "parked-entity.avsc")
+_ENTITY_WITHOUT_CODE = AvroObject("parked entity", "parked-entity.avsc")
+_REGISTRY_SENTENCE = "it waits for the schema registry, and is released when that is back"
+"""Stands for `REGISTRY_UNAVAILABLE` in the reason of a record without a reason code."""
+
 _REQUEST = AvroObject("release request", "parked-request.avsc")
 _LOST = AvroObject("lost events", "parked-lost.avsc")
 _MAX_TEXT = 2_000
@@ -90,16 +95,20 @@ def note_key(name: str) -> bytes:
 
 
 def encode_entity(entity: ParkedEntity) -> bytes:
-    """Encode an entity's parked state."""
-    return _ENTITY.encode(
-        {
-            "persistence_id": persistence_id_bytes(entity.persistence_id),
-            "waiting": _run_records(entity.waiting),
-            "order_from": entity.order_from,
-            "reason": truncate_text(entity.reason),
-            "parked_at_ms": entity.parked_at_ms,
-        }
-    )
+    """Encode an entity's parked state.
+
+    It gets the first schema unless it needs the second, so that older relays can still take over.
+    """
+    record = {
+        "persistence_id": persistence_id_bytes(entity.persistence_id),
+        "waiting": _run_records(entity.waiting),
+        "order_from": entity.order_from,
+        "reason": truncate_text(entity.reason),
+        "parked_at_ms": entity.parked_at_ms,
+    }
+    if entity.reason_code is None and _REGISTRY_SENTENCE not in entity.reason:
+        return _ENTITY_WITHOUT_CODE.encode(record)
+    return _ENTITY.encode({**record, "reason_code": entity.reason_code})
 
 
 def encode_request(request: ReleaseRequest) -> bytes:
@@ -217,12 +226,14 @@ def _put(found: dict[K, V], key: K, value: V | None) -> None:
 def _decode_entity(data: bytes) -> ParkedEntity:
     try:
         record = _ENTITY.decode(data)
+        implied = REGISTRY_UNAVAILABLE if _REGISTRY_SENTENCE in record["reason"] else None
         return ParkedEntity(
             persistence_id=_text(record["persistence_id"]),
             waiting=_runs(record["waiting"]),
             order_from=record["order_from"],
             reason=record["reason"],
             parked_at_ms=record["parked_at_ms"],
+            reason_code=record.get("reason_code", implied),
         )
     except _DECODE_ERRORS as e:
         raise _ENTITY.unreadable(data, e) from e

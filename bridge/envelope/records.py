@@ -264,12 +264,12 @@ class RowEncoder:
         return self._unsendable(row, row.payload_bytes, row.reason)
 
     def _unsendable(
-        self, row: JournalRow, size: int, why: str | None
+        self, row: JournalRow, size: int, why: str | None, code: str | None = None
     ) -> EncodedRow[OutboundRecord]:
         event = f"{shortened(repr(row.persistence_id))}/{row.sequence_nr} ({size} bytes)"
         problem = f"event {event} cannot be sent: {why}{self._stored_in}"
         return EncodedRow(
-            row.persistence_id, row.sequence_nr, row.place, (), size, (), problem, row
+            row.persistence_id, row.sequence_nr, row.place, (), size, (), problem, row, code
         )
 
     def _targets(self, tags: tuple[str, ...], topics: Mapping[str, TopicFacts | str]) -> _Targets:
@@ -321,7 +321,7 @@ class RowEncoder:
                 try:
                     record = formatter.format(row, record, len(singles))
                 except UnencodableError as e:
-                    return self._unsendable(row, size, str(e))
+                    return self._unsendable(row, size, str(e), e.code)
                 partition, size = record.partition, _size_bound(record)
             if size > limit and (exact := exact_size(record)) > limit:
                 return self._unsendable(
@@ -332,7 +332,9 @@ class RowEncoder:
             records += (record,)
             partitions += singles[partition]
             total += size
-        return _row((persistence_id, sequence_nr, place, records, total, partitions, None, row))
+        return _row(
+            (persistence_id, sequence_nr, place, records, total, partitions, None, row, None)
+        )
 
 
 def _header_problem(error: UnicodeEncodeError | ReservedHeaderError) -> str:

@@ -5,7 +5,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.core.model.murmur2 import partition_of
-from bridge.core.model.parking import ParkedEntity, ParkingChange, ReleaseRequest
+from bridge.core.model.parking import (
+    REGISTRY_UNAVAILABLE,
+    ParkedEntity,
+    ParkingChange,
+    ReleaseRequest,
+)
 from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedRow
 from bridge.envelope.dead_letters import ParkingRecords
@@ -172,6 +177,29 @@ def test_the_bytes_of_state_and_request_stay_readable() -> None:
     assert encode_entity(entity).hex() == _GOLDEN_ENTITY
     assert encode_request(request).hex() == _GOLDEN_REQUEST
     assert encode_lost(entity.waiting).hex() == _GOLDEN_LOST
+
+
+_SENTENCE = "it waits for the schema registry, and is released when that is back"
+
+
+def _reason_code(value: bytes) -> str | None:
+    ledger = ParkedLedger()
+    ledger.apply(entity_key("a"), value)
+    return ledger.entities["a"].reason_code
+
+
+def test_an_entity_that_version_0_2_parked_for_the_registry_gets_its_reason_code() -> None:
+    stored = bytes.fromhex("c301224e531bacef8323026102020200029401")
+    assert _reason_code(stored + f"{_SENTENCE} (down)\x0e".encode()) == REGISTRY_UNAVAILABLE
+
+
+@pytest.mark.parametrize(
+    ("reason", "code"),
+    [("any other words", REGISTRY_UNAVAILABLE), (f"event {_SENTENCE!r}/1 is too large", None)],
+)
+def test_the_reason_code_does_not_depend_on_the_reason(reason: str, code: str | None) -> None:
+    entity = ParkedEntity("a", ((1, 1),), 1, reason, 7, reason_code=code)
+    assert _reason_code(encode_entity(entity)) == code
 
 
 @pytest.mark.parametrize("key", [None, b"", b"other/x", b"discarded/x/y"])

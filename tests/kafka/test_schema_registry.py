@@ -11,11 +11,12 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from bridge.config.schema_registry import SchemaRegistry
+from bridge.core.model.parking import REGISTRY_UNAVAILABLE
 from bridge.envelope.formats.avro.schema import AvroSchema
 from bridge.envelope.formats.base import UnencodableError
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.kafka.schema_registry.client import RegistryClient
-from bridge.kafka.schema_registry.schema_ids import WAITS_FOR_REGISTRY, SchemaIds
+from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from tests.services.certificates import Identity
 
 _A, _B = (AvroSchema(json.dumps({"type": "record", "name": n, "fields": []})) for n in "AB")
@@ -151,8 +152,9 @@ def test_in_an_outage_a_limited_number_of_events_is_parked(mock):
         ids.refresh()
         assert (ids.id_of("t", _A), ids.outage) == (1, None)
         for _ in range(2):
-            with pytest.raises(UnencodableError, match=WAITS_FOR_REGISTRY):
+            with pytest.raises(UnencodableError, match="waits for the schema registry") as raised:
                 ids.id_of("t", _B)
+            assert raised.value.code == REGISTRY_UNAVAILABLE
         with pytest.raises(UnavailableError, match="subject t-B"):
             ids.id_of("t", _B)
         assert ids.id_of("t", _A) == 1

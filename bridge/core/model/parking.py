@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 __all__ = [
     "MAX_RUNS",
+    "REGISTRY_UNAVAILABLE",
     "ParkedEntity",
     "ParkingChange",
     "ParkingKey",
@@ -35,6 +36,9 @@ Runs = tuple[tuple[int, int], ...]
 MAX_RUNS = 1_000
 """Most ranges in one entity's waiting sequence numbers. A release needs them exactly."""
 
+REGISTRY_UNAVAILABLE = "registry-unavailable"
+"""The stored reason code of an entity that the relay releases when the schema registry is back."""
+
 
 @dataclass(frozen=True, slots=True)
 class ParkedEntity:
@@ -48,6 +52,7 @@ class ParkedEntity:
         reason: why the first waiting event cannot be sent, or could not be released.
         parked_at_ms: when the entity was parked, in Unix ms.
         aggregate_type: only events with this tag wait; None if all events of the id do.
+        reason_code: identifies `reason` for the relay; None if only an operator can act on it.
     """
 
     persistence_id: str
@@ -56,6 +61,7 @@ class ParkedEntity:
     reason: str
     parked_at_ms: int
     aggregate_type: str | None = None
+    reason_code: str | None = None
 
     @property
     def key(self) -> ParkingKey:
@@ -93,9 +99,9 @@ class ParkedEntity:
         runs = others if first == last else [(first + 1, last), *others]
         return replace(self, waiting=tuple(runs)) if runs else None
 
-    def because(self, reason: str) -> "ParkedEntity":
+    def because(self, reason: str, code: str | None = None) -> "ParkedEntity":
         """Return the entity with another reason."""
-        return replace(self, reason=reason)
+        return replace(self, reason=reason, reason_code=code)
 
 
 @dataclass(frozen=True, slots=True)

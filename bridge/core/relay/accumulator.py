@@ -151,7 +151,7 @@ class Accumulator(Generic[R]):
 
     def _accept_row(self, row: EncodedRow[R], page: PageRead[R], steps: list[BatchStep[R]]) -> None:
         # Unpacked once: in some formats this runs for every event, and each attribute costs.
-        persistence_id, sequence_nr, _, _, _, _, problem, _ = row
+        persistence_id, sequence_nr, _, _, _, _, problem, _, _ = row
         result = self._dedupe.observe(persistence_id, sequence_nr)
         if (
             result is DedupeResult.NEXT

@@ -45,6 +45,7 @@ class EncodedRow(NamedTuple, Generic[R]):
         partitions: (topic, partition) of each record.
         problem: why the row cannot be sent; usually None.
         source: the original row, needed to build a dead letter.
+        problem_code: becomes the `reason_code` of the parked entity.
     """
 
     persistence_id: str
@@ -55,6 +56,7 @@ class EncodedRow(NamedTuple, Generic[R]):
     partitions: tuple[tuple[str, int], ...]
     problem: str | None
     source: JournalRow | None = None
+    problem_code: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -119,18 +119,20 @@ class ParkedEntities(Generic[R]):
             max(late, default=parts[0].order_from),
             parts[0].reason,
             min(one.parked_at_ms for one in parts),
+            reason_code=parts[0].reason_code,
         )
 
     def park(self, row: EncodedRow[R], order_from: int, page: PageRead[R]) -> BatchStep[R]:
         """Return the step that parks a row. If its row has a `problem`, the relay must stop."""
         known, pid, number = self.blocking(row), row.persistence_id, row.sequence_nr
         type_ = known.aggregate_type if known else self._type_of(row)
+        reason = row.problem or "", row.problem_code
         entity = known or ParkedEntity(
-            pid, ((number, number),), order_from, row.problem or "", page.read_at_ms, type_
-        )
+            pid, ((number, number),), order_from, "", page.read_at_ms, type_
+        ).because(*reason)
         entity = entity.with_number(number)
         if number < (known.first if known else number):
-            entity = entity.because(row.problem or "")
+            entity = entity.because(*reason)
         absorbed = sorted(self.keys.get(pid, set()) - {pid}) if type_ is None else ()
         change = ParkingChange(pid, entity, aggregate_type=type_, absorbed=tuple(absorbed))
         problem = self._over_limit(known, entity)
@@ -218,10 +220,11 @@ class ParkedEntities(Generic[R]):
 
     def _stuck(self, entity: ParkedEntity, read: ParkedRead[R]) -> ParkedEntity:
         """Return the entity with the reason why its first waiting event was not released."""
-        problems = {row.sequence_nr: row.problem for row in read.rows}
+        first = {row.sequence_nr: row for row in read.rows}.get(entity.first)
+        if first is not None and first.problem:
+            return entity.because(first.problem, first.problem_code)
         shown = f"event {entity.persistence_id!r}/{entity.first}"
-        missing = read.problem or f"{shown} is no longer in the journal"
-        return entity.because(problems.get(entity.first) or missing)
+        return entity.because(read.problem or f"{shown} is no longer in the journal")
 
     def _over_limit(self, known: ParkedEntity | None, entity: ParkedEntity) -> str | None:
         if known is None and len(self.entities) >= self._limit:

@@ -13,7 +13,15 @@ RowTransform = Callable[[JournalRow], JournalRow]
 
 
 class UnencodableError(ValueError):
-    """An event does not fit the format. The message is worded to follow "cannot be sent: "."""
+    """An event does not fit the format. The message is worded to follow "cannot be sent: ".
+
+    Attributes:
+        code: becomes the `reason_code` of the parked entity.
+    """
+
+    def __init__(self, message: str, code: str | None = None) -> None:
+        super().__init__(message)
+        self.code = code
 
 
 class Payload(NamedTuple):

@@ -6,15 +6,13 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from bridge.config.schema_registry import SubjectStrategy
+from bridge.core.model.parking import REGISTRY_UNAVAILABLE
 from bridge.envelope.formats.avro.schema import AvroSchema
 from bridge.envelope.formats.base import UnencodableError
 from bridge.errors import BridgeError, SetupError, UnavailableError
 from bridge.kafka.schema_registry.client import RegistryClient, SchemaRefusedError
 
-__all__ = ["MAX_WAITING_EVENTS", "WAITS_FOR_REGISTRY", "SchemaIds", "subject_of"]
-
-WAITS_FOR_REGISTRY = "it waits for the schema registry, and is released when that is back"
-"""Marks the reason of an event that is parked during an outage. It is stored: do not reword it."""
+__all__ = ["MAX_WAITING_EVENTS", "SchemaIds", "subject_of"]
 
 MAX_WAITING_EVENTS = 1_000
 """The most events to park in one outage, well below the number of entities that stops a relay."""
@@ -83,7 +81,11 @@ class SchemaIds:
         if not self._ids or self._parked >= self._may_park:
             raise self.outage.detached()
         self._parked += 1
-        raise UnencodableError(f"{WAITS_FOR_REGISTRY} ({self.outage.what})")
+        raise UnencodableError(
+            "it waits for the schema registry, and is released when that is back "
+            f"({self.outage.what})",
+            REGISTRY_UNAVAILABLE,
+        )
 
     def refresh(self) -> None:
         """Forget refusals; retry after an outage, or else confirm one cached id.

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
-from bridge.core.model.parking import ReleaseRequest
+from bridge.core.model.parking import REGISTRY_UNAVAILABLE, ReleaseRequest
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import Encoded, single_rows
@@ -31,7 +31,7 @@ from bridge.envelope.routing import require_same_routing
 from bridge.errors import BridgeError, OperatorError, UnavailableError
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restore_digests import require_last_events
-from bridge.kafka.schema_registry.schema_ids import WAITS_FOR_REGISTRY, SchemaIds
+from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.ports import ParkedStore, RowFilter, SiblingCursors, failed
 from bridge.relay.shard.runtime import Runtime
@@ -225,6 +225,6 @@ class ShardReader:
 def _own_requests(ledger: ParkedLedger, now_ms: int) -> Iterator[ReleaseRequest]:
     """Yield a request for each entity that was parked only because the registry was down."""
     for key, entity in ledger.entities.items():
-        if WAITS_FOR_REGISTRY in entity.reason and key not in ledger.requests:
+        if entity.reason_code == REGISTRY_UNAVAILABLE and key not in ledger.requests:
             pid, kind = entity.persistence_id, entity.aggregate_type
             yield ReleaseRequest(pid, f"{now_ms}/{key}", None, "relay", "", now_ms, kind)
