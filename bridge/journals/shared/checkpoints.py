@@ -84,7 +84,7 @@ class Checkpoints(Generic[Conn]):
                 f"the outbox of journal {self.table.display_name} was purged beyond the cursor: "
                 f"{why}",
                 "the cursor topic was restored from an older state, or this app's checkpoint in "
-                "bridge_state was deleted; stop the relays and run `bridge cursors reanchor`, "
+                "bridge_state was deleted; run `bridge cursors reanchor`, "
                 "which publishes the events that the topics lack and the journal still has; a "
                 "journal that started with `start: now` has to be reset",
                 code="outbox-purged",

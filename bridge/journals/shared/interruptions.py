@@ -34,7 +34,7 @@ def require_uninterrupted(table: str, system: str, state: Mapping[str, str]) -> 
     if found != system and _database(found) == _database(system):
         raise OperatorError(
             f"the outbox of journal {table} may lack events: {state.get(CAUSE_KEY)}",
-            "stop the relays and run `bridge cursors reanchor`, which publishes the missed events "
+            "run `bridge cursors reanchor`, which publishes the missed events "
             "that the table still has; if nothing was written meanwhile, add --same-history",
             code="database-changed",
         )
