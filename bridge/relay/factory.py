@@ -27,11 +27,11 @@ from bridge.relay.process.instance import (
 )
 from bridge.relay.process.outbox_purger import OutboxPurger, published_by_all
 from bridge.relay.shard.observer import ShardObserver
-from bridge.relay.shard.runtime import ThreadRuntime
+from bridge.relay.shard.runtime import Runtime, ThreadRuntime
 from bridge.relay.shard_factory import KafkaShardFactory
 from bridge.retry import attempts
 
-__all__ = ["assemble_relay", "process_name", "require_no_running_relays"]
+__all__ = ["assemble_relay", "process_name", "require_no_running_relays", "slot_holder"]
 
 _LEAVE_PAUSE_S = 0.1
 _LEAVE_MARGIN_S = 2.0
@@ -105,6 +105,14 @@ def _purger(
         return None
     published = partial(published_by_all, config, journal, brokers)
     return OutboxPurger(partial(open_outbox, config, journal), published, runtime)
+
+
+def slot_holder(config: Config, journal: str, runtime: Runtime) -> OutboxPurger:
+    """Return a purger that purges nothing: while it leads, it keeps a replication slot active."""
+    has_slot = config.journals[journal].strategy == "wal"
+    return OutboxPurger(
+        lambda: open_outbox(config, journal) if has_slot else None, lambda: None, runtime
+    )
 
 
 def process_name() -> str:

@@ -101,7 +101,9 @@ def test_a_standby_whose_url_names_an_old_copy_never_reanchors(diverged):
     stage.judge()
 
 
-@pytest.mark.parametrize("events", [0, 2], ids=["empty", "unrelated"])
+@pytest.mark.parametrize(
+    "events", [pytest.param(0, marks=pytest.mark.slow), 2], ids=["empty", "unrelated"]
+)
 def test_a_lone_relay_does_not_reanchor_onto_another_database(make_stage, postgres, events):
     stage = make_stage(_RELAY)
     stage.append(rows("a", 2))
@@ -124,6 +126,7 @@ def _fail_to_publish(*_):
     raise UnavailableError("the brokers have gone")
 
 
+@pytest.mark.slow
 def test_a_relay_finishes_a_relays_interrupted_reanchoring_but_not_an_operators(
     diverged, postgres, monkeypatch
 ):

@@ -1,6 +1,9 @@
 """Real relays under `bridge pause`, and under the commands that pause them."""
 
+import subprocess
+import sys
 import time
+from pathlib import Path
 
 import pytest
 
@@ -133,6 +136,43 @@ def test_a_frozen_relay_cannot_publish_after_pause_has_returned(make_stage):
         relay.process.resume()
         relay.wait_for_state("paused")
         assert len(stage.records()) == 2
+
+
+def test_a_relay_that_starts_in_a_pause_keeps_the_replication_slot_active(make_stage):
+    stage = make_stage(ordering="wal")
+    stage.bridge.call("pause")
+    stage.append(rows("a", 2))
+    query = """SELECT active FROM pg_replication_slots
+        WHERE database = current_database() AND NOT temporary"""
+    with served(stage.bridge, "relay") as relay, stage.connect(autocommit=True) as connection:
+        relay.wait_for_state("paused")
+        relay.wait(lambda: connection.execute(query).fetchall() == [(True,)], "an active slot")
+        stage.bridge.call("resume")
+        stage.wait_for(stage.stored())
+    stage.judge()
+
+
+@pytest.mark.slow
+def test_a_relay_of_version_0_2_ignores_a_pause_and_leaves_it_in_place(make_stage, tmp_path):
+    archive = ["git", "archive", "eff6f43", "bridge", "schemas"]
+    code = subprocess.run(archive, cwd=Path(__file__).parents[2], capture_output=True, check=True)
+    subprocess.run(["tar", "-x"], input=code.stdout, cwd=tmp_path, check=True)
+    stage = make_stage(_SHORT_SESSION)
+    old = [sys.executable, "-m", "bridge", "-c", str(stage.bridge.config)]
+    subprocess.run([*old, "init"], cwd=tmp_path, check=True)
+    stage.append(rows("a", 2))
+    with subprocess.Popen([*old, "relay"], cwd=tmp_path) as relay:
+        try:
+            stage.wait_for(stage.stored())
+            refused = stage.bridge.end_of_call("pause", "--reason", "mine")
+            assert (refused.code, "older than version 0.3.0" in refused.err) == (5, True)
+            stage.append(rows("a", 2, start=3))
+            stage.wait_for(stage.stored())
+        finally:
+            relay.terminate()
+    assert relay.returncode == 0
+    assert _status(stage)["pause"]["reason"] == "mine"
+    stage.judge()
 
 
 @pytest.mark.parametrize("reason", ["x" * 201, "two\nlines"])

@@ -49,6 +49,8 @@ def test_a_standby_leaves_when_its_database_stops_matching(make_stage, postgres,
             url_file.write_text(other)
             standby.wait_for_state("needs_operator", "database-changed")
             leader.wait(lambda: len(leader.status()["relays"]) == 1, "the standby has left")
+            standby.wait(lambda: len(standby.lines("holding")) >= 8, "further checks")
+            assert standby.metric("process_open_fds") < 200, "a check must close its clients"
             url_file.write_text(stage.url)
             standby.wait_for_state("standby")
 

@@ -1,7 +1,7 @@
 """Runs a relay instance, and a new one after a pause, a re-anchoring or a held error."""
 
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Protocol
 
 import structlog
@@ -10,7 +10,7 @@ from bridge.config import Config
 from bridge.core.model.backoff import Backoff
 from bridge.envelope.pause_codec import Pause
 from bridge.errors import BridgeError, ConfigError, OperatorError, PausedError, needs_operator
-from bridge.relay.factory import process_name
+from bridge.relay.factory import process_name, slot_holder
 from bridge.relay.process.gate import RelayGate
 from bridge.relay.shard.observer import InstanceReport
 from bridge.relay.shard.runtime import Inbox, Runtime
@@ -157,9 +157,7 @@ class RelaySupervisor:
 
     def _reanchor(self, gate: RelayGate, reanchor: Reanchor, error: BridgeError) -> None:
         # Until it has succeeded, nothing shows that a relay which never worked has the right url.
-        busy = (
-            None if gate.verified else PausedError(f"journal {self.journal} is being re-anchored")
-        )
+        busy = None if gate.verified else PausedError(f"re-anchoring journal {self.journal}")
 
         def tick() -> None:
             self._due_ms, pause = self._runtime.clock_ms(), gate.pauses.pause
@@ -213,13 +211,15 @@ class RelaySupervisor:
         self._due_ms, self._instance = self._runtime.clock_ms(), None
         if gate.verified:  # any other relay is not ready before its first check
             self.held, self.pause = None, pause
-        while pause is not None and not self.stopping:
-            self.held, self.pause = gate.problem_in_pause(), pause
-            self._due_ms = self._runtime.clock_ms() + _RECHECK_MS
-            self._wake.get(_RECHECK_MS)
-            with suppress(ConfigError):  # the next instance reports it
-                self._reload_kafka()
-            pause = self._current_pause()
+        with closing(slot_holder(self.config, self.journal, self._runtime)) as holder:
+            while pause is not None and not self.stopping:
+                self.held, self.pause = gate.problem_in_pause(), pause
+                holder.lead(gate.verified)  # Patroni drops an inactive slot
+                self._due_ms = self._runtime.clock_ms() + _RECHECK_MS
+                self._wake.get(_RECHECK_MS)
+                with suppress(ConfigError):  # the next instance reports it
+                    self._reload_kafka()
+                pause = self._current_pause()
         if not self.stopping:
             self.pause = None
             _log.info("resumed")
