@@ -102,7 +102,7 @@ class Oracle:
         self._offsets: dict[tuple[str, int], int] = {}
         self._awaited: dict[tuple[int, str], dict[int, int]] = defaultdict(dict)
         self._cursors: dict[int, Cursor] = {}
-        self._identities: dict[int, JournalIdentity] = {}
+        self._unmarked: list[JournalIdentity] = []
         self._log_ends: dict[int, int] = {}
         self._lost_witnesses: set[str] = set()
         self._lost_rows: list[ExpectedRow] = []
@@ -110,11 +110,16 @@ class Oracle:
     @property
     def needs_operator(self) -> bool:
         """Whether the database lacks something that a committed cursor covers."""
-        return self.restored or any(
-            one.witness in self._lost_witnesses
-            or int(one.log or 0) > self._log_ends.get(one.timeline, math.inf)
-            for one in self._identities.values()
-        )
+        return self.restored or any(self._is_lost(one.identity) for one in self.cursors)
+
+    @property
+    def may_stop(self) -> bool:
+        """The same, also for a cursor without a marker, which recovery may count as aborted."""
+        return self.needs_operator or any(map(self._is_lost, self._unmarked))
+
+    def _is_lost(self, identity: JournalIdentity) -> bool:
+        end = self._log_ends.get(identity.timeline, math.inf)
+        return identity.witness in self._lost_witnesses or int(identity.log or 0) > end
 
     @property
     def last_number(self) -> int:
@@ -159,6 +164,7 @@ class Oracle:
 
     def end_timeline(self, at: int, rows: Iterable[int], witnesses: Iterable[str]) -> None:
         """A standby with `at` transactions is promoted; it lacks these rows and witnesses."""
+        self._log_ends = {one: min(end, at) for one, end in self._log_ends.items()}
         self._log_ends[len(self._log_ends) + 1] = at
         self._lost_witnesses.update(witnesses)
         for number in rows:
@@ -191,8 +197,7 @@ class Oracle:
     def owe(self, record: OutboundRecord) -> None:
         """Record a committed record that is invisible because its marker is missing."""
         if record.topic.endswith("--cursors") and record.value is not None:
-            cursor = decode_cursor(record.value)
-            self._identities[cursor.shard] = cursor.identity
+            self._unmarked.append(decode_cursor(record.value).identity)
         if not record.topic.startswith("shop--"):
             self._counts["owed"] += 1
             self._owed.add((record.topic, int(record.value or b"")))
@@ -243,7 +248,6 @@ class Oracle:
         """A cursor was committed, the records of its transaction before it."""
         last = self._cursors.get(cursor.shard)
         self._cursors[cursor.shard] = cursor
-        self._identities[cursor.shard] = cursor.identity
         self._check_switch_over(cursor)
         if last is not None:
             forward = cursor.rows >= last.rows and _reaches(cursor, last)

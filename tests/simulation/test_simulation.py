@@ -59,6 +59,7 @@ _ONCE_FAILED = {
         Plan(219, 300, frozenset({"restore", "stale_leader", "slow", "crash"}), 3, 2, 4, shards=3),
         {_HIDDEN_RESTORE, "stale_leader"},
     ),
+    "a second failover lost what the first had kept": (Plan.of_seed(1990), {"failover_refused"}),
 }
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 

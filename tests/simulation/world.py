@@ -197,7 +197,7 @@ class World:
             self._look_at_life(process)
 
     def _look_at_life(self, process: SimProcess) -> None:
-        if _is_stopped(process) and not self.oracle.needs_operator:
+        if _is_stopped(process) and not self.oracle.may_stop:
             raise InvariantError(f"{process.name} stopped for no reason: {process.errors}")
         if process.fiber.done:
             self._scheduler.kill(process)

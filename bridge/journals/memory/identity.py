@@ -22,7 +22,8 @@ class _MemoryState:
         return str(database.flushed)
 
     def missing_log(self, database: MemoryDatabase, timeline: int, log: str) -> str | None:
-        end = database.history.get(timeline, -1)
+        ends = [at for one, at in database.history.items() if one >= timeline]
+        end = min(ends, default=-1)  # a later failover may have lost more
         return None if end >= int(log) else f"it has that timeline up to {end}, not up to {log}"
 
     def read(self, database: MemoryDatabase) -> dict[str, str]:

@@ -53,7 +53,8 @@ def missing_wal_in(history: str, timeline: int, needed: int) -> str | None:
     ends = {int(one): (lsn(end), "".join(reason)) for one, end, *reason in lines}
     if timeline not in ends:
         return "that timeline is not in the server's history"
-    if (end := ends[timeline][0]) < needed:
+    # A standby that is promoted before it has reached its newest timeline cuts earlier ones short.
+    if (end := min(at for one, (at, _) in ends.items() if one >= timeline)) < needed:
         return f"the server has its WAL up to {lsn_text(end)}, the cursor needs {lsn_text(needed)}"
     for one, (_, reason) in ends.items():
         if one >= timeline and reason.startswith(_RECOVERY_TARGETS):
