@@ -5,14 +5,14 @@ from pathlib import Path
 
 import pytest
 
-_RELEASE = "e5c4f27"
+_RELEASES = {"0.1.0": "e5c4f27", "0.2.0": "eff6f43"}
 
 
-@pytest.fixture(scope="module")
-def released(tmp_path_factory):
+@pytest.fixture(scope="module", params=_RELEASES)
+def released(request, tmp_path_factory):
     """A folder in which `python -m bridge` is the released code."""
     folder = tmp_path_factory.mktemp("released")
-    command = ["git", "archive", _RELEASE, "bridge", "schemas"]
+    command = ["git", "archive", _RELEASES[request.param], "bridge", "schemas"]
     archive = subprocess.run(
         command, cwd=Path(__file__).parents[2], capture_output=True, check=True
     )

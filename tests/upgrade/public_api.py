@@ -10,10 +10,12 @@ import inspect
 import pkgutil
 
 PUBLIC = [
+    "bridge.alembic",
     "bridge.cli",
     "bridge.config",
     "bridge.errors",
     "bridge.projections",
+    "bridge.testing",
     "bridge.writer",
     "bridge.journals.memory",
     "bridge.journals.memory_database",

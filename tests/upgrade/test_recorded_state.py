@@ -1,4 +1,4 @@
-"""This code resumes from a journal and topics recorded with the release that wrote format 1.
+"""This code resumes from a journal and topics recorded with each release: formats 1 and 2.
 
 Event a/1 is from before `init`; a/1 and a/2 are published; parked/1 has no payload and holds
 parked/2; a/3, parked/3 and b/1 wait in the outbox.
@@ -10,6 +10,7 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Producer
 
 from bridge.config import load_config
@@ -19,14 +20,17 @@ from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge, Relay, write_config
 
 _HERE = Path(__file__).parent
-_RECORDED_APP = "format1-app0"
 
 
-def _restore_topics(bridge, servers, app):
+def _recorded(version, kind, app):
+    return (_HERE / f"format_{version}.{kind}").read_text().replace(f"format{version}-app0", app)
+
+
+def _restore_topics(bridge, servers, app, version):
     """Create the recorded topics. Names and ids keep their lengths, so Avro values stay valid."""
-    recorded = json.loads((_HERE / "format_1.json").read_text().replace(_RECORDED_APP, app))
+    recorded = json.loads(_recorded(version, "json", app))
     topics = kafka_topics(load_config(bridge.config, {}))
-    renamed = {_RECORDED_APP: app}
+    renamed = {f"format{version}-app0": app}
     for name, topic in recorded.items():
         compacted = name.endswith(("--cursors", "--parked"))
         topics.create([name], 1, COMPACTED_TOPIC_CONFIG if compacted else TAG_TOPIC_CONFIG)
@@ -41,12 +45,15 @@ def _restore_topics(bridge, servers, app):
             assert producer.flush(30) == 0
 
 
-def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(tmp_path, kafka):
+@pytest.mark.parametrize("version", [1, 2])
+def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(
+    tmp_path, kafka, version
+):
     app, file, servers = f"u{secrets.token_hex(6)}"[:12], tmp_path / "j.db", kafka.bootstrap_servers
     bridge = Bridge(tmp_path / "bridge.yaml", tmp_path / "relay.log")
     journal = {"url": f"sqlite:///{file}", "layout": "actor-ts"}
     write_config(bridge.config, app=app, bootstrap_servers=servers, journal=journal, partitions=1)
-    _restore_topics(bridge, servers, app)
+    _restore_topics(bridge, servers, app, version)
 
     def published():
         records = TopicReader(servers, f"{app}.").read()
@@ -54,9 +61,9 @@ def test_cursor_trigger_waiting_rows_and_parked_entities_survive_the_upgrade(tmp
 
     with closing(sqlite3.connect(file, isolation_level=None)) as db:
         db.execute("PRAGMA journal_mode = wal")
-        db.executescript((_HERE / "format_1.sql").read_text().replace(_RECORDED_APP, app))
+        db.executescript(_recorded(version, "sql", app))
 
-        assert "bridge init" in bridge.call("check", "--connect")
+        assert ("bridge init" in bridge.call("check", "--connect")) == (version == 1)
         bridge.call("relay", "--until-caught-up")
         assert published() == ["a/1", "a/2", "a/3", "b/1"]
 
