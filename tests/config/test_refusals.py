@@ -57,7 +57,11 @@ CASES = [
     (LAYOUT, "layout: marten\n    columns: {tags_path: $.a}", ["tags_path", "tags_column"]),
     (LAYOUT, "layout: marten\n    columns: {tags_path: a.b}", ["tags_path", "valid JSON path"]),
     (LAYOUT, "layout: bridge\n    outbox_retention_ms: 5", ["outbox_retention_ms", "no outbox"]),
-    (LAYOUT, "layout: actor-ts\n    durability: weak", ["orders.durability", "flushed, synchronous, or"]),
+    (
+        LAYOUT,
+        "layout: actor-ts\n    durability: weak",
+        ["orders.durability", "flushed, synchronous, or"],
+    ),
     (LAYOUT, "layout: actor-ts\n    durability: {standbys: 0}", ["orders.durability", "1 to 100"]),
     (LAYOUT, "layout: actor-ts\n    source: a b", ["orders.source", "URI reference"]),
     (LAYOUT, "layout: actor-ts\n    on_inversion: go", ["orders.on_inversion", "'stop' or 'late'"]),

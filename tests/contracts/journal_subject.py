@@ -184,6 +184,8 @@ class Reading:
         page = self.journal.read(self.cursor.position, settle=settle)
         self._subject.published(page.rows)
         self.keep(page.end)
+        if page.rows or settle:
+            self.switch_identity(replace(self.cursor.identity, log=page.log))
         return page
 
     def poll(self) -> list[JournalRow]:

@@ -105,8 +105,8 @@ class Standby:
 
 
 @contextmanager
-def standby_of(primary: PostgresServer) -> Iterator[Standby]:
-    """Yield a streaming standby created by `pg_basebackup`."""
+def standby_of(primary: PostgresServer, *settings: str) -> Iterator[Standby]:
+    """Yield a streaming standby created by `pg_basebackup`; `settings` are ``name=value``."""
     user = _user()
     folder = scratch_folder("standby", owner=user)
     data = folder / "data"
@@ -115,6 +115,7 @@ def standby_of(primary: PostgresServer) -> Iterator[Standby]:
     _run(folder, *command, *options)
     port = reserve_port()
     server = [str(_binaries() / "postgres"), "-D", str(data), "-c", f"port={port.number}"]
+    server += [f"--{setting}" for setting in settings]
     runner = ProcessRunner(server, folder, stop_signal=signal.SIGINT, user=user)
     url = f"postgresql://postgres@127.0.0.1:{port.number}"
     with PostgresServer(url, runner, port) as running:

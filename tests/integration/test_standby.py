@@ -120,21 +120,46 @@ def test_a_standby_is_refused_and_identified_as_one(
     assert stage.reader.log_length(stage.topic(), 1) == 0
 
 
+def test_a_promoted_standby_is_accepted_only_on_proof(
+    primary: PostgresServer, stages: Stages
+) -> None:
+    stage = stages.stage(primary.create_database())
+    role = stage.app.replace("-", "_")
+    with stage.connect(autocommit=True) as connection:
+        connection.execute(f"CREATE ROLE {role} LOGIN")
+    stage.bridge.call("init", "--relay-role", role)
+    stage.append(rows("p", 3))
+    with standby_of(primary) as standby:
+        unprivileged = _elsewhere(stage, stage.url.replace("postgres@", f"{role}@"))
+        assert "may not read the timeline history" in unprivileged.call("check", "--connect")
+        unprivileged.run("relay", "--until-caught-up")
+        standby.follow()
+        standby.promote()
+        url = standby.server.url(_database_of(stage.url))
+        promoted = _elsewhere(stage, url.replace("postgres@", f"{role}@"))
+        _require_stopped(promoted, "timeline is 2, the cursor was written for 1, and the role may")
+        with psycopg.connect(url) as connection:
+            connection.execute(f"GRANT EXECUTE ON FUNCTION pg_read_file(text) TO {role}")
+            BRIDGE.append(connection, rows("p", 1, start=4))
+        assert promoted.end_of_call("status", "--json").json["journals"][0]["identity_ok"]
+        passed = promoted.end_of_run("relay", "--until-caught-up")
+        assert (passed.code, "database_switched_over" in passed.err) == (0, True), passed
+        assert (promoted.verify()["records"], promoted.verify()["lost"]) == (4, 0)
+        _require_stopped(stage.bridge, "that timeline is not in the server's history")
+
+
 @pytest.mark.slow
-def test_a_promoted_standby_counts_as_diverged(primary: PostgresServer, stages: Stages) -> None:
-    """Rows that were already published may be missing there, and their ids reused."""
+def test_reanchoring_follows_a_promotion_and_the_way_back(
+    primary: PostgresServer, stages: Stages
+) -> None:
     stage = stages.stage(primary.create_database())
     stage.append(rows("p", 3))
     with standby_of(primary) as standby:
         stage.bridge.run("relay", "--until-caught-up")
-        published = stage.reader.log_length(stage.topic(), 1)
         standby.follow()
         standby.promote()
         url = standby.server.url(_database_of(stage.url))
-        promoted = _elsewhere(stage, url)
-        _require_stopped(promoted, "timeline is 2, the cursor was written for 1")
-        assert stage.reader.log_length(stage.topic(), 1) == published
-        _fail_over_and_back(stage, promoted, url)
+        _fail_over_and_back(stage, _elsewhere(stage, url), url)
 
 
 @pytest.mark.slow

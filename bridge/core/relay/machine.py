@@ -679,7 +679,7 @@ def _startup_error(
     return OperatorError(
         f"journal {settings.journal} has {cursor.shards} shards, the configuration says "
         f"relay.shards={settings.shards}",
-        f"stop all its relays and run `bridge cursors reshard --shards {settings.shards}`, or set "
+        f"run `bridge cursors reshard --shards {settings.shards}`, or set "
         f"relay.shards={cursor.shards}",
         code="shards-mismatch",
     )

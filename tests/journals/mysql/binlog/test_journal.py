@@ -366,12 +366,40 @@ def test_a_promoted_replica_resumes_at_the_primarys_position_unless_it_lacks_tra
         primary.kill()
         journal.url = replica.url(database_of(journal.url))
         journal.commit(("p", 3))
-        with pytest.raises(OperatorError, match="timeline"):
-            reading.restart()
-        timeline = Reading(journal).cursor.identity.timeline
-        for one in (reading, ahead):  # what `bridge cursors reanchor --same-history` does
-            one.switch_identity(replace(one.cursor.identity, timeline=timeline))
         reading.restart()
         assert keys(reading.poll()) == [("p", 3)]
+        with pytest.raises(OperatorError, match="lacks the transactions"):
+            ahead.restart()
+        timeline = Reading(journal).cursor.identity.timeline
+        ahead.switch_identity(replace(ahead.cursor.identity, timeline=timeline))  # --same-history
         with pytest.raises(OperatorError, match="binary log"):
             ahead.restart()
+
+
+@pytest.mark.parametrize("errant", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_a_transaction_is_resumed_on_a_promoted_replica_only_if_it_comes_next_there(
+    private_mysql: MysqlFactory, errant: bool
+) -> None:
+    settings = {**READABLE_LOG, "log-slave-updates": "ON"}
+    primary = private_mysql(settings)
+    replica = private_mysql({**settings, "server-id": "2", "loose-gtid-domain-id": "2"})
+    replica.follow(primary.port)
+    with closing(MysqlSubject(primary.create_database(), ACTOR_TS_LOG)) as journal:
+        journal.installer().install(None)
+        reading = Reading(journal, PageLimits(max_rows=1, max_bytes=1_000))
+        assert reading.poll() == []
+        wait_until(lambda: replica.logged() == primary.logged(), 60, "the replica has everything")
+        if errant:
+            replica.create_database()
+        journal.commit(("p", 1), ("p", 2), ("p", 3))
+        assert keys(reading.page().rows) == [("p", 1)]
+        count = f"SELECT COUNT(*) FROM {database_of(journal.url)}.events"
+        wait_until(lambda: replica.run(count) == ((3,),), 60, "the replica has the events")
+        replica.promote()
+        journal.url = replica.url(database_of(journal.url))
+        if errant:
+            with pytest.raises(OperatorError, match="inside a transaction"):
+                reading.restart()
+        else:
+            reading.restart()
+            assert keys(reading.poll()) == [("p", 2), ("p", 3)]

@@ -12,6 +12,7 @@ from bridge.errors import SetupError, UnavailableError
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import DurabilityBarrier, lsn
 from bridge.journals.postgres.wal.stream import WalStream
+from tests.integration.standby import primary_server, standby_of
 from tests.services import PostgresServer
 from tests.services.postgres import find_postgres_binaries
 from tests.waiting import wait_until
@@ -76,3 +77,37 @@ def test_a_clone_is_waited_for(postgres: PostgresServer, tmp_path: Path) -> None
         conn.execute(
             "SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE state = 'backup'"
         )
+
+
+@pytest.mark.servers
+@pytest.mark.parametrize(
+    "names", ["ANY 1 (other, walreceiver)", pytest.param("walreceiver", marks=pytest.mark.slow)]
+)
+def test_synchronous_waits_for_the_standbys_that_commits_wait_for(names, monkeypatch) -> None:
+    monkeypatch.setattr("bridge.journals.postgres.db.durability.STANDBY_LIMIT_S", 0.2)
+
+    def passes() -> bool:
+        conn.execute("SELECT pg_logical_emit_message(false, 'test', '')")
+        try:
+            return DurabilityBarrier("synchronous").wait_for_current(conn) > 0
+        except UnavailableError:
+            return False
+
+    def require(value: str) -> None:
+        conn.execute(f"ALTER SYSTEM SET synchronous_standby_names = '{value}'")
+        conn.execute("SELECT pg_reload_conf()")
+        shown = "SHOW synchronous_standby_names"
+        wait_until(lambda: conn.execute(shown).fetchone() == (value,), 30, "the setting")
+
+    with primary_server() as primary, psycopg.connect(primary.url(), autocommit=True) as conn:
+        assert passes()
+        require(names)
+        assert not passes()
+        with standby_of(primary) as standby:
+            wait_until(passes, 30, "the standby is synchronous")
+            require("another")
+            wait_until(lambda: not passes(), 30, "an asynchronous standby does not count")
+            require(names)
+            standby.freeze()
+            assert not passes()
+            standby.resume()
