@@ -72,7 +72,7 @@ def _check_database(config: Config, name: str) -> Iterator[CheckResult]:
     installer = open_installer(config, name)
     inspection = installer.inspect()
     yield from (result_of_finding(about, finding) for finding in inspection.findings)
-    if inspection.errors:
+    if any(finding.severity == "error" for finding in inspection.findings):
         return
     yield CheckResult("ok", about, "the database is reachable and prepared")
     if where := placement(config.journals[name], installer):
