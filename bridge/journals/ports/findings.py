@@ -21,16 +21,18 @@ Severity = Literal["error", "warning"]
 
 @dataclass(frozen=True)
 class Finding:
-    """An error, with which the relay must not start, or a warning about a risk.
+    """An error, or a warning about a risk.
 
     Attributes:
         what: the problem and its location.
         hint: how to fix it.
+        stops_relay: False for an error that harms only the application, and loses no event.
     """
 
     severity: Severity
     what: str
     hint: str
+    stops_relay: bool = True
 
 
 @dataclass(frozen=True)
@@ -41,7 +43,8 @@ class Inspection:
 
     @property
     def errors(self) -> tuple[Finding, ...]:
-        return tuple(finding for finding in self.findings if finding.severity == "error")
+        """The errors with which the relay must not start."""
+        return tuple(one for one in self.findings if one.severity == "error" and one.stops_relay)
 
     @property
     def warnings(self) -> tuple[Finding, ...]:

@@ -66,6 +66,7 @@ def test_a_relay_s_user_finds_a_definer_that_cannot_run_and_init_replaces_it(
     with pytest.raises(pymysql.Error):
         foreign.run("INSERT INTO events VALUES ('p', 2, '{}', 'a', 7)")
     assert about_the_definer(as_relay) == about_the_definer(foreign.installer()) == ["error"]
+    assert as_relay.inspect().errors == (), "relays still publish what was copied"
     assert keys(reading.poll()) == [("p", 1)]
 
     _, as_successor = user("next", "ALL")

@@ -18,7 +18,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, TAGS_TABLE, MysqlTable, quoted
 from bridge.journals.mysql.setup.ddl import MysqlStep, quoted_account
 from bridge.journals.mysql.setup.trigger_check import Triggers
-from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.findings import Finding, warning
 
 __all__ = ["Definer"]
 
@@ -59,9 +59,11 @@ class Definer:
             return
         whose = f"the triggers on {self._table.table} run as {' and '.join(self._accounts)}"
         if self._verdict.kind == "fails":
-            yield error(
+            yield Finding(
+                "error",
                 f"{whose}, so they fail the application's INSERTs: {self._verdict.reason}",
                 "run `bridge init` as a user that will stay; it recreates them",
+                stops_relay=False,
             )
         else:
             yield warning(

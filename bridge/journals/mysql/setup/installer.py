@@ -89,7 +89,6 @@ class MysqlInstaller(Installer):
 
     def inspect(self) -> Inspection:
         with self._connection() as (session, _):
-            # Relays do not check the definer: they can still publish what was copied.
             found = inspect(session, self._table).findings
             definer = Definer(session, self._table, Triggers(session, self._table))
             return Inspection((*found, *definer.findings()))
