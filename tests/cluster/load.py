@@ -18,7 +18,7 @@ PAUSE_S = 0.02
 
 
 @contextmanager
-def writing(url):
+def writing(url, entities="order"):
     """Append events during the block. Yields the growing list of (entity, sequence number)."""
     committed, stop = [], threading.Event()
     engine = create_engine(url.replace("postgresql:", "postgresql+psycopg:"))
@@ -28,7 +28,7 @@ def writing(url):
         for turn in itertools.count():
             if stop.wait(PAUSE_S):
                 return
-            entity, last = f"order-{turn % ENTITIES}", turn // ENTITIES * EVENTS_PER_COMMIT
+            entity, last = f"{entities}-{turn % ENTITIES}", turn // ENTITIES * EVENTS_PER_COMMIT
             with engine.begin() as connection:
                 append(connection, entity, events, expected_sequence_nr=last)
             committed.extend((entity, last + 1 + n) for n in range(EVENTS_PER_COMMIT))

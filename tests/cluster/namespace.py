@@ -33,7 +33,15 @@ class Namespace:
         return _run("kubectl", "--namespace", self.name, *arguments)
 
     def helm(self, command, *arguments):
-        return _run(HELM, "--namespace", self.name, command, RELEASE, *arguments)
+        return _run(HELM, "--namespace", self.name, *command.split(), RELEASE, *arguments)
+
+    def shell(self, line):
+        """Run a line of the manual from the project's root, in this namespace."""
+        programs = (
+            f'helm() {{ command {HELM} --namespace {self.name} "$@"; }}\n'
+            f'kubectl() {{ command kubectl --namespace {self.name} "$@"; }}\n'
+        )
+        return _run("bash", "-o", "pipefail", "-c", f"cd '{CHART.parents[1]}'\n{programs}{line}")
 
     def deploy(self, values, *options):
         """Install or upgrade the release."""

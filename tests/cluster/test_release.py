@@ -3,7 +3,6 @@
 import copy
 import http.client
 import re
-import shlex
 from urllib.parse import urlsplit
 
 import psycopg
@@ -18,9 +17,12 @@ from tests.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(900)
 
+DEPLOY = "docs/operations/deploy.md"
 PASSWORD = "p@ss:w/rd#%"
 RELAYS = "deployment/shop-journal-bridge-relay-orders"
 WAIT = ("--wait", "--timeout=180s")
+SIDECAR_IMAGE = "localhost/sandbox:test"
+SIDECAR = ["sh", "-c", "trap exit TERM; sleep infinity & wait"]
 CLEAN = {"lost": 0, "duplicated": 0, "out of order": 0, "unknown": 0}
 
 
@@ -111,7 +113,9 @@ def values(app, namespace, database_url, pod_database, pod_brokers):
             "journals": {"orders": {"url": url, "layout": "bridge"}},
         },
         "secretMounts": ["kafka"],
-        "envFrom": [{"secretRef": {"name": "relay"}}],
+        "journals": {"orders": {"envFrom": [{"secretRef": {"name": "relay"}}]}},
+        "sidecars": [{"name": "proxy", "image": SIDECAR_IMAGE, "command": SIDECAR}],
+        "tmpSizeLimit": "64Mi",
         # Not the image's own uid.
         "podSecurityContext": {"runAsUser": 12345, "runAsGroup": 23456, "fsGroup": 34567},
         "networkPolicy": {"enabled": True},
@@ -143,6 +147,29 @@ def test_events_arrive_once_and_in_order_through_the_life_of_a_release(
         wanted = len(written) + 200
         wait_until(lambda: len(applied()) >= wanted, 120, f"rows flow after: {step}")
 
+    def refused(changed, cause, old_pods):
+        """Upgrade to values that no relay accepts, and roll back."""
+        with pytest.raises(CommandError, match="UPGRADE FAILED"):
+            namespace.deploy(changed, "--wait", "--timeout=30s")
+        (new,) = namespace.pods("relay").keys() - old_pods.keys()
+        wait_until(
+            lambda: cause in get(namespace.pods("relay")[new], "/readyz")[1],
+            60,
+            f"the new pod names the cause: {cause}",
+        )
+        wanted = len(written) + 200
+        wait_until(
+            lambda: len(consume(kafka.bootstrap_servers, f"{app}.orders")) >= wanted,
+            120,
+            "the old pods keep publishing",
+        )
+        assert all(ready(namespace.pods("relay")[name]) for name in old_pods)
+        namespace.helm("rollback", *WAIT)
+        remaining = settled(namespace, "relay", 2)
+        assert remaining.keys() == old_pods.keys()
+        assert restarts([*remaining.values(), *namespace.pods("projection").values()]) == 0
+        rows_flow(f"rollback after: {cause}")
+
     namespace.deploy(values, *WAIT)
     with writing(database_url) as written:
         rows_flow("install")
@@ -168,20 +195,10 @@ def test_events_arrive_once_and_in_order_through_the_life_of_a_release(
         broken = copy.deepcopy(values)
         broken["init"]["enabled"] = False
         broken["relay"] = {"env": [{"name": "DB_PASSWORD", "value": "wrong"}]}
-        with pytest.raises(CommandError, match="UPGRADE FAILED"):
-            namespace.deploy(broken, "--wait", "--timeout=20s")
-        (new,) = namespace.pods("relay").keys() - upgraded.keys()
-        wait_until(
-            lambda: "password" in get(namespace.pods("relay")[new], "/readyz")[1],
-            60,
-            "the new pod names the cause",
-        )
-        rows_flow("failed upgrade")
-        namespace.helm("rollback", *WAIT)
-        remaining = settled(namespace, "relay", 2)
-        assert remaining.keys() == upgraded.keys()
-        assert restarts([*remaining.values(), *namespace.pods("projection").values()]) == 0
-        rows_flow("rollback")
+        refused(broken, "password", upgraded)
+
+        rerouted = values | {"config": values["config"] | {"topics": {"name": "{app}.v2.{tag}"}}}
+        refused(rerouted, "accept-routing", upgraded)
 
     wait_until(lambda: len(applied()) >= len(written), 120, "the last events are applied")
     uninstall(namespace)
@@ -224,7 +241,7 @@ def test_config_alone_installs_and_the_relays_hold_until_init_has_run(
 def test_the_first_example_of_the_manual_works(
     namespace, database_url, pod_database, pod_brokers, kafka, tmp_path
 ):
-    page = CHART.parents[1] / "docs" / "operations" / "deploy.md"
+    page = CHART.parents[1] / DEPLOY
     example = code_blocks(page.read_text(), "yaml")[0]
     path = tmp_path / "values.yaml"
     path.write_text(example.replace("registry.example.com/", "").replace("kafka:9092", pod_brokers))
@@ -256,28 +273,27 @@ def _commands(page, word):
     return block.replace("\\\n", " ").splitlines()
 
 
-def test_the_readme_installs_and_a_command_runs_with_the_relays_stopped(
+def run_in_the_job(namespace, arguments):
+    """Run a command as the manual does, and return its output."""
+    start, wait, logs, result, delete = _commands(DEPLOY, "cursors reanchor --yes")
+    namespace.shell(start.replace("cursors reanchor --yes", arguments))
+    namespace.shell(wait.replace("1h", "180s"))
+    output = namespace.shell(logs)
+    assert "Complete" in namespace.shell(result), output
+    namespace.shell(delete)
+    return output
+
+
+def test_the_readme_installs_and_the_job_runs_a_command(
     app, namespace, database_url, pod_database, pod_brokers
 ):
     set_password(database_url, "postgres", "owner")
     namespace.create_secret("orders-db", url=f"postgresql://postgres:owner@{pod_database}")
     install = _commands("README.md", "helm install")[-1].replace("registry.example.com/", "")
     install = install.replace("kafka:9092", pod_brokers).replace("app=shop", f"app={app}")
-    namespace.helm("install", CHART, *shlex.split(install)[4:])
-    pod = next(iter(settled(namespace, "relay", 2)))
-
-    copy_pod, stop, reanchor, start, delete = [
-        shlex.split(line.replace("POD", pod).replace(" -it ", " "))[1:]
-        for line in _commands("docs/operations/recover.md", "kubectl debug")
-    ]
-    namespace.kubectl(*copy_pod)
-    namespace.kubectl(*stop)
-    namespace.kubectl("wait", "--for=condition=Ready", "pod/bridge-tools", "--timeout=60s")
-    wait_until(lambda: not namespace.pods("relay"), 90, "the relays have stopped")
-    namespace.kubectl(*reanchor, "--yes")
-    namespace.kubectl(*start)
-    namespace.kubectl(*delete, "--grace-period=1")
+    namespace.shell(install)
     settled(namespace, "relay", 2)
+    assert "installed" in run_in_the_job(namespace, "init")
     uninstall(namespace)
 
 
