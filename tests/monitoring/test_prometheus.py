@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import time
 from contextlib import ExitStack, contextmanager
 from urllib.parse import urlencode
 
@@ -9,7 +10,14 @@ import psycopg
 import pytest
 from ruamel.yaml import YAML
 
+from bridge.config import load_config
 from bridge.config.values import LOG_BYTES_MIN
+from bridge.envelope.lost_events import LostEvent, LostEvents
+from bridge.envelope.parked_codec import note_key
+from bridge.envelope.pause_codec import OPERATOR, Pause
+from bridge.kafka.admin.topics import parked_topic_name
+from bridge.kafka.factory import kafka_settings, pause_store
+from bridge.kafka.state.parked import write_requests
 from tests.hostile.relays import Bridge, write_config
 from tests.integration.stage import Stage, rows
 from tests.monitoring.files import alert_rules, dashboard_queries
@@ -88,6 +96,15 @@ def _second_journal(stage, url, folder):
     return bridge
 
 
+def _pause_and_record_a_loss(stage):
+    """Write the records of an overdue pause, and of a re-anchoring that has found a lost event."""
+    config, now_ms = load_config(stage.bridge.config, {}), int(time.time() * 1000)
+    pause_store(config, "orders").write(Pause(OPERATOR, "someone", "", now_ms, now_ms))
+    notes = LostEvents.of([LostEvent("a", 3)], now_ms).notes()
+    records = [(note_key(name), value) for name, value in notes.items()]
+    write_requests(kafka_settings(config), parked_topic_name(stage.app, "orders"), 0, records)
+
+
 @pytest.mark.timeout(600)
 def test_every_dashboard_query_has_data_and_every_alert_fires(
     private_postgres, kafka, app, tmp_path, monkeypatch
@@ -95,7 +112,10 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
     postgres = private_postgres()
     url, billing_url = postgres.create_database(), postgres.create_database()
     journal = {"url": url, "layout": "bridge", "ordering": "wal", "on_inversion": "late"}
-    more = {"journals": {"orders": journal | {"kept_log_max_bytes": LOG_BYTES_MIN}}, "relay": HOLD}
+    more = {
+        "journals": {"orders": journal | {"kept_log_max_bytes": LOG_BYTES_MIN}},
+        "relay": HOLD | {"on_database_change": "reanchor"},
+    }
     stage = Stage(tmp_path, url, kafka.bootstrap_servers, app, more=more)
     target, _ = gated_projection(tmp_path, url, monkeypatch)
     with ExitStack() as stack:
@@ -147,6 +167,8 @@ def test_every_dashboard_query_has_data_and_every_alert_fires(
         wait_for_alerts(
             "BridgeNeedsOperator", "BridgeNoLeader", "BridgeLagGrowing", journal="billing"
         )
+        _pause_and_record_a_loss(stage)
+        wait_for_alerts("BridgePaused", "BridgeEventsLost", journal="orders")
         fired = query("count by (alertname) (max_over_time(ALERTS[10m]))")
         assert {one["metric"]["alertname"] for one in fired} == {r["alert"] for r in alert_rules()}
 
