@@ -15,11 +15,11 @@ def _end(stage, topic):
 
 
 def _answer_once(monkeypatch, topic, span):
-    """Make the next request for the topic's offsets get `span`; the list is empty afterwards."""
+    """Make the next read of the topic's committed state get `span` and empty the list."""
     answers, true_span = [span], StatePartition.span
 
     def stale_span(log, **options):
-        stale = answers and log.display_name == f"{topic}[0]"
+        stale = answers and log.committed_only and log.display_name == f"{topic}[0]"
         return answers.pop() if stale else true_span(log, **options)
 
     monkeypatch.setattr(StatePartition, "span", stale_span)

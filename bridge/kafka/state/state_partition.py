@@ -44,7 +44,7 @@ class StatePartition:
         *,
         committed_only: bool = True,
     ) -> None:
-        self._isolation = {} if committed_only else {"isolation.level": "read_uncommitted"}
+        self.committed_only = committed_only
         self._settings = settings
         self._tp = (topic, partition)
         self.display_name = f"{topic}[{partition}]"
@@ -85,9 +85,8 @@ class StatePartition:
 
         That function raises UnavailableError if a transaction stays open for too long.
         """
-        with closing(
-            create_client(Consumer, self._settings.reader() | self._isolation)
-        ) as consumer:
+        isolation = {} if self.committed_only else {"isolation.level": "read_uncommitted"}
+        with closing(create_client(Consumer, self._settings.reader() | isolation)) as consumer:
             yield lambda start, end: self._committed(consumer, start, end)
 
     def _committed(self, consumer: Consumer, start: int, end: int) -> Iterator[LogRecord]:
