@@ -109,6 +109,7 @@ class MysqlState:
     token: Callable[[], str] = new_token
 
     def identity(self, session: MysqlSession, expected: JournalIdentity | None) -> JournalIdentity:
+        require_primary(session)  # a replica passes every other check, and must not be purged
         about = read_state(session, "", self.display_name)
         if _SYSTEM not in about:
             write_state(session, ("", self.display_name), {_SYSTEM: self.token()}, once=True)
