@@ -14,7 +14,7 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
   else echo "missing, please install: $$*" >&2; fi
 
 .PHONY: setup python packages upgrade demo quickstart lint compiled prepared \
-  test-fast test test-stores test-full test-versions test-consumers test-mysqlclient simulate chaos benchmark
+  test-fast test test-stores test-full test-failover test-versions test-consumers test-mysqlclient simulate chaos benchmark
 
 # In parallel: each keeps one core busy.
 setup: python
@@ -108,6 +108,11 @@ test-stores: setup
 
 test-full: prepared
 	$(PYTEST)
+
+# Changes the primary under load, with real Patroni and with MySQL replicas; prints the longest pauses.
+test-failover: setup
+	@$(MAKE) --no-print-directory compiled
+	$(BIN)/pytest -raP --show-capture=log -n 3 --reruns 1 --only-rerun ServerStartError tests/failover
 
 # The oldest and the newest declared servers, Python and libraries; needs micromamba, mamba or conda.
 test-versions: setup

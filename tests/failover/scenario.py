@@ -1,0 +1,174 @@
+"""Writers, two relays and a consumer on a cluster whose primary changes."""
+
+import json
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from itertools import pairwise
+from typing import Any, Protocol
+
+import psycopg
+import pymysql
+from confluent_kafka import Consumer, TopicPartition
+
+from tests.hostile.events import Event
+from tests.hostile.relays import Relay
+from tests.integration.stage import Stage, let_pass, rows
+from tests.waiting import wait_until
+
+__all__ = ["LIMIT_S", "PARTITIONS", "Cluster", "append", "logged", "pass_changes", "two_relays"]
+
+PARTITIONS = 2
+LIMIT_S = 180.0
+_WRITERS = 4
+_WRITER_PAUSE_S = 0.02
+
+
+class Cluster(Protocol):
+    """A primary and a standby.
+
+    Attributes:
+        url, relay_url: lead to the primary, for the application and for relays.
+    """
+
+    url: str
+    relay_url: str
+
+    def await_standby(self) -> None:
+        """Wait until the standby could take over."""
+
+    def switch_over(self) -> None:
+        """Swap the roles, as for a planned patch."""
+
+    def kill_primary(self) -> None:
+        """Kill the primary, and wait until the standby is promoted."""
+
+    def cut_off_standby(self) -> None:
+        """Let the standby receive what was written so far, and nothing more."""
+
+
+def append(stage: Stage, events: Sequence[Event]) -> None:
+    """Commit events on any kind of database."""
+    target: Any = stage.target
+    with closing(target.connect(stage.url)) as connection:
+        target.append(connection, events)
+
+
+def logged(relays: Sequence[Relay], event: str) -> list[dict[str, Any]]:
+    """Return the relays' log lines of one kind."""
+    lines = (line for relay in relays for line in relay.printed().splitlines())
+    return [json.loads(line) for line in lines if f'"{event}"' in line]
+
+
+@contextmanager
+def two_relays(stage: Stage, cluster: Cluster) -> Iterator[list[Relay]]:
+    """Run two relays, and show their logs if the test fails."""
+    with ExitStack() as stack:
+        relays = [stack.enter_context(stage.relay_by(cluster.relay_url, name)) for name in "ab"]
+        stack.callback(lambda: print(*(relay.printed()[-6_000:] for relay in relays), sep="\n"))
+        yield relays
+
+
+class _Traffic:
+    """Writers that reconnect, and a `read_committed` consumer; each notes when it has succeeded."""
+
+    def __init__(self, stage: Stage) -> None:
+        self._stage = stage
+        self._stopping = threading.Event()
+        self.acknowledged: list[Event] = []
+        self.written_at: list[float] = []
+        self.consumed_at: list[float] = []
+        self.consumed: set[bytes | None] = set()
+        self._threads = [threading.Thread(target=self._write, args=[n]) for n in range(_WRITERS)]
+        self._threads.append(threading.Thread(target=self._consume))
+        for thread in self._threads:
+            thread.start()
+
+    def await_flow(self, relays: Sequence[Relay]) -> None:
+        """Wait until an event that is written from now on has been consumed."""
+        first = len(self.acknowledged) + 2 * _WRITERS
+
+        def flows() -> bool:
+            for relay in relays:
+                relay.check_alive()
+            return any(event.payload in self.consumed for event in self.acknowledged[first:])
+
+        wait_until(flows, LIMIT_S, "new events arrive")
+
+    def close(self) -> None:
+        self._stopping.set()
+        for thread in self._threads:
+            thread.join()
+
+    def _write(self, writer: int) -> None:
+        while not self._stopping.wait(_WRITER_PAUSE_S * 5):
+            with suppress(
+                psycopg.OperationalError, psycopg.InternalError, pymysql.OperationalError
+            ):
+                self._write_until_disconnected(f"entity-{writer}")
+
+    def _write_until_disconnected(self, entity: str) -> None:
+        target: Any = self._stage.target
+        with closing(target.connect(self._stage.url)) as connection:
+            head = target.head(connection, entity)  # the last commit may have succeeded
+            number = head.sequence_nr if head else 0
+            while not self._stopping.is_set():
+                events = rows(entity, 1 + number % 3, start=number + 1)
+                connection.execute("BEGIN")
+                target.append(connection, events)
+                let_pass(_WRITER_PAUSE_S)  # so that transactions overlap, and commit out of order
+                connection.execute("COMMIT")
+                self.acknowledged += events
+                self.written_at.append(time.monotonic())
+                number += len(events)
+
+    def _consume(self) -> None:
+        stage = self._stage
+        while not stage.reader.log_length(stage.topic(), PARTITIONS):
+            if self._stopping.wait(0.1):
+                return
+        settings = {"bootstrap.servers": stage.servers, "isolation.level": "read_committed"}
+        with closing(Consumer({**settings, "group.id": f"{stage.app}-watch"})) as consumer:
+            consumer.assign([TopicPartition(stage.topic(), n, 0) for n in range(PARTITIONS)])
+            while not self._stopping.is_set():
+                if messages := consumer.consume(1_000, 0.05):
+                    self.consumed.update(message.value() for message in messages)
+                    self.consumed_at.append(time.monotonic())
+
+
+def pass_changes(stage: Stage, cluster: Cluster, changes: Sequence[Callable[[], None]]) -> str:
+    """Change the primary under load, require that no event suffers, and describe the run."""
+    with two_relays(stage, cluster) as relays:
+        with closing(_Traffic(stage)) as traffic:
+            traffic.await_flow(relays)
+            for number, change in enumerate(changes, start=1):
+                cluster.await_standby()
+                change()
+                _await_switch_overs(relays, number)
+                traffic.await_flow(relays)
+        stored = stage.stored()
+        assert set(traffic.acknowledged) <= set(stored), "the database has lost commits"
+        stage.wait_for(stored, LIMIT_S)
+        stage.judge()
+        assert len(logged(relays, "database_switched_over")) == len(changes)
+        assert [relay.terminate() for relay in relays] == [0, 0]
+    assert stage.bridge.verify()["missing"] == 0
+    pauses = (_longest_pause(times) for times in (traffic.consumed_at, traffic.written_at))
+    return (
+        "{} changes of the primary, {} events: 0 lost, 0 duplicated, 0 out of order; longest pause "
+        "{:.1f} s for the consumer, {:.1f} s for the writers"
+    ).format(len(changes), len(stored), *pauses)
+
+
+def _await_switch_overs(relays: Sequence[Relay], number: int) -> None:
+    def are_logged() -> bool:
+        for relay in relays:
+            relay.check_alive()
+        return len(logged(relays, "database_switched_over")) >= number
+
+    wait_until(are_logged, LIMIT_S, f"the relay passes switch-over {number}")
+
+
+def _longest_pause(times: Sequence[float]) -> float:
+    return max(later - earlier for earlier, later in pairwise(sorted(times)))
