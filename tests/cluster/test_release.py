@@ -2,6 +2,7 @@
 
 import copy
 import http.client
+import json
 import re
 from urllib.parse import urlsplit
 
@@ -13,6 +14,7 @@ from tests.chart.values_schema import CHART
 from tests.cluster.load import audit, consume, writing
 from tests.cluster.namespace import CommandError
 from tests.docs.pages import code_blocks
+from tests.integration.standby import copy_by_dump
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(900)
@@ -273,6 +275,13 @@ def _commands(page, word):
     return block.replace("\\\n", " ").splitlines()
 
 
+def witnesses(url):
+    """Return the tokens by which a relay recognises its database's history."""
+    (schema,) = execute(url, "SELECT schemaname FROM pg_tables WHERE tablename = 'bridge_state'")[0]
+    query = sql.SQL("SELECT value FROM {}.bridge_state WHERE starts_with(key, 'witness')")
+    return set(execute(url, query.format(sql.Identifier(schema))))
+
+
 def run_in_the_job(namespace, arguments):
     """Run a command as the manual does, and return its output."""
     start, wait, logs, result, delete = _commands(DEPLOY, "cursors reanchor --yes")
@@ -284,16 +293,77 @@ def run_in_the_job(namespace, arguments):
     return output
 
 
-def test_the_readme_installs_and_the_job_runs_a_command(
-    app, namespace, database_url, pod_database, pod_brokers
+def test_the_readme_installs_and_the_job_reanchors_and_changes_the_routing(
+    app, namespace, postgres, database_url, pod_database, pod_brokers, kafka, tmp_path, capsys
 ):
+    def await_published(events, topic):
+        wait_until(
+            lambda: audit(events, consume(kafka.bootstrap_servers, topic)) == CLEAN,
+            120,
+            f"{len(events)} events are in {topic}",
+        )
+
+    def write_some(entities):
+        with writing(database_url, entities) as written:
+            wait_until(lambda: len(written) >= 200, 60, "events are written")
+        return written
+
     set_password(database_url, "postgres", "owner")
     namespace.create_secret("orders-db", url=f"postgresql://postgres:owner@{pod_database}")
     install = _commands("README.md", "helm install")[-1].replace("registry.example.com/", "")
     install = install.replace("kafka:9092", pod_brokers).replace("app=shop", f"app={app}")
-    namespace.shell(install)
-    settled(namespace, "relay", 2)
+    namespace.shell(f"{install} --set config.relay.hold_retry_ms=2000")
+    first = settled(namespace, "relay", 2)
+    events = write_some("before")
+    await_published(events, f"{app}.orders")
+
+    restored, name = postgres.create_database(), urlsplit(database_url).path[1:]
+    copy_by_dump(database_url, restored)
+    with writing(database_url, "lost") as lost:  # until the dump is too old for the cursor
+        wait_until(
+            lambda: lost and witnesses(database_url).isdisjoint(witnesses(restored)),
+            120,
+            "the witness is renewed",
+        )
+    events += lost
+    await_published(events, f"{app}.orders")
+    postgres.drop_database(database_url)
+    execute(postgres.url(), f'ALTER DATABASE "{urlsplit(restored).path[1:]}" RENAME TO "{name}"')
     assert "installed" in run_in_the_job(namespace, "init")
+    events += write_some("restored")
+    wait_until(
+        lambda: any("reanchor" in get(pod, "/readyz")[1] for pod in first.values()),
+        120,
+        "a relay asks for a re-anchor",
+    )
+    report = run_in_the_job(namespace, "cursors reanchor --yes")
+    events += write_some("reanchored")
+    await_published(events, f"{app}.orders")
+    assert settled(namespace, "relay", 2).keys() == first.keys()
+    assert restarts(namespace.pods("relay").values()) == 0
+
+    changed = json.loads(namespace.helm("get values", "-o", "json"))
+    changed["config"]["topics"] = {"name": "{app}.v2.{tag}"}
+    (tmp_path / "values.yaml").write_text(json.dumps(changed))
+    with writing(database_url, "moved") as moved:
+        for line in _commands(DEPLOY, "cursors accept-routing"):
+            namespace.shell(
+                line.replace("values.yaml", f"{tmp_path}/values.yaml").replace("10m", "3m")
+            )
+    events += moved + write_some("after")
+    assert not settled(namespace, "relay", 2).keys() & first.keys()
+
+    def both_topics():
+        topics = (f"{app}.orders", f"{app}.v2.orders")
+        return [one for topic in topics for one in consume(kafka.bootstrap_servers, topic)]
+
+    wait_until(lambda: len(both_topics()) >= len(events), 120, "the last events are published")
+    old_topic = consume(kafka.bootstrap_servers, f"{app}.orders")
+    assert not any(entity.startswith("after") for entity, _ in old_topic)
+    found = audit(events, both_topics())
+    with capsys.disabled():
+        print(f"\n{report}{len(events)} events in two topics: {found}")
+    assert found == CLEAN
     uninstall(namespace)
 
 
