@@ -52,8 +52,8 @@ class CatalogWatch:
             if self._read_origin() != self._origin:
                 raise OperatorError(
                     f"journal {self._table.display_name} was swapped, or rows got past its trigger",
-                    "stop the relays, run `bridge init` and then `bridge cursors reanchor`, which "
-                    "publishes what the topics lack",
+                    "run `bridge init` and then `bridge cursors reanchor`, which publishes what "
+                    "the topics lack",
                     code="database-changed",
                 )
         raise self._unsettled()
