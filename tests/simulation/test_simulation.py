@@ -60,6 +60,10 @@ _ONCE_FAILED = {
         {_HIDDEN_RESTORE, "stale_leader"},
     ),
     "a second failover lost what the first had kept": (Plan.of_seed(1990), {"failover_refused"}),
+    "a fenced relay without a group waited for ever on a dead rival's hanging transaction": (
+        Plan.of_seed(3930),
+        {"lost_marks", "unmarked"},
+    ),
 }
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 

@@ -241,7 +241,9 @@ class ShardPublisher:
                 cursor = self._cursors.latest()
             except UnavailableError as e:
                 if self._runtime.clock_ms() >= deadline_ms:
-                    return failed(e)
+                    # Only a new producer can end a transaction that a dead rival has left hanging.
+                    hangs = e.code == "kafka-open-transaction"
+                    return Failed(Verdict.NEW_PRODUCER, e) if hangs else failed(e)
                 cursor = None
             except BridgeError as e:
                 return failed(e)
