@@ -60,7 +60,7 @@ _ONCE_FAILED = {
         {_HIDDEN_RESTORE, "stale_leader"},
     ),
     "a second failover lost what the first had kept": (Plan.of_seed(1990), {"failover_refused"}),
-    "a fenced relay without a group waited for ever on a dead rival's hanging transaction": (
+    "a hanging transaction stalled a fenced relay, whose lost cursors then looked like a restore": (
         Plan.of_seed(3930),
         {"lost_marks", "unmarked"},
     ),

@@ -77,11 +77,13 @@ class AttachJournal:
     """Check that the cursor belongs to this journal, and find the position to read from.
 
     Without a cursor, the journal must accept `sibling`, another shard's cursor, if there is one.
+    `later_witness` may stand in for the cursor's; see `CursorRead`.
     """
 
     generation: int
     cursor: Cursor | None
     sibling: Cursor | None = None
+    later_witness: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,12 +191,15 @@ class CursorRead:
             origin. None if no shard has a cursor.
         lost: by entity, the highest sequence number of an event that is in the topics but that a
             restored journal has lost.
+        later_witness: of the last later cursor that counts as aborted. If its marker was lost, its
+            relay saw it committed, and may have replaced the witness of `cursor` in the database.
     """
 
     cursor: Cursor | None
     parked: Sequence[ParkedEntity] = ()
     sibling: Cursor | None = None
     lost: Mapping[str, int] = field(default_factory=dict)
+    later_witness: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -181,6 +181,7 @@ class RelayMachine(Generic[R]):
         self.cursor: Cursor | None = None
         self._committed_identity: JournalIdentity | None = None
         self._renewed_identity: JournalIdentity | None = None
+        self._later_witness: str | None = None
         self._sibling: Cursor | None = None
         self._batch_bytes = batch_bytes
         self._topics: dict[str, TopicIdentity] = {}
@@ -267,7 +268,8 @@ class RelayMachine(Generic[R]):
             case Phase.LOADING_CURSOR:
                 return ReadCursor()
             case Phase.ATTACHING:
-                return self._begin(AttachJournal(self._generation, self.cursor, self._sibling))
+                known = (self.cursor, self._sibling, self._later_witness)
+                return self._begin(AttachJournal(self._generation, *known))
             case Phase.CHECKING_TOPICS:
                 cursor = self._held_cursor()
                 fresh = cursor.committed_at_ms == 0 and self._sibling is None
@@ -408,6 +410,7 @@ class RelayMachine(Generic[R]):
             self._stop_with(error)
             return
         self.cursor, self._sibling = found, outcome.sibling
+        self._later_witness = outcome.later_witness
         self._committed_identity = found.identity if found else None
         self.accumulator.load(outcome.parked, outcome.lost)
         if found and not self._owned:
@@ -508,7 +511,7 @@ class RelayMachine(Generic[R]):
             self._failures = 0
         self._deadline_ms = None
         self._claimed = self._owned = True
-        self._sibling = None  # the shard has its own cursor now
+        self._sibling = self._later_witness = None  # the shard has its own cursor now
         self._known_owners = (self._settings.owner,)
         self._move(PhaseEvent.DONE)
 

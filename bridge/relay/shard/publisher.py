@@ -163,7 +163,7 @@ class ShardPublisher:
             cursor = self._cursors.latest()
         sibling = self._sibling() if cursor is None else None
         lost = {pid: runs[-1][1] for pid, runs in ledger.lost.items()}
-        return CursorRead(cursor, parked, sibling, lost)
+        return CursorRead(cursor, parked, sibling, lost, recovered.later_witness)
 
     def _sibling(self) -> Cursor | None:
         """Return another shard's cursor. Only shard 0 may start without one.

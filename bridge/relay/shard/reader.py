@@ -92,7 +92,7 @@ class ShardReader:
         try:
             match effect:
                 case AttachJournal():
-                    return self._attach(effect.cursor, effect.sibling)
+                    return self._attach(effect)
                 case CheckTopics():
                     return self._check_topics(effect)
                 case ReadPage():
@@ -114,14 +114,22 @@ class ShardReader:
         if self._schema_ids:
             self._schema_ids.close()
 
-    def _attach(self, cursor: Cursor | None, sibling: Cursor | None) -> Attached:
+    def _attach(self, effect: AttachJournal) -> Attached:
         self._catalog.forget()
-        if cursor is None:
-            self._require_siblings_accept(sibling)
+        if (cursor := effect.cursor) is None:
+            self._require_siblings_accept(effect.sibling)
             return self._journal.attach(None)
         if self._routing is not None:
             require_same_routing(cursor, self._routing)
-        attached = self._journal.attach(cursor)
+        try:
+            attached = self._journal.attach(cursor)
+        except OperatorError as e:
+            if e.code != "database-changed" or effect.later_witness is None:
+                raise
+            cursor = replace(
+                cursor, identity=replace(cursor.identity, witness=effect.later_witness)
+            )
+            attached = self._journal.attach(cursor)
         require_last_events(self._journal, cursor, attached, self._parked.follow)
         if attached.identity.timeline == cursor.identity.timeline:
             return attached

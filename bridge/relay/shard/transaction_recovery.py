@@ -7,7 +7,7 @@ describes the algorithm that prevents this.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import structlog
 
@@ -59,10 +59,12 @@ class RecoveredState:
     Attributes:
         cursor: the last committed cursor, if any.
         transaction: the id of the next transaction.
+        later_witness: see `CursorRead`.
     """
 
     cursor: Cursor | None
     transaction: TransactionId
+    later_witness: str | None = None
 
 
 class TransactionRecovery:
@@ -141,9 +143,11 @@ class TransactionRecovery:
         following = max([last, *used]).successor
         tails = self._tail(ends)
         lost = [r for _, tail in tails.values() for r in _committed(tail, last)]
+        later_witness = invisible_cursors[-1].record.identity.witness if invisible_cursors else None
+        state = RecoveredState(cursor, following, later_witness)
         if not lost and restored is None:
-            return RecoveredState(cursor, following)
-        return self._restore(cursor, lost, following)
+            return state
+        return self._restore(cursor, lost, following) or replace(state, transaction=following.next)
 
     def probes(self) -> list[OutboundRecord]:
         """Return a no-op record for the parked topic if its last read is still unconfirmed.
@@ -219,7 +223,7 @@ class TransactionRecovery:
 
     def _restore(
         self, cursor: Cursor, lost: Sequence[OutboundRecord], transaction: TransactionId
-    ) -> RecoveredState | Failed:
+    ) -> Failed | None:
         begins, begun = transaction_header(transaction), set[PartitionId]()
         records = [
             with_transaction_header(without_transaction(record), begins, begun) for record in lost
@@ -228,9 +232,7 @@ class TransactionRecovery:
         publisher = self._publisher
         if failure := publisher.begin() or publisher.send(records):
             return failure
-        if failure := publisher.commit(encode_cursor(cursor), [begins], self.guard.check):
-            return failure
-        return RecoveredState(cursor, transaction.next)
+        return publisher.commit(encode_cursor(cursor), [begins], self.guard.check)
 
     def _tail(
         self, ends: Mapping[PartitionId, LogEnd]
