@@ -31,6 +31,7 @@ __all__ = [
     "open_journal",
     "open_outbox",
     "open_verify_source",
+    "purged_keys",
     "register",
     "url_problem",
 ]
@@ -103,10 +104,12 @@ def open_journal(
     )
     if not target.purges_outbox:
         return reader
-    return ReaderWithPurgedKeys(reader, lambda: _purged_keys(factories.outbox(target)))
+    return ReaderWithPurgedKeys(reader, lambda: purged_keys(config, name))
 
 
-def _purged_keys(outbox: Outbox | None) -> Sequence[RowKey]:
+def purged_keys(config: Config, name: str) -> Sequence[RowKey]:
+    """Return the keys of the events that were purged from the journal's outbox last."""
+    outbox = open_outbox(config, name)
     if not isinstance(outbox, SqlOutbox):
         return ()
     with closing(outbox):

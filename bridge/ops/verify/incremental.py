@@ -9,17 +9,21 @@ decides. A false positive costs a read of the entity's partitions, so these rule
   next round. The first round starts a little below the high watermarks to find them.
 - An event that was parked in the previous round may have been released since: its record is new,
   but its row is not.
+- A new event's outbox copy may be purged already. Then its key identifies it as new.
 - Order is checked against the highest sequence number remembered for each entity.
 - If retention has not reached the new records, a new event without one is missing. The comparison
   of the whole history is told so, because it may be unable to rule retention out.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 
 from cachetools import LRUCache
 
 from bridge.config import Config
+from bridge.core.model.rows import RowKey
+from bridge.envelope.topic_names import TopicNames
+from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import topic_names
 from bridge.ops.verify.absences import EventInTopic
@@ -28,6 +32,7 @@ from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFindin
 from bridge.ops.verify.merge import FoundRecord
 from bridge.ops.verify.progress import ProgressCallback
 from bridge.ops.verify.report import FindingKind, Report
+from bridge.ops.verify.selected_rows import entity_batches
 from bridge.ops.verify.selection import Selection
 from bridge.ops.verify.sources import open_source
 from bridge.ops.verify.spill import Spill
@@ -106,6 +111,8 @@ class IncrementalCheck:
         self._highest = RecentSequenceNumbers()
         self._last: CapturedOffsets | None = None
         self._ahead = Spill()
+        self._purged: set[RowKey] = set()
+        self._seen = LRUCache[tuple[bytes, int], None](_REMEMBERED)  # the keys of recent records
 
     def close(self) -> None:
         """Delete the records carried over to the next round."""
@@ -114,6 +121,7 @@ class IncrementalCheck:
     def run(
         self,
         captured: CapturedOffsets,
+        purged: Sequence[RowKey],
         report: Report,
         candidates: Candidates,
         progress: ProgressCallback,
@@ -122,22 +130,25 @@ class IncrementalCheck:
 
         Args:
             captured: Kafka's state, captured just now.
+            purged: the keys of the events that were purged last, read before that.
             report: receives the counts, and findings that need no full comparison.
             candidates: receives the entities that need a full comparison.
         """
         ahead = Spill()
         try:
-            self._compare(captured, report, candidates, progress, ahead)
+            new = [key for key in purged if key not in self._purged] if self._last else []
+            self._compare(captured, new, report, candidates, progress, ahead)
         except BaseException:
             ahead.close()
             self._highest = RecentSequenceNumbers()  # the same records will be read again
             raise
         self._ahead.close()
-        self._last, self._ahead = captured, ahead
+        self._last, self._ahead, self._purged = captured, ahead, set(purged)
 
     def _compare(
         self,
         captured: CapturedOffsets,
+        purged: Sequence[RowKey],
         report: Report,
         candidates: Candidates,
         progress: ProgressCallback,
@@ -165,6 +176,8 @@ class IncrementalCheck:
                 names = topic_names(config, self._journal)
                 rows = source.rows_since(last.cursor)
                 spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
+                for key in self._without_record(purged, spill, source, names):
+                    candidates.add(key)
                 outrun = self._outrun_topics(captured)
                 for finding in comparison.findings(source, progress):
                     if finding.kind is FindingKind.MISSING:
@@ -175,6 +188,17 @@ class IncrementalCheck:
                         candidates.add(finding.entry.persistence_id)
                     elif finding.kind in _COUNTED and self._last is not None:
                         report.add(finding.kind, comparison.example(finding))
+
+    def _without_record(
+        self, purged: Sequence[RowKey], spill: Spill, source: VerifySource, names: TopicNames
+    ) -> Iterator[bytes]:
+        """Yield the entities of purged events that belong in a topic, and were not seen there."""
+        keys = ((pid.encode("utf-8", "surrogatepass"), number) for pid, number in purged)
+        unseen = {key for key in keys if key not in self._seen and not spill.has_record(*key)}
+        for entities in entity_batches({pid for pid, _ in unseen}):
+            for row in source.rows_of(entities):
+                if (row.persistence_id, row.sequence_nr) in unseen and names.of_tags(row.tags):
+                    yield row.persistence_id
 
     def _outrun_topics(self, captured: CapturedOffsets) -> set[str]:
         """Return the topics in which retention has deleted records that no round has read."""
@@ -206,6 +230,7 @@ class IncrementalCheck:
     ) -> Iterator[FoundRecord]:
         for record in records:
             topic, pid, number, _, _, late = record[:6]
+            self._seen[pid, number] = None
             if self._highest.is_out_of_order(topic, pid, number) and not late:
                 candidates.add(pid)
             yield record

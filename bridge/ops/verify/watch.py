@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from bridge.config import Config
+from bridge.journals.registry import purged_keys
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.ops.verify.captured_offsets import capture_offsets
 from bridge.ops.verify.incremental import Candidates, IncrementalCheck
@@ -83,6 +84,8 @@ class VerifyWatcher:
             BridgeError: the database or the brokers cannot be read. The next round covers this
                 one's events.
         """
+        # First, so that the records of these events lie below the captured offsets.
+        purged = purged_keys(self._config, self._journal)
         captured = capture_offsets(self._config, self._journal, self._brokers)
         buckets = bucket = 0
         if self._sample:
@@ -90,7 +93,7 @@ class VerifyWatcher:
             bucket = (self._first + self._rounds) % buckets
         report = Report(self._journal, self._reported, buckets, keys_only=self._keys_only)
         if buckets != 1:
-            self._incremental.run(captured, report, self._candidates, self._progress)
+            self._incremental.run(captured, purged, report, self._candidates, self._progress)
         selection = self._candidates.with_bucket(bucket, buckets)
         if not selection.nothing:
             compare(

@@ -239,14 +239,12 @@ class ShardPublisher:
         while True:
             try:
                 cursor = self._cursors.latest()
-            except UnavailableError as e:
-                if self._runtime.clock_ms() >= deadline_ms:
+            except BridgeError as e:
+                if not isinstance(e, UnavailableError) or self._runtime.clock_ms() >= deadline_ms:
                     # Only a new producer can end a transaction that a dead rival has left hanging.
                     hangs = e.code == "kafka-open-transaction"
                     return Failed(Verdict.NEW_PRODUCER, e) if hangs else failed(e)
                 cursor = None
-            except BridgeError as e:
-                return failed(e)
             if cursor is not None and effect.is_superseded_by(cursor):
                 return Superseded(cursor.owner)
             if self._runtime.clock_ms() >= deadline_ms:

@@ -123,7 +123,7 @@ class ShardReader:
             require_same_routing(cursor, self._routing)
         try:
             attached = self._journal.attach(cursor)
-        except OperatorError as e:
+        except BridgeError as e:
             if e.code != "database-changed" or effect.later_witness is None:
                 raise
             cursor = replace(

@@ -309,7 +309,8 @@ class _OutboxTable(MysqlSubject):
             relay=reader, url=self.url, table=self.table, policy=PurgePolicy(kept=0, slack=0)
         )
         with closing(outbox):
-            purge(outbox, reading.cursor)
+            if outbox.checkpoint() is not None:  # the outbox may be empty
+                purge(outbox, reading.cursor)
         return [(int(row.payload or 0), row.sequence_nr) for row in rows]
 
 
