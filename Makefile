@@ -112,7 +112,7 @@ test-full: prepared
 # Changes the primary under load, with real Patroni and with MySQL replicas; prints the longest pauses.
 test-failover: setup
 	@$(MAKE) --no-print-directory compiled
-	$(BIN)/pytest -raP --show-capture=log -n 3 --reruns 1 --only-rerun ServerStartError tests/failover
+	$(BIN)/pytest -raP --show-capture=stderr -n 3 --reruns 1 --only-rerun ServerStartError tests/failover
 
 # The oldest and the newest declared servers, Python and libraries; needs micromamba, mamba or conda.
 test-versions: setup

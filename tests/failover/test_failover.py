@@ -1,6 +1,6 @@
 """Relays pass a change of the primary that loses nothing, and never one that loses events."""
 
-import logging
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 
@@ -99,7 +99,7 @@ def test_relays_pass_switch_overs_and_kills_without_a_command(
     stage, cluster = start(product, ordering, synchronous=True)
     _keep_slot(cluster, ordering)
     changes = [cluster.switch_over] * switch_overs + [cluster.kill_primary] * kills
-    logging.getLogger(__name__).warning(pass_changes(stage, cluster, changes))
+    print(pass_changes(stage, cluster, changes), file=sys.stderr)  # `make test-failover` shows it
 
 
 @pytest.mark.parametrize(
