@@ -59,6 +59,10 @@ _ONCE_FAILED = {
         Plan(219, 300, frozenset({"restore", "stale_leader", "slow", "crash"}), 3, 2, 4, shards=3),
         {_HIDDEN_RESTORE, "stale_leader"},
     ),
+    "the old witness of an aborted, stale cursor hid a restore": (
+        Plan.of_seed(45),
+        {"restore", "stale_leader"},
+    ),
     "a second failover lost what the first had kept": (Plan.of_seed(1990), {"failover_refused"}),
     "a hanging transaction stalled a fenced relay, whose lost cursors then looked like a restore": (
         Plan.of_seed(3930),

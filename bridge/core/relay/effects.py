@@ -191,8 +191,8 @@ class CursorRead:
             origin. None if no shard has a cursor.
         lost: by entity, the highest sequence number of an event that is in the topics but that a
             restored journal has lost.
-        later_witness: of the last later cursor that counts as aborted. If its marker was lost, its
-            relay saw it committed, and may have replaced the witness of `cursor` in the database.
+        later_witness: of the same producer's last cursor, if that counts as aborted. If its marker
+            was lost, the relay saw it committed, and may have replaced the witness of `cursor`.
     """
 
     cursor: Cursor | None

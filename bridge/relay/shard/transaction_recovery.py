@@ -143,8 +143,13 @@ class TransactionRecovery:
         following = max([last, *used]).successor
         tails = self._tail(ends)
         lost = [r for _, tail in tails.values() for r in _committed(tail, last)]
-        later_witness = invisible_cursors[-1].record.identity.witness if invisible_cursors else None
-        state = RecoveredState(cursor, following, later_witness)
+        # Only the same producer's are known to be later: another may have read a stale cursor.
+        later = [
+            entry.record.identity.witness
+            for entry in invisible_cursors
+            if entry.transaction is not None and last < entry.transaction < last.successor
+        ]
+        state = RecoveredState(cursor, following, later[-1] if later else None)
         if not lost and restored is None:
             return state
         return self._restore(cursor, lost, following) or replace(state, transaction=following.next)
