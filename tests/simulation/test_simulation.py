@@ -78,6 +78,8 @@ _FIRST_SEEDS = {
     "ids-given-up-without-second-read": 413,
     "late-events-forgotten": 38,
     "late-outcomes-accepted": 15,
+    "log-position-not-advanced": 93,
+    "lossy-failover-taken-for-a-switch-over": 32,
     "missing-ids-not-in-cursor": 13,
     "no-fence-between-workers": 1,
     "read-ahead-kept-when-starting-over": 15,
