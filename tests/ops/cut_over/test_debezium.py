@@ -1,6 +1,7 @@
 """The cut-over from a real Debezium connector, while writers keep writing."""
 
 import json
+import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -9,6 +10,7 @@ from itertools import cycle
 import pytest
 from sqlalchemy import text
 
+from bridge.config import load_config
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Relay
 from tests.ops.cut_over.outbox import PARTITIONS, Outbox
@@ -87,6 +89,10 @@ def test_no_event_is_lost_duplicated_or_reordered(
     connector = outbox_connector(database_url, options)
     monkeypatch.setenv("DB_PASSWORD", connector["database.password"])
     _import(outbox, connector, tmp_path)
+    # As the manual advises; otherwise no copy of a deleted row is left for `verify` to count.
+    [journal] = load_config(outbox.bridge.config, os.environ).journals
+    retention = f"journals.{journal}.outbox_retention_ms"
+    outbox.bridge.but_for(retention, 86_400_000, outbox.bridge.config.stem)
     reader = TopicReader(outbox.servers, outbox.topic)
 
     def wait_for_writers():
