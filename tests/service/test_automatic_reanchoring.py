@@ -36,9 +36,14 @@ def _replace(postgres, stage, copy):
 
 
 @pytest.fixture
-def diverged(make_stage, postgres):
+def shards():
+    return 1
+
+
+@pytest.fixture
+def diverged(make_stage, postgres, shards):
     """A published journal, and the URL of a copy that lacks a/3 and a/4 and has b/1."""
-    stage = make_stage(_RELAY)
+    stage = make_stage(_RELAY | {"shards": shards}, partitions=shards)
     stage.append(rows("a", 2))
     stage.bridge.call("relay", "--until-caught-up")
     copy = postgres.url(f"{_name(stage.url)}_copy")
@@ -56,14 +61,16 @@ def _lost_events(bridge):
     return bridge.end_of_call("status", "--json").json["journals"][0]["lost_events"]
 
 
-def test_one_relay_reanchors_reports_the_loss_and_all_go_on(diverged, postgres):
+@pytest.mark.parametrize("shards", [1, pytest.param(2, marks=pytest.mark.slow)])
+def test_one_relay_reanchors_reports_the_loss_and_all_go_on(diverged, postgres, shards):
     stage, copy = diverged
-    relay = {"on_database_change": "reanchor", "session_timeout_ms": 30_000}
+    relay = {"on_database_change": "reanchor", "session_timeout_ms": 30_000, "shards": shards}
     bridge = stage.bridge.but_for("relay", relay, "exiting")
+    state_of_second = "standby" if shards == 1 else "leading"
     with served(bridge, "first") as first:
         first.wait_for_state("leading")
         with served(bridge, "second") as second:
-            second.wait_for_state("standby")
+            second.wait_for_state(state_of_second)
             both = (first, second)
             for one in both:
                 one.process.pause()
@@ -74,7 +81,7 @@ def test_one_relay_reanchors_reports_the_loss_and_all_go_on(diverged, postgres):
                 one.wait_for_metric("bridge_lost_events", 2)
             stage.append(rows("b", 1, start=2))
             stage.wait_for(stage.stored())
-            states = {"leading", "standby"}
+            states = {"leading", state_of_second}
             first.wait(lambda: {one.status()["state"] for one in both} == states, "both go on")
             (logged,) = first.lines("events_lost") + second.lines("events_lost")
             assert (logged["count"], logged["events"]) == (2, _LOST)

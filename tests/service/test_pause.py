@@ -13,6 +13,7 @@ from bridge.envelope.pause_codec import Pause
 from bridge.errors import PausedError
 from bridge.kafka.factory import pause_store
 from bridge.ops.pause import relays_paused
+from tests.integration.administration import Administrator
 from tests.integration.stage import rows
 from tests.service.port import served
 from tests.waiting import wait_until
@@ -73,6 +74,43 @@ def test_after_a_command_the_old_relay_waits_unready_and_the_held_one_takes_over
             assert old.wait_for_state("needs_operator", "shards-mismatch").status == 503
             stage.wait_for(stage.stored())
     stage.judge()
+
+
+def test_a_running_relay_goes_on_after_added_partitions_are_accepted(make_stage):
+    stage = make_stage({"on_fatal": "hold", "hold_retry_ms": 3_600_000})
+    stage.append(rows("a", 2))
+    with served(stage.bridge, "relay") as relay:
+        stage.wait_for(stage.stored())
+        Administrator(stage.servers).add_partitions(stage.topic(), 2)
+        assert "accepted" in stage.bridge.call("topics", "accept-partitions")
+        stage.append(later := rows("b", 2) + rows("c", 2))
+        stage.wait_for(later)
+        relay.wait_for_state("leading")
+    stage.judge_payloads(late=0)
+
+
+@pytest.mark.parametrize(
+    ("command", "key", "value"),
+    [
+        ("accept-format", "records", {"format": "json"}),
+        pytest.param("accept-routing", "topics.name", "{app}.new.{tag}", marks=pytest.mark.slow),
+    ],
+)
+def test_an_accepted_change_hands_the_journal_to_the_new_relay(make_stage, command, key, value):
+    stage = make_stage({"on_fatal": "hold", "hold_retry_ms": 3_600_000})
+    changed = stage.bridge.but_for(key, value, "changed")
+    stage.append(rows("a", 2))
+    with served(stage.bridge, "old") as old:
+        stage.wait_for(stage.stored())
+        with served(changed, "new") as new:
+            new.wait_for_state("needs_operator", command)
+            assert "accepted" in changed.call("cursors", command)
+            stage.append(rows("a", 2, start=3))
+            new.wait_for_state("leading")
+            old.wait_for_state("needs_operator", command)
+            new.wait(lambda: len(stage.records()) >= 4, "the later events arrive")
+    numbers = [int(dict(record.headers)["ce_sequence"]) for record in stage.records()]
+    assert sorted(numbers) == [1, 2, 3, 4]
 
 
 def test_a_command_leaves_the_operators_pause_and_one_automatic_pause_wins(make_stage):
