@@ -1,5 +1,7 @@
 """Decide whether a change of the configuration would change events' topics, keys or format."""
 
+from collections.abc import Iterator
+
 from bridge.core.model.cursor import Cursor, Routing
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import OperatorError, shortened
@@ -13,30 +15,30 @@ def routing_changes(cursor: Cursor, configured: Routing) -> list[str]:
     """Describe each change that would split the events published so far from later ones.
 
     A tag that gets its first topic, or is no longer relayed, moves nothing. Neither does anything
-    for a cursor that was written before cursors held the routing.
+    for a cursor that was written before cursors held the routing. A return to a topic that an
+    accepted change has left always counts, or a relay of the old configuration would undo it.
     """
     stored = cursor.routing
     used = _tag_topics(cursor)
     if stored is None or stored == configured or not used:
         return []
     old, new = _names(cursor, stored), _names(cursor, configured)
+    left = {topic for topic in used if not old.routes_to(topic)}
     tags = {tag for tag, _ in (*stored.mapping, *configured.mapping)}
     tags |= {tag for topic in used if (tag := old.tag_of(topic)) is not None}
+    tags |= {tag for topic in left if (tag := new.tag_of(topic)) is not None}
     found = [
         f"tag {shortened(repr(tag))} from topic {before} to {after}"
         for tag in sorted(tags)
-        if (before := old.of_tag(tag)) in used and (after := new.of_tag(tag)) != before
+        if (before := old.of_tag(tag)) != (after := new.of_tag(tag))
+        and (before in used or after in left)
     ]
     if stored.template != configured.template:
-        # The tag cannot be recovered from a name that ends in a hash.
-        hashed = (name for name in sorted(used) if old.tag_of(name) is None)
-        found += [
-            f"the tag of topic {name} to {configured.template}"
-            for name in hashed
-            if old.may_be_tag_topic(name) and name != stored.everything
-        ]
-    if stored.everything in used and configured.everything not in (None, stored.everything):
-        found.append(f"topics.all from {stored.everything} to {configured.everything}")
+        hashed = {*_hashed(used, old, stored), *_hashed(left, new, configured)}
+        found += [f"the tag of topic {name} to {configured.template}" for name in sorted(hashed)]
+    before, after = stored.everything, configured.everything
+    if before and after and before != after and (before in used or after in left):
+        found.append(f"topics.all from {before} to {after}")
     if stored.columns != configured.columns:
         found.append(f"columns from ({stored.columns}) to ({configured.columns})")
     return found
@@ -72,6 +74,13 @@ def require_same_routing(cursor: Cursor, configured: Routing) -> None:
 
 def _tag_topics(cursor: Cursor) -> set[str]:
     return {topic.name for topic in cursor.topics if not topic.name.startswith(f"{cursor.app}--")}
+
+
+def _hashed(topics: set[str], names: TopicNames, routing: Routing) -> Iterator[str]:
+    """Yield the routing's topics whose tag cannot be recovered, because they end in a hash."""
+    for topic in topics - {routing.everything}:
+        if names.may_be_tag_topic(topic) and names.tag_of(topic) is None:
+            yield topic
 
 
 def _names(cursor: Cursor, routing: Routing) -> TopicNames:

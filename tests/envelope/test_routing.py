@@ -57,6 +57,7 @@ def test_a_change_that_moves_events_is_named(topics, journal, expected):
     ("topics", "journal"),
     [
         ({"map": {"paid": "payments", "unused": "elsewhere"}}, {}),
+        ({"map": {"paid": "payments", "unused": "payments"}}, {}),
         ({"exclude": ["red"], "all": None}, {}),
         ({"name": "{app}.o.{tag}", "map": {"paid": "payments", "red": "shop.red"}}, {}),
         ({"name": "{journal}.{tag}"}, {"topics": {"name": "{app}.{tag}"}}),
@@ -70,6 +71,24 @@ def test_other_changes_need_no_acceptance(topics, journal):
 def test_a_topic_whose_name_ends_in_a_hash_moves_with_the_template():
     (move,) = _moves(_cursor(_LONG_TAG), {"name": "{tag}"})
     assert "the tag of topic shop.xxx" in move
+
+
+@pytest.mark.parametrize(
+    ("tag", "accepted", "expected"),
+    [
+        ("red", {"name": "v2.{tag}"}, "tag 'red' from topic v2.red to shop.red"),
+        ("red", {"map": {"paid": "payments", "red": "r"}}, "tag 'red' from topic r to shop.red"),
+        ("paid", {"map": {}}, "tag 'paid' from topic shop.paid to payments"),
+        ("red", {"all": "rest"}, "topics.all from rest to everything"),
+        (_LONG_TAG, {"name": "v2.{tag}"}, "the tag of topic shop.xxx"),
+    ],
+    ids=["name", "mapped", "unmapped", "all", "hash"],
+)
+def test_the_old_routing_is_refused_before_the_accepted_one_has_a_topic(tag, accepted, expected):
+    cursor = replace(_cursor(tag), routing=routing_of(_config(_BEFORE | accepted), "orders"))
+    assert _moves(cursor, accepted) == []
+    (move,) = _moves(cursor, {})
+    assert expected in move
 
 
 def test_a_cursor_of_an_earlier_schema_takes_the_configured_routing():

@@ -76,6 +76,7 @@ def test_after_a_command_the_old_relay_waits_unready_and_the_held_one_takes_over
     stage.judge()
 
 
+@pytest.mark.slow
 def test_a_running_relay_goes_on_after_added_partitions_are_accepted(make_stage):
     stage = make_stage({"on_fatal": "hold", "hold_retry_ms": 3_600_000})
     stage.append(rows("a", 2))
@@ -92,23 +93,23 @@ def test_a_running_relay_goes_on_after_added_partitions_are_accepted(make_stage)
 @pytest.mark.parametrize(
     ("command", "key", "value"),
     [
-        ("accept-format", "records", {"format": "json"}),
-        pytest.param("accept-routing", "topics.name", "{app}.new.{tag}", marks=pytest.mark.slow),
+        ("accept-routing", "topics.name", "{app}.new.{tag}"),
+        pytest.param("accept-format", "records", {"format": "json"}, marks=pytest.mark.slow),
     ],
 )
-def test_an_accepted_change_hands_the_journal_to_the_new_relay(make_stage, command, key, value):
-    stage = make_stage({"on_fatal": "hold", "hold_retry_ms": 3_600_000})
+def test_the_old_relay_does_not_undo_an_accepted_change(make_stage, command, key, value):
+    stage = make_stage()
     changed = stage.bridge.but_for(key, value, "changed")
     stage.append(rows("a", 2))
     with served(stage.bridge, "old") as old:
         stage.wait_for(stage.stored())
+        assert "accepted" in changed.call("cursors", command)
+        old.wait_for_state("needs_operator", command)
+        stage.append(rows("a", 2, start=3))
         with served(changed, "new") as new:
-            new.wait_for_state("needs_operator", command)
-            assert "accepted" in changed.call("cursors", command)
-            stage.append(rows("a", 2, start=3))
             new.wait_for_state("leading")
-            old.wait_for_state("needs_operator", command)
             new.wait(lambda: len(stage.records()) >= 4, "the later events arrive")
+        assert old.status()["state"] == "needs_operator"
     numbers = [int(dict(record.headers)["ce_sequence"]) for record in stage.records()]
     assert sorted(numbers) == [1, 2, 3, 4]
 
