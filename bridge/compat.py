@@ -25,6 +25,7 @@ _MOVED: Final[Mapping[str, str]] = {
     "bridge.journals.memory_identity": "bridge.journals.memory.identity",
     "bridge.journals.memory_store": "bridge.journals.memory.store",
     "bridge.journals.memory_wal": "bridge.journals.memory.wal",
+    "bridge.journals.shared.config_rules": "bridge.config.backends.rules",
     "bridge.kafka.memory_broker": "bridge.kafka.memory.broker",
     "bridge.kafka.memory_tails": "bridge.kafka.memory.open_transactions",
     "bridge.readmodels": "bridge.projections.stores",

@@ -211,7 +211,7 @@ def reanchor(
     if not (dry_run or yes or sys.stdin.isatty()):
         raise click.UsageError("stdin is not a terminal: add --yes or --dry-run")
     name = state.journal(journal)
-    if state.config.journals[name].strategy == "watermark":
+    if not state.config.journals[name].capabilities.has_commit_order:
         raise SetupError(
             f"journal {name}: re-anchoring is not supported for stores without a commit order",
             "delete the journal's topics, including the internal ones, and publish it again",

@@ -1,6 +1,6 @@
 """The `columns` section: column names that override or complete a layout's."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Annotated, Any, Final, Literal
 
@@ -9,6 +9,7 @@ from pydantic import BaseModel, ConfigDict, Field, model_validator
 from bridge.config.section import Violation, refuse
 from bridge.config.values import Identifier, JsonPath, OneOrMany
 from bridge.layouts import (
+    BRIDGE,
     THIRD_PARTY_LAYOUTS,
     FixedTags,
     Layout,
@@ -18,7 +19,7 @@ from bridge.layouts import (
     TimeFormat,
 )
 
-__all__ = ["Columns", "shape_of"]
+__all__ = ["Columns", "layout_of"]
 
 _CUSTOM: Final = Layout(
     table="events",
@@ -121,8 +122,7 @@ class Columns(BaseModel):
         return None if self.tags is None else FixedTags(self.tags)
 
 
-def shape_of(layout: str, columns: Columns | None) -> Layout | None:
-    """Return a journal's effective layout, or None for layout ``bridge``."""
-    known: Mapping[str, Layout | None] = {"bridge": None, "custom": _CUSTOM, **THIRD_PARTY_LAYOUTS}
-    found = known.get(layout)
-    return columns.over(found) if columns and found else found
+def layout_of(name: str, columns: Columns | None) -> Layout:
+    """Return the layout of this name with a journal's columns; an unknown name gives bridge's."""
+    found = {"custom": _CUSTOM, **THIRD_PARTY_LAYOUTS}.get(name, BRIDGE)
+    return columns.over(found) if columns and not found.is_own else found

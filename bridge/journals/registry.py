@@ -1,27 +1,24 @@
-"""The list of backends, and the only code that chooses one for a journal."""
+"""Open a journal's adapters. Only this module knows the packages of the backends."""
 
-import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from importlib import import_module
 from typing import Final
 
 from bridge.config import Config
+from bridge.config.backends.known import backend_of, register, url_problem
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.rows import RowKey
 from bridge.core.model.sharding import Shard
 from bridge.drivers.extras import require_driver
-from bridge.journals.generic import backend as generic
-from bridge.journals.generic.urls import has_dialect
-from bridge.journals.ports.backend import Backend, Factories, ReaderOptions, Target, VerifyOptions
+from bridge.journals.ports.backend import Factories, ReaderOptions, Target, VerifyOptions
 from bridge.journals.ports.heads import HeadsView, NoHeads
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import Outbox
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.shared.checkpoints import SqlOutbox
-from bridge.journals.shared.config_rules import PERCENT_ENCODE
 from bridge.journals.shared.purged_keys import ReaderWithPurgedKeys
 
 __all__ = [
@@ -36,46 +33,23 @@ __all__ = [
     "url_problem",
 ]
 
-_BACKENDS: Final[list[Backend]] = [
-    import_module(module).BACKEND
-    for module in (
-        "bridge.journals.postgres.backend",
-        "bridge.journals.mysql.backend",
-        "bridge.journals.cassandra.backend",
-        "bridge.journals.dynamodb.backend",
-        "bridge.journals.s3.backend",
-        "bridge.journals.mongodb.backend",
-        "bridge.journals.sqlite.backend",
-    )
-]
+_FACTORIES: Final[Mapping[str, str]] = {
+    "postgresql": "bridge.journals.postgres.polling.factory",
+    "mysql": "bridge.journals.mysql.polling.factory",
+    "sqlite": "bridge.journals.sqlite.factory",
+    "generic": "bridge.journals.generic.factory",
+    "cassandra": "bridge.journals.cassandra.factory",
+    "dynamodb": "bridge.journals.dynamodb.factory",
+    "mongodb": "bridge.journals.mongodb.factory",
+    "s3": "bridge.journals.s3.factory",
+}
+"""The module of each backend's `Factories`. It loads the driver, so it is imported on first use."""
 
-
-def register(backend: Backend) -> None:
-    """Add a backend from outside this package; raise `ValueError` if its URL scheme is taken."""
-    if taken := [scheme for scheme in backend.schemes if _by_scheme(scheme)]:
-        raise ValueError(f"the URL scheme {taken[0]} belongs to another backend")
-    _BACKENDS.append(backend)
-
-
-def backend_of(url: str) -> Backend:
-    """Return the backend for a URL's scheme; the generic one if no other has that scheme."""
-    return _by_scheme(url.partition("://")[0].lower()) or generic.BACKEND
-
-
-def url_problem(url: str) -> str | None:
-    """Return why a journal's URL is invalid, without quoting it; None if it is valid."""
-    *examples, last = (backend.example_url for backend in _BACKENDS)
-    expected = f"expected {', '.join(examples)} or {last}"
-    if not url:
-        return f"is empty; {expected}"
-    if url.startswith(("/", "./")):
-        return "is a path, not a URL: use url_file for a file that holds the URL, or sqlite:///PATH"
-    backend = backend_of(url)
-    if "://" not in url or (backend is generic.BACKEND and not _is_generic(url)):
-        return f"is not the URL of a supported database; {expected}"
-    if re.search(r"[\s\x00-\x1f]", url):
-        return f"contains white space: {PERCENT_ENCODE}"
-    return backend.url_rule(url, backend)
+_FACTORIES_OF_ORDERING: Final[Mapping[str, str]] = {
+    "wal": "bridge.journals.postgres.wal.factory",
+    "binlog": "bridge.journals.mysql.binlog.factory",
+    "counter": _FACTORIES["generic"],  # the same SQL on every database
+}
 
 
 def open_journal(
@@ -153,7 +127,7 @@ def open_verify_source(
         contents: whether rows come with the digests of their content.
     """
     factories, target = _resolve(config, name)
-    needs_heads = cursor is not None and target.journal.strategy == "watermark"
+    needs_heads = cursor is not None and not target.journal.capabilities.has_commit_order
     limit = config.relay.max_payload_bytes if contents else None
     options = VerifyOptions(cursor, limit, heads() if needs_heads else None)
     return factories.verify_source(target, options)
@@ -162,19 +136,10 @@ def open_verify_source(
 def _resolve(config: Config, name: str) -> tuple[Factories, Target]:
     """Load a journal's backend; raise `SetupError` if its extra is not installed."""
     journal = config.journals[name]
-    backend = backend_of(journal.read_url())
-    for module in backend.drivers(journal):
-        require_driver(module, backend.extra)
-    if journal.strategy == "counter":  # the same SQL on every database
-        backend = generic.BACKEND
-    return backend.factories(journal), Target(config.app, name, journal)
-
-
-def _by_scheme(scheme: str) -> Backend | None:
-    return next((backend for backend in _BACKENDS if scheme in backend.schemes), None)
-
-
-def _is_generic(url: str) -> bool:
-    # A known database with an unsupported driver, such as `+asyncpg`, is refused.
-    dialect = url.partition("://")[0].lower().partition("+")[0]
-    return _by_scheme(dialect) is None and has_dialect(url)
+    backend, target = journal.backend, Target(config.app, name, journal)
+    for driver in backend.drivers(journal):
+        require_driver(driver, backend.extra)
+    if backend.factories is not None and journal.ordering != "counter":
+        return backend.factories(journal), target
+    module = import_module(_FACTORIES_OF_ORDERING.get(journal.ordering) or _FACTORIES[backend.name])
+    return getattr(module, "FACTORIES", module), target

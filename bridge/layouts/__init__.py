@@ -5,6 +5,7 @@ from typing import Final
 
 from bridge.layouts.actor_ts import ACTOR_TS
 from bridge.layouts.akka import AKKA_CASSANDRA, AKKA_JDBC, AKKA_R2DBC, PEKKO_JDBC
+from bridge.layouts.bridge import BRIDGE
 from bridge.layouts.debezium import DEBEZIUM_OUTBOX
 from bridge.layouts.eventsourcing import EVENTSOURCING
 from bridge.layouts.marten import MARTEN
@@ -20,6 +21,7 @@ from bridge.layouts.model import (
 )
 
 __all__ = [
+    "BRIDGE",
     "THIRD_PARTY_LAYOUTS",
     "FixedTags",
     "Layout",

@@ -80,6 +80,7 @@ class Layout:
         event_id: identifies an event that has no sequence number; see `identity`.
         binary_payload: an optional column of bytes that replaces `payload` unless it is NULL.
         updates_rows: the framework updates or moves rows after it has written them.
+        is_own: `bridge init` creates the table, with a commit order of its own.
     """
 
     table: str
@@ -101,6 +102,7 @@ class Layout:
     event_id: str | None = None
     binary_payload: str | None = None
     updates_rows: bool = False
+    is_own: bool = False
 
     @property
     def identity(self) -> str | None:

@@ -109,7 +109,7 @@ def _purger(
 
 def slot_holder(config: Config, journal: str, runtime: Runtime) -> OutboxPurger:
     """Return a purger that purges nothing: while it leads, it keeps a replication slot active."""
-    has_slot = config.journals[journal].strategy == "wal"
+    has_slot = config.journals[journal].capabilities.has_slot
     return OutboxPurger(
         lambda: open_outbox(config, journal) if has_slot else None, lambda: None, runtime
     )

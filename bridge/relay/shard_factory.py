@@ -124,7 +124,7 @@ class KafkaShardFactory:
         self._internal = ensure_internal_topics(
             self._brokers.topics, self._config.app, self._journal, self._shards
         )
-        if self._config.journals[self._journal].strategy == "watermark":
+        if not self._config.journals[self._journal].capabilities.has_commit_order:
             partitions = self._config.topics.partitions
             self._heads = HeadRecords(
                 ensure_heads_topic(
@@ -258,7 +258,7 @@ class KafkaShardFactory:
         A relay that is about to stop would not release them. A log reader may be unable to,
         because outbox rows are often deleted at once.
         """
-        reads_log = self._config.journals[self._journal].strategy in ("wal", "binlog")
+        reads_log = self._config.journals[self._journal].capabilities.reads_log
         ends = self._until_caught_up or self._step is not None
         return (
             0 if reads_log or ends or self._config.relay.on_poison == "stop" else MAX_WAITING_EVENTS
@@ -316,7 +316,7 @@ class KafkaShardFactory:
         # Commit the position after filtered rows at once, as an idle relay eventually would.
         if self._step is not None and self._step.row_filter is not None:
             return replace(settings, idle_commit_ms=0)
-        if self._config.journals[self._journal].strategy in ("wal", "binlog"):
+        if self._config.journals[self._journal].capabilities.reads_log:
             return replace(settings, idle_commit_ms=_LOG_COMMIT_MS)
         return settings
 

@@ -121,7 +121,7 @@ class LagMeter:
         """Return the lag by shard, the previous one during a pause; raises BridgeError."""
         config, watched = self._config(), self._watched()
         settings = config.journals[self._journal]
-        unordered = settings.strategy == "watermark"
+        unordered = not settings.capabilities.has_commit_order
         if unordered:  # one sweep covers all shards
             watched = {shard: cursor for shard, cursor in watched.items() if shard == 0}
         if not watched or time.monotonic() < self._rest_until_s:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from bridge.config.columns import Columns, shape_of
+from bridge.config.columns import Columns, layout_of
 from bridge.core.model.rows import JournalRow
 from bridge.layouts import Layout
 
@@ -54,7 +54,7 @@ class ForeignLayout:
     @property
     def shape(self) -> Layout:
         """Return the column mapping."""
-        found = shape_of(self.name, self.columns)
+        found = layout_of(self.name, self.columns)
         assert found is not None
         return found
 

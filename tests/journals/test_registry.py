@@ -2,17 +2,19 @@
 
 import sys
 from dataclasses import replace
+from importlib import import_module
 
 import pytest
+from bridge.journals.shared.config_rules import no_schema, server_url_problem
 
 from bridge.config import Config, Journal, load_config
+from bridge.config.backends import known
 from bridge.core.model.paging import PageLimits
 from bridge.errors import ConfigError, SetupError
 from bridge.journals import registry
 from bridge.journals.memory import MemoryJournal
 from bridge.journals.memory.database import MemoryDatabase
 from bridge.journals.ports.backend import Backend
-from bridge.journals.shared.config_rules import no_schema, server_url_problem
 
 
 class ToyFactories:
@@ -39,7 +41,7 @@ class ToyFactories:
 
 @pytest.fixture
 def toy(monkeypatch):
-    monkeypatch.setattr(registry, "_BACKENDS", list(registry._BACKENDS))
+    monkeypatch.setattr(known, "BACKENDS", list(known.BACKENDS))
     factories = ToyFactories()
     backend = Backend(
         name="toy",
@@ -119,7 +121,8 @@ def test_a_missing_driver_names_its_extra(tmp_path, monkeypatch):
 def _index_period_ms(url, **watermark):
     values = {"url": url, "layout": "bridge", "source": "shop", "watermark": watermark}
     journal = Journal.model_validate(values)
-    return registry.backend_of(url).factories(journal).settings(journal.watermark).index_period_ms
+    factories = import_module(f"bridge.journals.{journal.database}.factory").FACTORIES
+    return factories.settings(journal.watermark).index_period_ms
 
 
 def test_a_billed_index_is_scanned_less_often_by_default():

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import psycopg
 
-from bridge.config.columns import Columns, shape_of
+from bridge.config.columns import Columns, layout_of
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.sqlite.db.table import SqliteTable
@@ -19,7 +19,7 @@ from tests.journals.postgres.subject import PostgresSubject
 from tests.journals.sqlite.subject import SqliteSubject
 
 _ID = uuid.UUID("8f14e45f-ceea-167a-5a36-dedd4bea2543")
-_SHAPE = shape_of(
+_SHAPE = layout_of(
     "custom",
     Columns(
         persistence_id=("pid",),

@@ -16,7 +16,9 @@ __all__ = ["health", "installer", "outbox", "reader", "verify_source"]
 
 
 def _tables(target: Target) -> BridgeTables:
-    return BridgeTables(target.journal.schema_name, counted=target.journal.strategy == "counter")
+    return BridgeTables(
+        target.journal.schema_name, counted=target.journal.effective_ordering == "counter"
+    )
 
 
 def reader(target: Target, options: ReaderOptions) -> JournalReader:

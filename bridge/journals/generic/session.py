@@ -16,12 +16,12 @@ from sqlalchemy.exc import (
 )
 from sqlalchemy.pool import NullPool
 
+from bridge.config.backends.sql import GENERIC_PREFIX
 from bridge.drivers.engines import connection_error, limit_waits, require_extra
 from bridge.drivers.failures import mark_reached, network_error, was_reached
 from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError
 from bridge.journals.generic.dialects import server_of
-from bridge.journals.generic.urls import GENERIC_PREFIX
 from bridge.journals.generic.values import as_text
 from bridge.redact import redact
 

@@ -74,7 +74,7 @@ def projection_group_name(app: str, projection: str) -> str:
 def internal_topics(config: Config, journal: str) -> list[Resource]:
     """Return the internal topics of a journal's relay."""
     names = [cursor_topic_name, parked_topic_name, dead_letter_topic_name]
-    if config.journals[journal].strategy == "watermark":
+    if not config.journals[journal].capabilities.has_commit_order:
         names.append(heads_topic_name)
     return [Resource("topic", name(config.app, journal)) for name in names]
 

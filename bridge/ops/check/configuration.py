@@ -57,7 +57,7 @@ def _ordering(journal: Journal) -> str:
         return journal.ordering
     if "change_stream" in journal.backend.orderings:
         return "change_stream if the server has one, else watermark"
-    return journal.strategy
+    return journal.effective_ordering
 
 
 def _check_map(topics: Topics, names: TopicNames) -> Iterator[CheckResult]:

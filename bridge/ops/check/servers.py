@@ -125,7 +125,7 @@ class _JournalTopics:
             cursor_topic_name(app, name): "cursor",
             parked_topic_name(app, name): "parked entity",
         }
-        if self._config.journals[name].strategy == "watermark":
+        if not self._config.journals[name].capabilities.has_commit_order:
             compacted[heads_topic_name(app, name)] = "published head"
         dead_letters = dead_letter_topic_name(app, name)
         found = self._topics.facts_and_settings([*compacted, dead_letters])

@@ -17,7 +17,6 @@ from bridge.ops.verify.topics import TopicRecord, read_records
 
 __all__ = ["CutOverCommand", "is_cut_over"]
 
-_POLLING = ("snapshot", "gaps")
 _STOP_IT = "stop the connector, so that it does not restart, and run `bridge cut-over` again"
 
 
@@ -128,8 +127,7 @@ def _records_after(
 def _reading_everything(config: Config, name: str) -> Config:
     """Return the configuration with `start: beginning`: `now` would skip the pending events."""
     journal = config.journals[name]
-    reads_wal = journal.strategy == "wal" and journal.start == "beginning"
-    if not (reads_wal or (journal.install == "outbox" and journal.strategy in _POLLING)):
+    if not journal.capabilities.replays_since_init:
         raise SetupError(
             f"journal {name}: a cut-over needs every event that was written since `bridge init`",
             "use `install: outbox` on PostgreSQL, MariaDB or MySQL; or `ordering: wal` with "

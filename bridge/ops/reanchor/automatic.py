@@ -40,7 +40,7 @@ class AutomaticReanchoring:
 
     def __call__(self, config: Config, error: BridgeError) -> None:
         journal, brokers = self._journal, brokers_of(config)
-        if config.journals[journal].strategy == "watermark":
+        if not config.journals[journal].capabilities.has_commit_order:
             raise error
         cursors = cursors_in_use(config, journal, brokers)
         if error.code == "change-unfinished" and not self._may_finish(config, cursors):

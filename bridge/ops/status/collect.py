@@ -121,7 +121,7 @@ def unpublished_rows(
 
 def open_journal_health(config: Config, journal: str, topics: KafkaTopics) -> JournalHealth:
     """Open a journal's health queries, with the published heads if its ordering needs them."""
-    unordered = config.journals[journal].strategy == "watermark"
+    unordered = not config.journals[journal].capabilities.has_commit_order
     heads = published_heads(config, journal, topics) if unordered else None
     return open_health(config, journal, heads)
 
@@ -163,7 +163,7 @@ class _Collector:
             journal=self._journal,
             database=settings.database,
             layout=settings.layout,
-            ordering=discovery.ordering if discovery else settings.strategy,
+            ordering=discovery.ordering if discovery else settings.effective_ordering,
             cursor=found,
             shards=cursors,
             relays=relay_group(self._config, self._journal).members(),

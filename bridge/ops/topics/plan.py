@@ -50,7 +50,7 @@ def planned_topics(config: Config, journal: str, tags: Iterable[str]) -> list[Pl
         cursor_topic_name(app, journal): config.relay.shards,
         parked_topic_name(app, journal): config.relay.shards,
     }
-    if config.journals[journal].strategy == "watermark":
+    if not config.journals[journal].capabilities.has_commit_order:
         compacted[heads_topic_name(app, journal)] = defaults.partitions
     names = topic_names(config, journal)
     routed = names.of_tags((*literal_tags(config, journal), *tags))

@@ -71,7 +71,7 @@ class TakeoverCheck:
                 )
             require_same_routing(cursor, routing_of(self._config, journal))
             fitting = _ORDERINGS.get(type(cursor.position))
-            if fitting is not None and self._config.journals[journal].strategy not in fitting:
+            if fitting and self._config.journals[journal].effective_ordering not in fitting:
                 raise wrong_ordering(journal, cursor.position)
 
     def require_installation(self) -> None:

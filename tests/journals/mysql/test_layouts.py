@@ -3,7 +3,7 @@
 import json
 from dataclasses import replace
 
-from bridge.config.columns import Columns, shape_of
+from bridge.config.columns import Columns, layout_of
 from bridge.core.model.rows import JournalRow
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.verify import MysqlSource
@@ -29,7 +29,7 @@ _ID = "🙂" * 255
 
 
 def test_columns_that_the_configuration_names(mysql_url: str) -> None:
-    shape = shape_of("custom", _COLUMNS)
+    shape = layout_of("custom", _COLUMNS)
     assert shape is not None
     subject = MysqlSubject(
         mysql_url, MysqlTable("custom", "outbox", "My 100% `events`", None, shape)

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import psycopg
 
-from bridge.config.columns import Columns, shape_of
+from bridge.config.columns import Columns, layout_of
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.polling.health import PostgresHealth
@@ -97,7 +97,8 @@ class Application(PostgresSubject):
             self.app = APP
 
     def _table(self, columns: dict[str, Any]) -> JournalTable:
-        shape = shape_of(self._layout, Columns(**columns))
+        shape = layout_of(self._layout, Columns(**columns))
+        shape = None if shape.is_own else shape
         install = cast(Install, self._how) if self._how in ("outbox", "columns") else None
         name = shape.table if shape else "bridge_events"
         return JournalTable(self._layout, install, "public", name, self._how == "gaps", shape)

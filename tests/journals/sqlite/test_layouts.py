@@ -12,7 +12,7 @@ import pytest
 from eventsourcing.persistence import StoredEvent
 from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 
-from bridge.config.columns import Columns, shape_of
+from bridge.config.columns import Columns, layout_of
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow
 from bridge.journals.ports.verify import RowState
@@ -112,7 +112,7 @@ def test_columns_that_the_configuration_names(path: Path) -> None:
         metadata="info",
         deleted="gone",
     )
-    shape = shape_of("custom", columns)
+    shape = layout_of("custom", columns)
     assert shape is not None
     subject = _Subject(path, SqliteTable("custom", "outbox", "My 'events'", shape))
     conn = sqlite3.connect(path, isolation_level=None)

@@ -20,7 +20,7 @@ __all__ = ["health", "installer", "outbox", "reader", "table_of", "verify_source
 def table_of(target: Target) -> MysqlTable:
     """Describe the journal's table and the objects installed for it."""
     journal = target.journal
-    reader = target.relay if journal.strategy == "binlog" else None
+    reader = target.relay if journal.effective_ordering == "binlog" else None
     columns = journal.shape if journal.columns else None
     return MysqlTable(journal.layout, journal.install, journal.table, reader, columns)
 

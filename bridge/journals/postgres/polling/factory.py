@@ -27,14 +27,14 @@ def table_of(target: Target) -> JournalTable:
         journal.install,
         schema=journal.schema_name or "public",
         table=journal.table,
-        by_id=journal.strategy == "gaps",
+        by_id=journal.effective_ordering == "gaps",
         columns=journal.shape if journal.columns else None,
-        reader=target.relay if journal.strategy == "wal" else None,
+        reader=target.relay if journal.capabilities.has_slot else None,
     )
 
 
 def reader(target: Target, options: ReaderOptions) -> JournalReader:
-    if target.journal.strategy == "gaps":
+    if target.journal.effective_ordering == "gaps":
         database = PostgresGaps(
             app=target.app,
             name=target.name,

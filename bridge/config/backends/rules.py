@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlsplit
 
-from bridge.config import Journal
-from bridge.config.journal import OWN_TABLE, Watermark
+from bridge.config.backends.model import Backend
+from bridge.config.journal_keys import JournalKeys, Watermark
 from bridge.config.section import Violation
-from bridge.journals.ports.backend import Backend
+from bridge.layouts import BRIDGE
 
 __all__ = [
     "PERCENT_ENCODE",
@@ -52,39 +52,41 @@ def server_url_problem(
     return None
 
 
-def sql_rules(journal: Journal, backend: Backend) -> Iterator[Violation]:
+def sql_rules(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
     """Yield the violations that are the same on every SQL database."""
     yield from _own_table(journal, backend)
     if journal.watermark != Watermark():
         yield ("watermark",), f"{backend.title} has an order of its own: remove it"
     if journal.ordering == "counter":
-        if journal.shape:
+        if not journal.effective_layout.is_own:
             yield ("ordering",), "counter needs layout bridge: writers take ids from the counter"
         if journal.standbys:
             yield ("durability",), "standbys are not waited for with ordering counter: use flushed"
 
 
-def outbox_only(journal: Journal, backend: Backend) -> Iterator[Violation]:
+def outbox_only(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
     """Require ``install: outbox`` for a third-party layout."""
-    if journal.shape and journal.install != "outbox":
+    if not journal.effective_layout.is_own and journal.install != "outbox":
         given = journal.install or "none"
         yield ("install",), f"{given} is not possible on {backend.title}: use outbox"
 
 
-def no_schema(journal: Journal, backend: Backend, path: str = "database") -> Iterator[Violation]:
+def no_schema(
+    journal: JournalKeys, backend: Backend, path: str = "database"
+) -> Iterator[Violation]:
     """Refuse the key ``schema``."""
     if journal.schema_name is not None:
         yield ("schema",), f"{backend.title} has no schemas: remove it, the url names the {path}"
 
 
-def no_standbys(journal: Journal, backend: Backend) -> Iterator[Violation]:
+def no_standbys(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
     """Refuse ``durability: {standbys: N}``."""
     if journal.standbys:
         yield ("durability",), f"bridge cannot wait for standbys on {backend.title}: use flushed"
 
 
 def unordered_rules(
-    journal: Journal,
+    journal: JournalKeys,
     backend: Backend,
     *,
     path: str,
@@ -101,7 +103,7 @@ def unordered_rules(
     title = backend.title
     if not table_in_url:
         yield from _own_table(journal, backend)
-    elif journal.table != (journal.shape.table if journal.shape else OWN_TABLE):
+    elif journal.table != journal.effective_layout.table:
         yield ("table",), f"must be absent: the url names the {path}"
     if journal.install is not None:
         yield ("install",), f"must be absent: nothing is installed into {title}"
@@ -119,6 +121,6 @@ def unordered_rules(
         yield ("watermark", "partition_size"), f"{title} has no partitions of entities: remove it"
 
 
-def _own_table(journal: Journal, backend: Backend) -> Iterator[Violation]:
-    if journal.layout == "bridge" and journal.table != OWN_TABLE:
-        yield ("table",), f"must be {OWN_TABLE} on {backend.title}: applications write there"
+def _own_table(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
+    if journal.layout == "bridge" and journal.table != BRIDGE.table:
+        yield ("table",), f"must be {BRIDGE.table} on {backend.title}: applications write there"

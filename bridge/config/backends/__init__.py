@@ -1,0 +1,1 @@
+"""The supported databases as data: their URLs, orderings, layouts, capabilities and rules."""

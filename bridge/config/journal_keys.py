@@ -1,0 +1,184 @@
+"""The keys of one journal. `bridge.config.journal` checks that they fit together."""
+
+from pathlib import Path
+from typing import Annotated, Literal
+
+from pydantic import (
+    BeforeValidator,
+    Field,
+    SecretStr,
+    model_validator,
+)
+
+from bridge.config.columns import Columns, layout_of
+from bridge.config.records import Records
+from bridge.config.secret_files import read_secret
+from bridge.config.section import Section, refuse
+from bridge.config.topics import TopicRouting
+from bridge.config.values import (
+    Durability,
+    Identifier,
+    IntervalMs,
+    LogBytes,
+    PartitionSize,
+    Percent,
+    RetentionMs,
+    SourceUri,
+    StandbyCount,
+    Standbys,
+)
+from bridge.errors import ConfigError
+from bridge.layouts import Layout
+
+__all__ = ["JournalKeys", "Watermark"]
+
+Install = Annotated[
+    Literal["outbox", "columns"] | None, BeforeValidator(lambda key: None if key == "none" else key)
+]
+
+
+class Watermark(Section):
+    """Scan intervals and time limits for stores without a commit order.
+
+    Attributes:
+        eventual_consistency_delay_ms: the age at which an event is assumed to be visible.
+        index_period_ms: the pause between scans of the time index. None uses the store's default.
+        backtrack_window_ms: how far back the time index is rescanned.
+        backtrack_period_ms: how often it is rescanned.
+        reconcile_period_ms: how often all entities are compared with their published heads.
+        hole_timeout_ms: how long a missing sequence number blocks the events after it.
+        sweep_percent: the share of time that reconciliation may spend reading.
+        partition_size: on Cassandra, the number of events per partition in a third-party layout.
+    """
+
+    eventual_consistency_delay_ms: IntervalMs = 1_000
+    index_period_ms: IntervalMs | None = None
+    backtrack_window_ms: IntervalMs = 60_000
+    backtrack_period_ms: IntervalMs = 5_000
+    reconcile_period_ms: IntervalMs = 60_000
+    hole_timeout_ms: IntervalMs = 60_000
+    sweep_percent: Percent = 20
+    partition_size: PartitionSize = 500_000
+
+    @model_validator(mode="after")
+    def _scans_leave_no_gaps(self) -> "Watermark":
+        delay = "eventual_consistency_delay_ms"
+        limits = [
+            ("backtrack_window_ms", "backtrack_period_ms", "it would leave gaps"),
+            ("hole_timeout_ms", delay, "holes would expire before late events are visible"),
+        ]
+        if self.reconcile_period_ms:  # 0 sets no bound: sweeps run back to back
+            limits.append(("reconcile_period_ms", delay, "no event is published that soon"))
+        refuse(
+            ((key,), f"is less than {least}={getattr(self, least)}: {why}")
+            for key, least, why in limits
+            if getattr(self, key) < getattr(self, least)
+        )
+        return self
+
+
+class JournalKeys(Section):
+    """The keys of a journal, as the backends' rules see them.
+
+    Attributes:
+        url: the database URL, unless `url_file` is given. Use `read_url`.
+        url_file: a file that contains the URL.
+        layout: the table layout.
+        install: how a commit order is added to the application's table. None for layout ``bridge``,
+            and if nothing is added (``install: none``).
+        columns: column names that override or complete the layout's.
+        ordering: how new rows are found. ``auto`` picks the strongest that the database supports.
+        start: whether rows from before the first start are published.
+        schema_name: key ``schema``. None means the server's default, ``public``.
+        table: the name of the journal's table.
+        metadata_table, index_table: a third-party layout's auxiliary tables in Cassandra or
+            MongoDB. None uses the layout's names.
+        durability: when a row counts as durable.
+        on_inversion: what to do when an entity's events were committed out of order.
+        outbox_retention_ms: how long published rows stay in the outbox. -1 keeps them forever.
+        watermark: scan settings for a store without a commit order.
+        kept_log_max_bytes: the amount of retained WAL above which `status` and `check` report a
+            problem. It stops nothing.
+        source: the records' ``ce_source``.
+        topics: overrides of the top-level ``topics`` for this journal.
+        records: overrides of the top-level ``records`` for this journal.
+    """
+
+    url: SecretStr | None = None
+    url_file: Annotated[Path | None, Field(strict=False)] = None
+    layout: Literal[
+        "bridge",
+        "actor-ts",
+        "akka-cassandra",
+        "akka-jdbc",
+        "akka-r2dbc",
+        "custom",
+        "debezium-outbox",
+        "eventsourcing",
+        "marten",
+        "message-db",
+        "pekko-cassandra",
+        "pekko-jdbc",
+        "pekko-r2dbc",
+    ]
+    install: Install = None
+    columns: Columns | None = None
+    ordering: Literal[
+        "auto",
+        "snapshot",
+        "gaps",
+        "wal",
+        "binlog",
+        "sequence",
+        "counter",
+        "watermark",
+        "change_stream",
+    ] = "auto"
+    start: Literal["beginning", "now"] = "beginning"
+    schema_name: Identifier | None = Field(default=None, alias="schema")
+    table: Identifier
+    metadata_table: Identifier | None = None
+    index_table: Identifier | None = None
+    durability: Durability = "flushed"
+    on_inversion: Literal["stop", "late"] = "stop"
+    outbox_retention_ms: RetentionMs = 0
+    watermark: Watermark = Watermark()
+    kept_log_max_bytes: LogBytes = 10_737_418_240
+    source: SourceUri
+    topics: TopicRouting | None = None
+    records: Records | None = None
+
+    @property
+    def effective_layout(self) -> Layout:
+        """The layout with `columns` applied."""
+        return layout_of(self.layout, self.columns)
+
+    @property
+    def standbys(self) -> StandbyCount:
+        """The standbys that must flush a row before it is published."""
+        if isinstance(self.durability, Standbys):
+            return self.durability.standbys
+        return 0 if self.durability == "flushed" else self.durability
+
+    def read_url(self) -> str:
+        """Return the URL with its password. Each call rereads a `url_file`.
+
+        Raises:
+            ConfigError: the file cannot be read.
+        """
+        if self.url is not None:
+            return _canonical(self.url.get_secret_value())
+        if self.url_file is None:
+            raise ConfigError("the journal has neither url nor url_file")
+        try:
+            return _canonical(read_secret(self.url_file))
+        except ValueError as error:
+            raise ConfigError(f"url_file: {error}") from None
+
+
+def _canonical(url: str) -> str:
+    """Normalize the scheme for the drivers: lower case, and ``postgresql`` in full."""
+    scheme, separator, rest = url.partition("://")
+    if not separator:
+        return url
+    return f"{'postgresql' if scheme.lower() == 'postgres' else scheme.lower()}://{rest}"
