@@ -13,7 +13,7 @@ from cassandra.query import BatchStatement, BatchType
 
 from benchmarks.setting import TAG
 from bridge.config.journal import Watermark
-from bridge.writer.cassandra_index import HOUR_MS, slot_of
+from bridge.writer.cassandra.index import HOUR_MS, slot_of
 from tests.hostile.stores import Store, cassandra_store
 from tests.journals.cassandra import subject as cassandra
 from tests.journals.mongodb.subject import MongodbSubject

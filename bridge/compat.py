@@ -1,7 +1,7 @@
-"""Keep the module names of version 0.1.0 importable after their modules have moved.
+"""Keep the module names of released versions importable after their modules have moved.
 
-The table covers the in-memory adapters, which applications use in their tests, and the values that
-those adapters take and return.
+The table covers the in-memory adapters, which applications use in their tests, the values that
+those adapters take and return, the rules for a backend from outside, and the writer's modules.
 """
 
 import sys
@@ -31,6 +31,11 @@ _MOVED: Final[Mapping[str, str]] = {
     "bridge.readmodels": "bridge.projections.stores",
     "bridge.readmodels.memory": "bridge.projections.stores.memory",
     "bridge.readmodels.sql": "bridge.projections.stores.sql",
+    "bridge.writer.cassandra_driver": "bridge.writer.cassandra.driver",
+    "bridge.writer.cassandra_index": "bridge.writer.cassandra.index",
+    "bridge.writer.dynamodb_items": "bridge.writer.dynamodb.items",
+    "bridge.writer.s3_keys": "bridge.writer.s3.keys",
+    "bridge.writer.s3_objects": "bridge.writer.s3.objects",
 }
 _OLD_NAMES: Final[Mapping[str, str]] = {
     "BackfillPosition": "HistoryPosition",

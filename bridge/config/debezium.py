@@ -98,14 +98,14 @@ class Debezium(Section):
         for column in self.column_types.keys() - self._columns:
             yield ("column_types", column), "is not in headers or envelope"
 
-    def violations(self, shape: Layout | None, shards: int) -> Iterator[Violation]:
+    def violations(self, layout: Layout, shards: int) -> Iterator[Violation]:
         """Yield the conflicts with a journal's layout and with `relay.shards`."""
         if shards > 1 and self.key_converter != "string":
             what = "needs relay.shards: 1, or several shards would write to one partition"
             yield ("key_converter",), f"{self.key_converter} {what}"
-        if shape is not None and self.id_column != (shape.event_id or "id"):
+        if not layout.is_own and self.id_column != (layout.event_id or "id"):
             yield ("id_column",), "must equal columns.event_id, by which a cut-over matches events"
-        if shape is None or shape.metadata:  # each event has its own names
+        if layout.metadata:  # each event has its own names
             return
         for key, columns in (
             ("id_column", self.placed_in_headers[:1]),
@@ -113,7 +113,7 @@ class Debezium(Section):
             ("envelope", self.placed_in_envelope),
         ):
             for column, _, _ in columns:
-                if column not in shape.headers:
+                if column not in layout.headers:
                     yield (key,), f"column {column} is not read: add it to columns.headers"
 
     @property

@@ -1,6 +1,6 @@
 """The configuration as typed, frozen values. Every public key is a field here."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Annotated, Literal
 from urllib.parse import quote
@@ -15,11 +15,10 @@ from pydantic import (
 from bridge.config.journal import Journal, Watermark
 from bridge.config.problems import KeyPath
 from bridge.config.properties import property_problems
-from bridge.config.record_rules import effective_records, record_violations
 from bridge.config.records import Records
 from bridge.config.schema_registry import SchemaRegistry
 from bridge.config.secret_files import read_property_files
-from bridge.config.section import Section, refuse
+from bridge.config.section import Section, Violation, refuse
 from bridge.config.security import security_violations
 from bridge.config.topics import Topics, shared_topic_violations
 from bridge.config.values import (
@@ -45,6 +44,9 @@ from bridge.core.model.paging import PageLimits
 from bridge.redact import MASK, is_secret_name, redact
 
 __all__ = ["Config", "Journal", "Kafka", "Relay", "Section", "Service", "Topics", "Watermark"]
+
+
+_NEEDS = {"schemas": "format avro", "unwrap": "layout actor-ts"}
 
 
 class Kafka(Section):
@@ -226,7 +228,7 @@ class Config(Section):
             if records.format == "debezium":
                 own = journal.records and "debezium" in journal.records.model_fields_set
                 section = (*(("journals", name) if own else ()), "records", "debezium")
-                found = records.debezium.violations(journal.shape, self.relay.shards)
+                found = records.debezium.violations(journal.effective_layout, self.relay.shards)
                 refuse(((*section, *key), what) for key, what in found)
         return self
 
@@ -248,3 +250,29 @@ class Config(Section):
         known = self.model_copy()
         known._origins = dict(origins)
         return known
+
+
+def effective_records(shared: Records, journal: Journal) -> Records:
+    """Return a journal's settings, without inherited ones that do not apply to it."""
+    records = shared.overridden_by(journal.records)
+    return records.model_copy(
+        update={
+            "schemas": records.schemas if records.format == "avro" else None,
+            "unwrap": records.unwrap and journal.layout == "actor-ts",
+        }
+    )
+
+
+def record_violations(
+    shared: Records, journals: Mapping[str, Journal], registry: SchemaRegistry
+) -> Iterator[Violation]:
+    """Yield the settings that would have no effect, and a registry that is missing."""
+    effective = {name: effective_records(shared, journal) for name, journal in journals.items()}
+    for key, need in _NEEDS.items():
+        if getattr(shared, key) and not any(getattr(one, key) for one in effective.values()):
+            yield ("records", key), f"applies to no journal: it needs {need}"
+        for name, journal in journals.items():
+            if getattr(journal.records, key, None) and not getattr(effective[name], key):
+                yield ("journals", name, "records", key), f"needs {need}"
+    if registry.url is None and any(one.format == "avro" for one in effective.values()):
+        yield ("schema_registry", "url"), "is required for records.format avro"

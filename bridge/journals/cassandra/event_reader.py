@@ -15,7 +15,7 @@ from bridge.errors import SetupError
 from bridge.journals.cassandra.grouped_reads import GroupedReads
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable, Slice
-from bridge.writer.cassandra_driver import bound
+from bridge.writer.cassandra.driver import bound
 
 __all__ = ["CassandraEventReader"]
 

@@ -16,7 +16,7 @@ from cassandra.cluster import ResponseFuture, Session
 from bridge.core.model.rows import JournalRow
 from bridge.core.watermark.requests import EventRange
 from bridge.journals.cassandra.table import CassandraTable
-from bridge.writer.cassandra_driver import bound
+from bridge.writer.cassandra.driver import bound
 
 __all__ = ["GroupedReads"]
 

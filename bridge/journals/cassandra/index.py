@@ -18,8 +18,8 @@ from cassandra.cluster import ResponseFuture, Session
 from bridge.core.watermark.requests import IndexKey, IndexRead
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import CassandraTable
-from bridge.writer.cassandra_driver import bound
-from bridge.writer.cassandra_index import HOUR_MS, SLOTS
+from bridge.writer.cassandra.driver import bound
+from bridge.writer.cassandra.index import HOUR_MS, SLOTS
 
 __all__ = ["TagIndex", "TimeIndex"]
 

@@ -8,7 +8,7 @@ from bridge.errors import shortened
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
-from bridge.writer.cassandra_driver import bound
+from bridge.writer.cassandra.driver import bound
 
 __all__ = ["has_table", "inspect", "wrong_columns"]
 

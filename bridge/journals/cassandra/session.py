@@ -34,7 +34,7 @@ from cassandra.query import tuple_factory
 from bridge.drivers.failures import mark_reached, network_error, outage, refused, was_reached
 from bridge.errors import BridgeError, ConfigError, SetupError
 from bridge.journals.cassandra.tls import TLS_OPTIONS, Tls
-from bridge.writer.cassandra_driver import DRIVER_ERRORS
+from bridge.writer.cassandra.driver import DRIVER_ERRORS
 
 __all__ = ["CassandraSession", "CassandraUrl", "cassandra_errors"]
 

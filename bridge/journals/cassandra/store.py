@@ -1,6 +1,7 @@
-"""The `UnorderedStore` for Cassandra."""
+"""The `UnorderedStore` for Cassandra, with its `bridge_state`."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from cassandra.cluster import Session
 
@@ -14,15 +15,16 @@ from bridge.core.watermark.requests import (
     IndexRead,
 )
 from bridge.drivers.failures import not_connected
+from bridge.errors import SetupError
 from bridge.journals.cassandra.event_reader import CassandraEventReader
 from bridge.journals.cassandra.index import TagIndex, TimeIndex
 from bridge.journals.cassandra.inspect import has_table
 from bridge.journals.cassandra.session import CassandraSession, cassandra_errors
-from bridge.journals.cassandra.state import CassandraState
 from bridge.journals.cassandra.sweep import list_entities
 from bridge.journals.cassandra.table import CassandraTable
+from bridge.journals.ports.state import StateChange
 from bridge.journals.shared.witness import Witness
-from bridge.writer.cassandra_driver import bound
+from bridge.writer.cassandra.driver import bound
 
 __all__ = ["CassandraStore"]
 
@@ -97,3 +99,35 @@ class CassandraStore:
         if self._session is None:
             raise not_connected(self.display_name)
         return self._session
+
+
+@dataclass(frozen=True)
+class CassandraState:
+    """The rows of one relay, (app, journal). Updates are not atomic."""
+
+    relay: tuple[str, str]
+    table: CassandraTable
+
+    def identity(self, session: Session, _: JournalIdentity | None) -> JournalIdentity:
+        """Use the id of the journal's table, which changes when the table is recreated."""
+        with cassandra_errors("looking up the journal's table"):
+            where = (self.table.keyspace, self.table.table)
+            found = session.execute(bound(session, self.table.state("table"), where)).one()
+        if found is None:
+            raise SetupError(
+                f"Cassandra: there is no table {self.table.table} in the url's keyspace",
+                "run `bridge init`, or correct keyspace and table",
+                code="journal-unfit",
+            )
+        return JournalIdentity(str(found[0]), 0, None)
+
+    def read(self, session: Session) -> Mapping[str, str]:
+        with cassandra_errors("reading the witness"):
+            rows = session.execute(bound(session, self.table.state("read"), self.relay))
+            return {row[0]: row[1] for row in rows}
+
+    def update(self, session: Session, change: StateChange) -> None:
+        values = change(self.read(session))
+        with cassandra_errors("writing a witness"):
+            for pair in values.items():
+                session.execute(bound(session, self.table.state("write"), (*self.relay, *pair)))

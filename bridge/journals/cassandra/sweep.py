@@ -8,7 +8,7 @@ from bridge.core.watermark.requests import EntitiesListed
 from bridge.errors import SetupError
 from bridge.journals.cassandra.session import cassandra_errors
 from bridge.journals.cassandra.table import SET_PARTITION_SIZE, CassandraTable
-from bridge.writer.cassandra_driver import bound
+from bridge.writer.cassandra.driver import bound
 
 __all__ = ["list_entities"]
 

@@ -13,7 +13,7 @@ from bridge.journals.aws.parallel_reads import read_in_groups
 from bridge.journals.dynamodb.stream_index import StreamFeed
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import dynamodb_errors
-from bridge.writer.dynamodb_items import Item
+from bridge.writer.dynamodb.items import Item
 
 __all__ = ["DynamodbEventReader"]
 

@@ -1,29 +1,48 @@
-"""The `Installer` for DynamoDB."""
+"""The `Installer` for DynamoDB, whose requests can be sent or printed as AWS CLI commands."""
 
-from collections.abc import Iterator, Sequence
+import json
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
+from dataclasses import dataclass
 from typing import Any
 
 from bridge.journals.dynamodb.clients import Clients
 from bridge.journals.dynamodb.table import DynamodbTable
-from bridge.journals.dynamodb.table_changes import (
-    STREAM_TAG,
-    Change,
-    create,
-    drop,
-    stream_off,
-    stream_on,
-)
 from bridge.journals.dynamodb.table_description import TableDescription, describe, find, wrong_keys
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.messages import compacted, holds_events, refuse_role
 from bridge.writer.aws_errors import dynamodb_errors
-from bridge.writer.dynamodb_items import HEADS_INDEX
+from bridge.writer.dynamodb.items import HEADS_INDEX
 
 __all__ = ["DynamodbInstaller"]
 
 _SAMPLED = 1_000
+
+STREAM_TAG = "bridge-stream"
+"""Marks tables whose stream `bridge init` enabled; `uninstall` leaves other streams on."""
+
+_STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One request; `operation` is its AWS CLI name."""
+
+    operation: str
+    request: Mapping[str, Any]
+
+    def __str__(self) -> str:
+        """Return the equivalent shell command."""
+        return f"aws dynamodb {self.operation} --cli-input-json {shlex.quote(self._json)}"
+
+    def send(self, client: Any) -> None:
+        getattr(client, self.operation.replace("-", "_"))(**self.request)
+
+    @property
+    def _json(self) -> str:
+        return json.dumps(self.request)
 
 
 class DynamodbInstaller(Installer):
@@ -131,3 +150,55 @@ class DynamodbInstaller(Installer):
         refuse_role(relay_role, "DynamoDB", "grant access in an IAM policy")
         with closing(Clients(self._url)) as clients, dynamodb_errors(f"table {self._table.name}"):
             yield clients.tables
+
+
+def create(table: DynamodbTable) -> Change:
+    """Create a table of layout `bridge`, with a stream and on-demand billing."""
+    keys = [(table.entity, "HASH"), (table.number, "RANGE")]
+    types = {table.entity: "S", table.number: "N", "head_of": "S"}
+    request = {
+        "TableName": table.name,
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [
+            {"AttributeName": name, "AttributeType": kind} for name, kind in types.items()
+        ],
+        "KeySchema": [{"AttributeName": name, "KeyType": kind} for name, kind in keys],
+        "GlobalSecondaryIndexes": [
+            {
+                "IndexName": HEADS_INDEX,
+                "KeySchema": [{"AttributeName": "head_of", "KeyType": "HASH"}],
+                "Projection": {
+                    "ProjectionType": "INCLUDE",
+                    "NonKeyAttributes": ["last_sequence_nr"],
+                },
+            }
+        ],
+        "StreamSpecification": _STREAM,
+    }
+    return Change("create-table", request)
+
+
+def drop(table: DynamodbTable) -> Change:
+    return Change("delete-table", {"TableName": table.name})
+
+
+def stream_on(table: DynamodbTable, found: TableDescription) -> list[Change]:
+    """Enable a table's stream, and tag the table so that `stream_off` may disable it."""
+    tags = [{"Key": STREAM_TAG, "Value": "on"}]
+    return [
+        Change("tag-resource", {"ResourceArn": found.arn, "Tags": tags}),
+        Change("update-table", {"TableName": table.name, "StreamSpecification": _STREAM}),
+    ]
+
+
+def stream_off(table: DynamodbTable, found: TableDescription) -> list[Change]:
+    """Undo `stream_on`."""
+    off = {"StreamEnabled": False}
+    changes = [
+        Change("untag-resource", {"ResourceArn": found.arn, "TagKeys": [STREAM_TAG]}),
+    ]
+    if found.stream is not None:
+        changes.insert(
+            0, Change("update-table", {"TableName": table.name, "StreamSpecification": off})
+        )
+    return changes

@@ -11,7 +11,7 @@ from bridge.core.watermark.requests import EventRange
 from bridge.drivers.failures import outage
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import error_code
-from bridge.writer.dynamodb_items import Item
+from bridge.writer.dynamodb.items import Item
 
 __all__ = ["StreamImages"]
 

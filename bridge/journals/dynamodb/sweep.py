@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 from bridge.core.watermark.requests import EntitiesListed
 from bridge.journals.dynamodb.table import DynamodbTable
 from bridge.writer.aws_errors import THROTTLED, dynamodb_errors, error_code
-from bridge.writer.dynamodb_items import HEADS_INDEX, Item
+from bridge.writer.dynamodb.items import HEADS_INDEX, Item
 
 __all__ = ["EntityLister"]
 

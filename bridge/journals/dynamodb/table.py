@@ -8,7 +8,7 @@ from typing import Any
 from bridge.core.model.rows import JournalRow
 from bridge.journals.shared.row_mapper import manifest
 from bridge.journals.watermark.events import converted
-from bridge.writer.dynamodb_items import Item
+from bridge.writer.dynamodb.items import Item
 
 __all__ = ["DynamodbTable"]
 

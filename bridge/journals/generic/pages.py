@@ -89,11 +89,11 @@ class GenericPageReader:
             self._session.transaction() as connection,
             connection.execute(statement, execution_options=options) as found,
         ):
-            for id_, number, time, place, *selected in found:
+            for id_, number, time, sort_key, *selected in found:
                 payload_bytes, metadata_bytes, payload, tags, *rest = _as_content(selected)
                 size = len(text := as_text(id_)) + payload_bytes + metadata_bytes
                 whole = payload if metadata_bytes <= inline else None
-                rows.append((text, number, whole, size, tags, time, *rest, place))
+                rows.append((text, number, whole, size, tags, time, *rest, sort_key))
                 room -= size
                 if room < 0 and len(rows) > 1:
                     break

@@ -8,8 +8,8 @@ from pydantic import BaseModel, Field, ValidationError
 
 from bridge.core.model.rows import JournalRow
 from bridge.writer.events import BIGINT_MAX, BIGINT_MIN
-from bridge.writer.s3_keys import SIZE_UNIT, append_key, entity_name, persistence_id_of
-from bridge.writer.s3_objects import JournalObjects
+from bridge.writer.s3.keys import SIZE_UNIT, append_key, entity_name, persistence_id_of
+from bridge.writer.s3.objects import JournalObjects
 
 __all__ = ["read_append"]
 

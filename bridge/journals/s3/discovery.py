@@ -8,7 +8,7 @@ from cachetools import LRUCache
 from bridge.core.watermark.requests import EntitiesListed, IndexKey, IndexRead
 from bridge.journals.s3.append_parser import read_append
 from bridge.journals.s3.session import S3Session
-from bridge.writer.s3_keys import (
+from bridge.writer.s3.keys import (
     EVENTS,
     INDEX,
     IndexEntry,
@@ -16,7 +16,7 @@ from bridge.writer.s3_keys import (
     append_key,
     persistence_id_of,
 )
-from bridge.writer.s3_objects import LISTED_MAX
+from bridge.writer.s3.objects import LISTED_MAX
 
 __all__ = ["S3Discovery"]
 

@@ -12,7 +12,7 @@ from bridge.core.watermark.requests import EventRange, EventsRead
 from bridge.journals.aws.parallel_reads import read_in_groups
 from bridge.journals.s3.append_parser import read_append
 from bridge.journals.s3.session import S3Session
-from bridge.writer.s3_keys import ListedAppend, append_key, entity_folder, entity_name
+from bridge.writer.s3.keys import ListedAppend, append_key, entity_folder, entity_name
 
 __all__ = ["S3EventReader"]
 

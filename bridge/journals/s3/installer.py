@@ -1,4 +1,4 @@
-"""The `Installer` for object storage."""
+"""The `Installer` for object storage, and its tests of the S3 features that a journal needs."""
 
 import json
 import uuid
@@ -12,18 +12,23 @@ from bridge.errors import SetupError
 from bridge.journals.ports.findings import Inspection, error
 from bridge.journals.ports.journal import Installer
 from bridge.journals.s3.lifecycle import Lifecycle
-from bridge.journals.s3.probe import PROBES, probe
 from bridge.journals.s3.session import S3Session
 from bridge.journals.shared.messages import holds_events, refuse_role
 from bridge.writer.aws_errors import s3_errors
-from bridge.writer.s3_keys import EVENTS, INDEX, MANIFEST, STATE
-from bridge.writer.s3_objects import FORMAT, LISTED_MAX, JournalObjects
+from bridge.writer.s3.keys import EVENTS, INDEX, MANIFEST, STATE
+from bridge.writer.s3.objects import FORMAT, LISTED_MAX, JournalObjects
 
 __all__ = ["S3Installer"]
 
 _FOLDERS = (EVENTS, INDEX, STATE)
 
 _log = structlog.get_logger("bridge.s3")
+
+PROBES = f"{STATE}probe."
+"""The key prefix of the probe objects."""
+
+_NAMES = "cadb"
+"""The objects' names in the order of writing, which is neither ascending nor descending."""
 
 
 class S3Installer(Installer):
@@ -132,3 +137,40 @@ def _delete(objects: JournalObjects, keys: Sequence[str]) -> None:
             "allow it, and uninstall again",
             code="database-privilege",
         )
+
+
+def probe(objects: JournalObjects) -> None:
+    """Write a few small objects, and delete them again.
+
+    Raises:
+        SetupError: the server cannot hold a journal.
+    """
+    stem = f"{PROBES}{uuid.uuid4().hex}-"
+    try:
+        fault = _fault(objects, stem)
+    finally:
+        for name in _NAMES:
+            objects.client.delete_object(Bucket=objects.bucket, Key=objects.root + stem + name)
+    if fault is not None:
+        raise SetupError(
+            f"the server of {objects.url()} {fault}",
+            "use a server, or a version of it, with conditional writes and consistent, sorted "
+            "listings; a proxy in front of it must pass all headers on",
+            code="database-settings",
+        )
+
+
+def _fault(objects: JournalObjects, stem: str) -> str | None:
+    keys = [stem + name for name in _NAMES]
+    for key in keys:
+        objects.put(key, b"first")
+    lowest, *others = sorted(keys)
+    found = objects.get(lowest)
+    if found is None or list(objects.keys(stem, lowest)) != [(key, 5) for key in others]:
+        return "does not show objects at once, sorted and with their sizes: events would be missed"
+    if objects.put(lowest, b"second"):
+        return "ignores If-None-Match: writers would overwrite each other's events"
+    objects.put(lowest, b"third", replaces=found.etag)
+    if objects.get(lowest) == found or objects.put(lowest, b"fourth", replaces=found.etag):
+        return "does not honour If-Match: relays could not keep their witnesses"
+    return None

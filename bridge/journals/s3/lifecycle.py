@@ -9,8 +9,8 @@ from botocore.exceptions import ClientError
 
 from bridge.journals.ports.findings import Finding, warning
 from bridge.writer.aws_errors import error_code
-from bridge.writer.s3_keys import EVENTS, INDEX, MANIFEST, STATE
-from bridge.writer.s3_objects import JournalObjects
+from bridge.writer.s3.keys import EVENTS, INDEX, MANIFEST, STATE
+from bridge.writer.s3.objects import JournalObjects
 
 __all__ = ["Lifecycle"]
 

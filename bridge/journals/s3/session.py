@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 
 from bridge.journals.aws.clients import AT_ONCE, StoreClock, make_client, url_options
 from bridge.writer.aws_errors import s3_errors
-from bridge.writer.s3_objects import JournalObjects
+from bridge.writer.s3.objects import JournalObjects
 
 __all__ = ["S3Session"]
 

@@ -1,7 +1,10 @@
-"""The `UnorderedStore` for object storage."""
+"""The `UnorderedStore` for object storage, with its witnesses in one JSON object."""
 
+import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+
+from pydantic import TypeAdapter, ValidationError
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.paging import PageLimits
@@ -13,17 +16,24 @@ from bridge.core.watermark.requests import (
     IndexRead,
 )
 from bridge.drivers.failures import not_connected
+from bridge.errors import OperatorError, UnavailableError
+from bridge.journals.ports.state import StateChange
 from bridge.journals.s3.discovery import S3Discovery
 from bridge.journals.s3.event_reader import S3EventReader
 from bridge.journals.s3.session import S3Session
-from bridge.journals.s3.state import S3State
 from bridge.journals.shared.witness import Witness
 from bridge.writer.aws_errors import s3_errors
-from bridge.writer.s3_objects import LISTED_MAX
+from bridge.writer.s3.keys import STATE
+from bridge.writer.s3.objects import LISTED_MAX, JournalObjects
 
 __all__ = ["S3Store"]
 
 _SAMPLE_BYTES = 8_388_608
+
+_TRIES = 10
+"""Attempts at an update; one fails only if another shard has just renewed its own witness."""
+
+_WITNESSES = TypeAdapter(dict[str, str])
 
 
 class S3Store:
@@ -94,3 +104,42 @@ class S3Store:
             raise not_connected(self.display_name)
         with s3_errors(f"journal {self.display_name}: {doing}"):
             yield self._session
+
+
+class S3State:
+    """The object that all shards of one relay, (app, journal), share."""
+
+    def __init__(self, relay: tuple[str, str]) -> None:
+        self.relay = relay
+        self._key = f"{STATE}{'--'.join(relay)}.json"
+
+    def identity(self, objects: JournalObjects, _: JournalIdentity | None) -> JournalIdentity:
+        return JournalIdentity(objects.journal_id(), 0, None)
+
+    def read(self, objects: JournalObjects) -> dict[str, str]:
+        return self._get(objects)[0]
+
+    def update(self, objects: JournalObjects, change: StateChange) -> None:
+        """Put with If-Match, so that a relay that was paused cannot undo another's update."""
+        for _ in range(_TRIES):
+            stored, etag = self._get(objects)
+            values = change(stored)
+            body = json.dumps({**stored, **values}).encode()
+            if not values or objects.put(self._key, body, replaces=etag):
+                return
+        raise UnavailableError(
+            f"{objects.url(self._key)} was changed by others {_TRIES} times in a row",
+            "check whether another process keeps writing that object",
+            code="database-unavailable",
+        )
+
+    def _get(self, objects: JournalObjects) -> tuple[dict[str, str], str | None]:
+        found = objects.get(self._key)
+        try:
+            return (_WITNESSES.validate_json(found.body), found.etag) if found else ({}, None)
+        except ValidationError:
+            raise OperatorError(
+                f"{objects.url(self._key)} was not written by a relay",
+                "restore the object",
+                code="state-unreadable",
+            ) from None

@@ -15,7 +15,7 @@ from bridge.journals.s3.session import S3Session
 from bridge.journals.watermark.events import converted
 from bridge.journals.watermark.verify import StoredEvent, UnorderedSource
 from bridge.writer.aws_errors import s3_errors
-from bridge.writer.s3_keys import (
+from bridge.writer.s3.keys import (
     EVENTS,
     ListedAppend,
     append_key,
@@ -23,7 +23,7 @@ from bridge.writer.s3_keys import (
     entity_name,
     persistence_id_of,
 )
-from bridge.writer.s3_objects import LISTED_MAX
+from bridge.writer.s3.objects import LISTED_MAX
 
 __all__ = ["S3Source"]
 

@@ -10,7 +10,7 @@ from cassandra.util import uuid_from_time
 from bridge.journals.cassandra.installer import CassandraInstaller
 from bridge.journals.cassandra.store import CassandraStore
 from bridge.journals.cassandra.table import CassandraTable
-from bridge.writer.cassandra_index import HOUR_MS, slot_of
+from bridge.writer.cassandra.index import HOUR_MS, slot_of
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.unordered import Row, UnorderedSubject
 from tests.services.cassandra import CassandraServer

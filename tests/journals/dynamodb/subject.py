@@ -7,7 +7,7 @@ from bridge.journals.dynamodb.clients import DynamodbUrl
 from bridge.journals.dynamodb.installer import DynamodbInstaller
 from bridge.journals.dynamodb.store import DynamodbStore
 from bridge.journals.dynamodb.table import DynamodbTable
-from bridge.writer.dynamodb_items import event_item
+from bridge.writer.dynamodb.items import event_item
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.unordered import Row, UnorderedSubject
 from tests.services.dynamodb import DynamodbServer

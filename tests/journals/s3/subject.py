@@ -9,8 +9,8 @@ from bridge.journals.s3.installer import S3Installer
 from bridge.journals.s3.store import S3Store
 from bridge.writer import Event
 from bridge.writer.s3 import append
-from bridge.writer.s3_keys import IndexEntry, append_key, entity_name
-from bridge.writer.s3_objects import JournalObjects
+from bridge.writer.s3.keys import IndexEntry, append_key, entity_name
+from bridge.writer.s3.objects import JournalObjects
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.unordered import Row, UnorderedSubject
 from tests.services.s3 import S3Server

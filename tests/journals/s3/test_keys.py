@@ -7,7 +7,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from bridge.writer.s3_keys import (
+from bridge.writer.s3.keys import (
     IndexEntry,
     ListedAppend,
     append_key,

@@ -13,7 +13,7 @@ from bridge.errors import ConfigError, OperatorError, UnavailableError
 from bridge.journals.s3.session import S3Session
 from bridge.journals.s3.verify import S3Source
 from bridge.writer import Event
-from bridge.writer.s3_keys import append_key
+from bridge.writer.s3.keys import append_key
 from tests.contracts.journal_subject import WIDE, Reading, keys
 from tests.journals.requests import Send, intercepted, recorded, refused
 from tests.journals.s3.subject import S3Subject

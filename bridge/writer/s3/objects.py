@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 
 from bridge.errors import ConfigError, SetupError
 from bridge.writer.aws_errors import error_code
-from bridge.writer.s3_keys import MANIFEST, ListedAppend, entity_folder
+from bridge.writer.s3.keys import MANIFEST, ListedAppend, entity_folder
 
 __all__ = ["FORMAT", "LISTED_MAX", "JournalObjects", "StoredObject"]
 
@@ -37,7 +37,7 @@ class StoredObject(NamedTuple):
 
 
 class JournalObjects:
-    """The objects below one prefix, by the keys of :mod:`bridge.writer.s3_keys`.
+    """The objects below one prefix, by the keys of :mod:`bridge.writer.s3.keys`.
 
     It is thread-safe. Failed requests raise boto3's errors.
 

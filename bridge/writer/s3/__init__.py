@@ -18,8 +18,8 @@ from bridge.writer.aws_errors import APPEND_AGAIN, require_client, s3_errors
 from bridge.writer.encoding import EventFields, check_append, encode_events, wall_clock_ms
 from bridge.writer.errors import InvalidEventError, SequenceConflictError
 from bridge.writer.events import Event
-from bridge.writer.s3_keys import SIZE_UNIT, IndexEntry, append_key, entity_name
-from bridge.writer.s3_objects import JournalObjects
+from bridge.writer.s3.keys import SIZE_UNIT, IndexEntry, append_key, entity_name
+from bridge.writer.s3.objects import JournalObjects
 
 __all__ = ["BYTES_MAX", "EVENTS_MAX", "append"]
 
