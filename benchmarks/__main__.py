@@ -116,7 +116,7 @@ def _compare(
         if replicated or "latency" not in options.skip:
             if options.warm_ups:
                 warm_up(partial(measure_latency, rate=_WARM_UP_RATE, seconds=options.seconds))
-            rounds = options.rounds if product == POSTGRES else 1  # MariaDB has no latency target
+            rounds = options.rounds if product == POSTGRES else 1  # keeps the run short
             compare(partial(measure_latency, rate=options.rate, seconds=options.seconds), rounds)
     return figures
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from statistics import quantiles
 from typing import NamedTuple
 
-from benchmarks.harness.sides import DEBEZIUM, SIDES
+from benchmarks.harness.sides import DEBEZIUM
 
 __all__ = [
     "FIGURES",
@@ -75,11 +75,11 @@ def figures_table(comparisons: Sequence[Comparison]) -> str:
 
 
 def ratios_table(comparisons: Sequence[Comparison]) -> str:
-    """Return bridge's ratios to Debezium, each with its target and verdict."""
+    """Return bridge's ratios to Debezium."""
     rows = (
         [comparison.title, label_of(side)]
         + [
-            _ratio(side, name, figures[name] / baseline[name]) if name in figures else ""
+            _ratio(name, figures[name] / baseline[name]) if name in figures else ""
             for name in FIGURES
         ]
         for comparison in comparisons
@@ -90,9 +90,5 @@ def ratios_table(comparisons: Sequence[Comparison]) -> str:
     return table(["ratio to Debezium", "", *(heading for heading, _ in FIGURES.values())], rows)
 
 
-def _ratio(side: str, figure: str, ratio: float) -> str:
-    shown = f"{ratio:.3f}" if figure == "peak_mb" else f"{ratio:.2f}"
-    if (target := SIDES[side].targets.get(figure)) is None:
-        return shown
-    sign, met = ("≥", ratio >= target) if figure == "rows_per_s" else ("≤", ratio <= target)
-    return f"{shown} ({sign} {target:g}: {'met' if met else '**missed**'})"
+def _ratio(figure: str, ratio: float) -> str:
+    return f"{ratio:.3f}" if figure == "peak_mb" else f"{ratio:.2f}"

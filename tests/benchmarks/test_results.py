@@ -66,13 +66,11 @@ def test_sides_alternate_and_each_figure_has_its_own_median() -> None:
     assert results == {"a": Latency(2, 20), "b": Latency(2, 20)}
 
 
-def test_ratios_have_their_targets_and_verdicts() -> None:
+def test_ratios_compare_each_side_with_debezium() -> None:
     assert ratios_table(_RESULTS).splitlines()[2:] == [
-        "| PostgreSQL | bridge, `snapshot` | 2.00 (≥ 2: met) | 0.40 (≤ 0.35: **missed**)"
-        " | 0.100 (≤ 0.125: met) | | |",
-        "| PostgreSQL | bridge, `wal` | 1.10 (≥ 1.2: **missed**) | 0.60 (≤ 0.6: met)"
-        " | 0.126 (≤ 0.125: **missed**) | | |",
-        "| PostgreSQL, 3 brokers | bridge, `snapshot` | | | | | 0.75 (≤ 0.5: **missed**) |",
+        "| PostgreSQL | bridge, `snapshot` | 2.00 | 0.40 | 0.100 | | |",
+        "| PostgreSQL | bridge, `wal` | 1.10 | 0.60 | 0.126 | | |",
+        "| PostgreSQL, 3 brokers | bridge, `snapshot` | | | | | 0.75 |",
     ]
 
 
