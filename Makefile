@@ -1,4 +1,4 @@
-# docs/testing.md describes the test targets. `make test` has to pass before a change goes in, and
+# docs/development/testing.md describes the test targets. `make test` has to pass before a change goes in, and
 # works from nothing on a fresh Debian machine as root.
 VENV := .venv
 BIN := $(VENV)/bin
@@ -13,7 +13,7 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
   && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$$@"; \
   else echo "missing, please install: $$*" >&2; fi
 
-.PHONY: setup python packages upgrade demo quickstart lint compiled prepared \
+.PHONY: setup python packages upgrade demo quickstart docs lint compiled prepared \
   test-fast test test-stores test-full test-failover test-versions test-consumers test-mysqlclient simulate chaos benchmark
 
 # In parallel: each keeps one core busy.
@@ -51,7 +51,7 @@ $(VENV)/.ready: $(VENV)/.made pyproject.toml constraints.txt
 
 # Moves constraints.txt to the newest releases, which are those that users get.
 upgrade: $(VENV)/.made
-	$(BIN)/python -m pip install -q --upgrade --upgrade-strategy eager $(WANTED)
+	$(BIN)/python -m pip install -q --upgrade --upgrade-strategy eager $(WANTED) --group docs
 	pins=$$($(BIN)/python -m pip freeze --exclude-editable) \
 	  && printf '%s\n' '# What the tests run with; written by `make upgrade`.' "$$pins" > constraints.txt
 
@@ -67,6 +67,15 @@ demo: $(VENV)/.runnable
 # Runs the main commands once, on a SQLite journal and a temporary broker.
 quickstart: setup
 	$(BIN)/python -m examples.quickstart
+
+# The tools of the site alone. It reads the package's source, and does not import it.
+$(VENV)/.documenting: $(VENV)/.made pyproject.toml constraints.txt
+	$(BIN)/python -m pip install -q --no-compile --group docs --constraint constraints.txt
+	touch $@
+
+# Builds the manual into build/site. A broken link, or a page outside the navigation, fails it.
+docs: $(VENV)/.documenting
+	$(BIN)/mkdocs build --strict
 
 lint: $(VENV)/.ready
 	$(BIN)/ruff check .

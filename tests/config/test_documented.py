@@ -40,11 +40,11 @@ def test_defaults_and_bounds_are_those_of_the_model(title: str, section: type[Se
         row = row_of(title, name)
         if isinstance(field.default, int):
             assert f"| {str(field.default).lower()} |" in row
-        for bound in field.metadata:
-            if isinstance(bound, annotated_types.Ge):
-                assert f"{bound.ge}" in row
-            if isinstance(bound, annotated_types.Le):
-                assert f" to {bound.le} |" in row
+        least = [bound.ge for bound in field.metadata if isinstance(bound, annotated_types.Ge)]
+        most = [bound.le for bound in field.metadata if isinstance(bound, annotated_types.Le)]
+        if least or most:
+            ((low,), (high,)) = least, most
+            assert row.endswith(f"| {low} to {high} |")
 
 
 @pytest.mark.parametrize(("title", "section"), [("kafka", Kafka), ("journals.NAME", Journal)])

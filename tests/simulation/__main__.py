@@ -1,4 +1,4 @@
-"""``make simulate``; see docs/simulation.md."""
+"""``make simulate``; see docs/development/simulation.md."""
 
 import sys
 

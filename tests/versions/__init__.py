@@ -1,1 +1,1 @@
-"""The oldest and newest versions that bridge declares; see docs/testing.md."""
+"""The oldest and newest versions that bridge declares; see docs/development/testing.md."""
