@@ -27,7 +27,7 @@ from benchmarks.harness.servers import POSTGRES, Database, start_database, start
 from benchmarks.harness.sides import SIDES
 from benchmarks.harness.trial import open_trial
 from bridge.kafka.client.settings import KafkaSettings
-from bridge.relay.process.malloc_tuning import disable_fastbins
+from bridge.relay.process.memory_tuning import disable_fastbins
 from tests.services import KafkaBroker
 
 __all__: list[str] = []

@@ -26,7 +26,7 @@ from bridge.drivers.urls import sqlalchemy_url
 from bridge.kafka.factory import kafka_settings, topic_names
 from bridge.logs import configure_logging
 from bridge.projections import Event, Projection, SqlStore
-from bridge.relay.process.gc_tuning import tune_gc
+from bridge.relay.process.memory_tuning import tune_gc
 
 __all__ = ["CONSUMERS", "TABLE"]
 

@@ -15,7 +15,7 @@ from benchmarks.usage import peak_mb
 from bridge.config import load_config
 from bridge.logs import configure_logging
 from bridge.relay.factory import assemble_relay
-from bridge.relay.process.gc_tuning import tune_gc
+from bridge.relay.process.memory_tuning import tune_gc
 
 __all__ = ["Measured", "measure_relay", "peak_mb"]
 

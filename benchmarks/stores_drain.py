@@ -14,8 +14,7 @@ from bridge.core.model.positions import WatermarkPosition
 from bridge.kafka.factory import kafka_topics, topic_names
 from bridge.logs import configure_logging
 from bridge.relay.factory import assemble_relay
-from bridge.relay.process.gc_tuning import tune_gc
-from bridge.relay.process.malloc_tuning import disable_fastbins
+from bridge.relay.process.memory_tuning import disable_fastbins, tune_gc
 from bridge.relay.shard.observer import CommitReport, ShardObserver
 
 __all__ = ["Timed", "time_relay"]

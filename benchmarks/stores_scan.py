@@ -12,7 +12,7 @@ from cassandra.query import SimpleStatement
 from benchmarks.stores_drain import Timed
 from bridge.journals.cassandra.session import CassandraSession
 from bridge.journals.mongodb.client import MongodbClient
-from bridge.relay.process.gc_tuning import tune_gc
+from bridge.relay.process.memory_tuning import tune_gc
 from tests.hostile.stores import Store
 from tests.journals.cassandra.subject import CassandraSubject
 from tests.journals.mongodb.subject import MongodbSubject

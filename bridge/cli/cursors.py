@@ -88,7 +88,7 @@ def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> No
     Needed after a change of topics.name, topics.map, topics.all or columns. It pauses the relays.
     Published events stay in their topics; later events follow the new configuration.
     """
-    from bridge.ops.cursors.accept_routing import RoutingUpdater
+    from bridge.ops.cursors.accept import RoutingUpdater
     from bridge.ops.text import printable
 
     name = state.journal(journal)
@@ -119,7 +119,7 @@ def accept_format(state: CliState, journal: str | None, *, dry_run: bool) -> Non
     Needed after a change under records that alters keys or values. It pauses the relays.
     Published records keep their format, so consumers must be able to read both.
     """
-    from bridge.ops.cursors.accept_format import FormatUpdater
+    from bridge.ops.cursors.accept import FormatUpdater
 
     name = state.journal(journal)
     updater = FormatUpdater(state.config, name)

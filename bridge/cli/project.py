@@ -17,7 +17,7 @@ from bridge.errors import BridgeError
 if TYPE_CHECKING:
     from bridge.config import Config
     from bridge.projections import Projection
-    from bridge.projections.worker import Worker
+    from bridge.projections.worker.loop import Worker
 
 __all__ = ["project"]
 
@@ -41,7 +41,7 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
     stop.listen()
     from bridge.logs import bind_process
     from bridge.projections.loader import load_projection
-    from bridge.relay.process.gc_tuning import tune_gc
+    from bridge.relay.process.memory_tuning import tune_gc
 
     with logged_end():
         config = state.config
@@ -55,8 +55,8 @@ def project(state: CliState, target: str, *, until_caught_up: bool) -> None:
 async def _run(
     projection: "Projection", config: "Config", stop: StopRequest, *, until_caught_up: bool
 ) -> None:
-    from bridge.projections.assemble import assemble_worker
     from bridge.projections.running import run_in_background
+    from bridge.projections.worker.assemble import assemble_worker
 
     loop, port = asyncio.get_running_loop(), None if until_caught_up else config.service.port
     log_start("project", port, tags=list(projection.tags), delivery=projection.delivery)

@@ -28,7 +28,7 @@ __all__ = ["relay"]
 @pass_state
 def relay(state: CliState, journal: str | None, until_caught_up: bool) -> None:
     """Publish a journal's events until SIGTERM or SIGINT."""
-    from bridge.relay.process.malloc_tuning import disable_fastbins
+    from bridge.relay.process.memory_tuning import disable_fastbins
 
     stop = StopRequest()
     stop.listen()
@@ -45,7 +45,7 @@ def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
     from bridge.kafka.factory import kafka_topics
     from bridge.relay.factory import assemble_relay
     from bridge.relay.process.gate import PauseGate
-    from bridge.relay.process.gc_tuning import tune_gc
+    from bridge.relay.process.memory_tuning import tune_gc
 
     _log_start(config, journal, None)
     gate = PauseGate(lambda: config, journal)
@@ -60,7 +60,7 @@ def _catch_up(config: "Config", journal: str, stop: StopRequest) -> None:
 def _serve(state: CliState, journal: str, stop: StopRequest) -> None:
     from bridge.relay.factory import assemble_relay
     from bridge.relay.process.gate import RelayGate
-    from bridge.relay.process.gc_tuning import tune_gc
+    from bridge.relay.process.memory_tuning import tune_gc
     from bridge.relay.process.supervisor import RelaySupervisor
     from bridge.relay.shard.runtime import ThreadRuntime
 

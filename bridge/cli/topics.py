@@ -51,8 +51,12 @@ def plan(
     the journal. Does not connect to Kafka.
     """
     from bridge.kafka.factory import kafka_settings  # noqa: PLC0415 - slow
-    from bridge.ops.topics.formats import kafka_topics_script, strimzi_topics  # noqa: PLC0415
-    from bridge.ops.topics.plan import planned_topics, sampled_tags  # noqa: PLC0415
+    from bridge.ops.topic_plan import (  # noqa: PLC0415
+        kafka_topics_script,
+        planned_topics,
+        sampled_tags,
+        strimzi_topics,
+    )
 
     if (format_ == "strimzi") != bool(cluster):
         raise click.UsageError("--format strimzi and --cluster NAME must be given together")

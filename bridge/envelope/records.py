@@ -1,10 +1,10 @@
 """Encode a row as one record per topic, computing its partition and size in advance."""
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
-from operator import attrgetter
-from typing import NamedTuple
+from operator import attrgetter, itemgetter
+from typing import NamedTuple, overload
 
 from bridge.core.model.limits import EventLimits
 from bridge.core.model.rows import JournalRow, UnreadableRow
@@ -15,11 +15,12 @@ from bridge.envelope.headers import (
     APPENDED_HEADER_BYTES,
     HEADER_FRAME,
     LATE_HEADER,
+    Entity,
     HeaderFactory,
     HeaderNameError,
+    Kind,
     ReservedHeaderError,
 )
-from bridge.envelope.lazy_records import LazyRecords
 from bridge.envelope.outbound import OutboundRecord, new_record
 from bridge.envelope.topic_names import TopicNames
 from bridge.errors import shortened
@@ -38,6 +39,9 @@ SEND_TIME = 0
 _INT64_MAX = 2**63 - 1
 _LIMITS = EventLimits()
 _TAGS = attrgetter("tags")
+
+_TOPIC, _PARTITION = itemgetter(0), itemgetter(1)
+_KEY, _PAYLOAD = itemgetter(0), attrgetter("payload")
 
 
 @dataclass(frozen=True, slots=True)
@@ -382,3 +386,51 @@ def _varint_length(number: int) -> int:
 
 def _unrouted(row: JournalRow) -> EncodedRow[OutboundRecord]:
     return EncodedRow(row.persistence_id, row.sequence_nr, row.place, (), 0, (), None, row)
+
+
+@dataclass(frozen=True, slots=True)
+class LazyRecords(Sequence[OutboundRecord]):
+    """One raw record for each of some rows that were checked already.
+
+    Headers are several times as many objects as the rest of a row. Built just before they are sent
+    and freed just after, they stay in the processor's cache and take no memory in the queue.
+
+    Attributes:
+        partitions: (topic, partition) of each record.
+        timestamps_ms: of the records, which need not be the event times.
+    """
+
+    factory: HeaderFactory
+    rows: Sequence[JournalRow]
+    entities: Sequence[Entity]
+    kinds: Sequence[Kind]
+    partitions: Sequence[tuple[str, int]]
+    timestamps_ms: Sequence[int]
+
+    def __len__(self) -> int:
+        return len(self.rows)
+
+    def __iter__(self) -> Iterator[OutboundRecord]:
+        topics, numbers = map(_TOPIC, self.partitions), map(_PARTITION, self.partitions)
+        keys, values = map(_KEY, self.entities), map(_PAYLOAD, self.rows)
+        headers = self.factory.headers(self.rows, self.entities, self.kinds)
+        fields = zip(topics, numbers, keys, values, self.timestamps_ms, headers, strict=True)
+        return map(new_record, fields)
+
+    @overload
+    def __getitem__(self, at: int) -> OutboundRecord: ...
+    @overload
+    def __getitem__(self, at: slice) -> "LazyRecords": ...
+    def __getitem__(self, at: int | slice) -> "OutboundRecord | LazyRecords":
+        if isinstance(at, int):
+            index = range(len(self))[at]
+            [record] = self[index : index + 1]
+            return record
+        return replace(
+            self,
+            rows=self.rows[at],
+            entities=self.entities[at],
+            kinds=self.kinds[at],
+            partitions=self.partitions[at],
+            timestamps_ms=self.timestamps_ms[at],
+        )

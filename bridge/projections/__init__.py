@@ -1,7 +1,7 @@
 """Build read models from tag topics. A handler receives each event once, in order."""
 
 from bridge.envelope.inbound import Event
-from bridge.projections.dispatch import Dispatcher
+from bridge.projections.handlers.dispatch import Dispatcher
 from bridge.projections.projection import Projection
 from bridge.projections.running import ProjectionHealth, Running
 from bridge.projections.stores.memory import MemoryStore

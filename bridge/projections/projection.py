@@ -1,5 +1,6 @@
 """The public `Projection` class."""
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -7,14 +8,20 @@ from functools import partial
 from uuid import UUID
 
 from bridge.config import Config
+from bridge.core.model.backoff import Backoff
+from bridge.errors import ConfigError, UnavailableError, shortened
 from bridge.kafka.client.brokers import Brokers
-from bridge.projections.assemble import assemble_worker
 from bridge.projections.restarting import RestartingWorker
 from bridge.projections.running import Running, run_in_background
 from bridge.projections.spec import ProjectionSpec
-from bridge.projections.waiting import wait_for_event
+from bridge.projections.stores.base import opened
+from bridge.projections.stores.control import require_control
+from bridge.projections.worker.assemble import assemble_worker
 
 __all__ = ["Projection"]
+
+
+_POLL_PAUSE = Backoff(first_ms=5, max_ms=100)
 
 
 @dataclass(frozen=True)
@@ -83,3 +90,37 @@ class Projection(ProjectionSpec):
             TimeoutError: it was not applied in time, or it is a dead letter.
         """
         await wait_for_event(self, str(persistence_id), sequence_nr, timeout, tags, source)
+
+
+async def wait_for_event(
+    projection: ProjectionSpec,
+    persistence_id: str,
+    sequence_nr: int,
+    timeout_s: float | None,
+    tags: Sequence[str] | None,
+    source: str | None,
+) -> None:
+    """Poll the store; see `Projection.wait_for`."""
+    first = [tag for tag in tags or () if tag in projection.tags][:1]
+    if tags is not None and not first:
+        raise ConfigError(f"projection {projection.name} reads none of the tags {list(tags)}")
+    polls, outage = 0, None
+    try:
+        async with asyncio.timeout(timeout_s):
+            while True:
+                try:
+                    async with opened(projection.store):
+                        has_applied = require_control(projection.store, "wait_for").has_applied
+                        event = (projection.name, persistence_id, sequence_nr)
+                        while not await has_applied(*event, tags=first or None, source=source):
+                            polls, outage = polls + 1, None
+                            await asyncio.sleep(_POLL_PAUSE.delay_ms(polls) / 1000)
+                        return
+                except UnavailableError as e:
+                    outage = e
+                    await asyncio.sleep(_POLL_PAUSE.max_ms / 1000)
+    except TimeoutError:
+        raise TimeoutError(
+            f"projection {projection.name} has not applied event "
+            f"{shortened(repr(persistence_id))}/{sequence_nr} within {timeout_s} s"
+        ) from outage

@@ -7,10 +7,9 @@ from typing import Literal, NamedTuple
 
 from bridge.core.projection.offsets import EntityKey
 from bridge.errors import BridgeError, OperatorError, UnavailableError
-from bridge.projections.causes import cause_of
-from bridge.projections.delivery import Deliverer, HandlerFailedError
-from bridge.projections.handlers import RepeatBatchError
-from bridge.projections.ports import PartitionId
+from bridge.projections.handlers.calling import RepeatBatchError
+from bridge.projections.handlers.causes import cause_of
+from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.base import ClaimLostError, is_transient
 from bridge.projections.stores.control import (
@@ -21,6 +20,7 @@ from bridge.projections.stores.control import (
     TagTopics,
     require_control,
 )
+from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["Repairs", "RetryResult"]
 

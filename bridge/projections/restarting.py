@@ -10,7 +10,7 @@ import structlog
 from bridge.core.model.backoff import Backoff
 from bridge.errors import BridgeError
 from bridge.projections.running import ProjectionHealth
-from bridge.projections.worker import Worker
+from bridge.projections.worker.loop import Worker
 
 __all__ = ["RestartingWorker"]
 

@@ -7,9 +7,9 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final, Literal, cast
 
 from bridge.errors import ConfigError
-from bridge.projections.dispatch import Dispatcher
-from bridge.projections.sessions import session_class_of
-from bridge.projections.signatures import is_generator
+from bridge.projections.handlers.dispatch import Dispatcher
+from bridge.projections.handlers.sessions import session_class_of
+from bridge.projections.handlers.signatures import is_generator
 from bridge.projections.stores.base import OffsetStore
 from bridge.projections.stores.memory import MemoryStore
 

@@ -11,9 +11,8 @@ from prometheus_client import Counter, Histogram, Metric
 from bridge import __version__
 from bridge.config import Config
 from bridge.projections import Event, Projection
-from bridge.projections.observer import WorkerObserver
-from bridge.projections.ports import PartitionId
-from bridge.projections.worker import Worker
+from bridge.projections.worker.loop import Worker
+from bridge.projections.worker.ports import PartitionId, WorkerObserver
 from bridge.service.health import Health, HealthLog, ProcessState
 from bridge.service.metrics import (
     LATENCY_BUCKETS,

@@ -4,7 +4,7 @@ import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from prometheus_client import Metric
@@ -16,7 +16,8 @@ from bridge.errors import BridgeError
 from bridge.kafka.consume.membership import GroupInspector, GroupMember
 from bridge.kafka.factory import relay_group, topic_names
 from bridge.relay.process.supervisor import RelaySupervisor
-from bridge.service.health import Health, HealthLog, error_json
+from bridge.relay.shard.observer import InstanceReport
+from bridge.service.health import Health, HealthLog, ProcessState, error_json
 from bridge.service.journal_checks import (
     BypassedRows,
     JournalProbe,
@@ -27,9 +28,8 @@ from bridge.service.journal_checks import (
 from bridge.service.metrics import gauge, health_gauges, new_registry
 from bridge.service.periodic import OVERDUE_S, PeriodicCheck, run_checks
 from bridge.service.relay_activity import LastCommit, RelayActivity
-from bridge.service.relay_health import RELAY_STATES, RelayFacts, relay_health
 
-__all__ = ["RelayMonitor"]
+__all__ = ["RelayFacts", "RelayMonitor", "relay_health"]
 
 _STUCK_MARGIN_MS = 120_000
 """Added to ``relay.stall_ms``, the longest that the main thread waits for a shard or a server."""
@@ -38,6 +38,16 @@ _LOG_INTERVAL_S = 0.5
 
 _BETWEEN_HOLDS_S = 60.0
 """A blocked relay that retries is blocked again within this time, or has recovered."""
+
+RELAY_STATES: Sequence[ProcessState] = (
+    "starting",
+    "leading",
+    "standby",
+    "paused",
+    "unavailable",
+    "needs_operator",
+    "stopping",
+)
 
 
 class RelayMonitor:
@@ -293,3 +303,56 @@ def _watermark_ms(cursor: Cursor) -> int | None:
     position = cursor.position
     known = isinstance(position, WatermarkPosition) and position.after
     return int(known[0]) if known else None
+
+
+@dataclass(frozen=True, slots=True)
+class RelayFacts:
+    """Everything that readiness depends on.
+
+    Attributes:
+        report: None between two instances.
+        held: the fatal error of an earlier instance, until a later one has been ready.
+        unreachable: why the check of the journal or of the group fails.
+        unfit: why the journal could not be relayed with this process's configuration.
+        waiting_in_group: the coordinator lists this relay without shards, and the journal responds.
+        paused: it waits for the end of a pause; `held` then says why it could not go on.
+        rejoining: it was ready in a pause, and has not reached another state since.
+    """
+
+    report: InstanceReport | None = None
+    stopping: bool = False
+    held: BridgeError | None = None
+    unreachable: BridgeError | None = None
+    unfit: BridgeError | None = None
+    waiting_in_group: bool = False
+    paused: bool = False
+    rejoining: bool = False
+
+
+def relay_health(facts: RelayFacts) -> Health:
+    """Return the state. The relay's own error takes precedence, because it is more specific."""
+    if facts.stopping:
+        return Health("stopping")
+    if facts.paused:
+        return Health("paused") if facts.held is None else Health.failing(facts.held)
+    report = facts.report or InstanceReport()
+    shards = report.shards.values()
+    # Keep a held error during the next attempt, or alerts would reset at each one.
+    recovered = any(shard.proven for shard in shards) or (facts.waiting_in_group and not shards)
+    leading = any(shard.claimed for shard in shards)
+    errors = (
+        *(shard.error for shard in shards),
+        report.error,
+        None if recovered and facts.report else facts.held,
+        facts.unreachable,
+        # A standby has not read the journal yet. If it were ready despite a wrong table, a rolling
+        # upgrade would replace the last working relay.
+        None if leading else facts.unfit,
+    )
+    if error := next((error for error in errors if error is not None), None):
+        return Health.failing(error)
+    if leading:
+        return Health("leading")
+    if facts.waiting_in_group:
+        return Health("standby")
+    return Health("paused" if facts.rejoining else "starting")

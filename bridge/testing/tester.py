@@ -1,4 +1,4 @@
-"""Run a projection's functions on a SQL database, through the code that a worker uses."""
+"""Build events, and run a projection's functions on them through the code that a worker uses."""
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
@@ -6,30 +6,77 @@ from contextlib import AsyncExitStack, ExitStack
 from dataclasses import replace
 from functools import partial
 from tempfile import TemporaryDirectory
-from typing import Any, NamedTuple, Self, TypeAlias, TypeVar
+from types import MappingProxyType
+from typing import Any, Final, NamedTuple, Self, TypeAlias, TypeVar
+from uuid import UUID
 
 from sqlalchemy import URL, Engine, Executable, MetaData, Row, text
 from sqlalchemy.ext.asyncio import AsyncEngine
 
+from bridge import writer
 from bridge.core.projection.offsets import PartitionKey
 from bridge.envelope.inbound import Event
 from bridge.errors import ConfigError
 from bridge.projections import Projection, SqlStore
-from bridge.projections.delivery import Deliverer, HandlerFailedError
-from bridge.projections.handlers import RepeatBatchError
+from bridge.projections.handlers.calling import RepeatBatchError
+from bridge.projections.handlers.delivery import Deliverer, HandlerFailedError
 from bridge.projections.stores.base import opened
 from bridge.projections.stores.engines import engine_or_url, new_engine
-from bridge.testing.events import TOPIC
+from bridge.writer.encoding import check_append, encode_events, wall_clock_ms
+from bridge.writer.events import Model, is_model_class
 
-__all__ = ["AsyncProjectionTester", "ProjectionTester"]
+__all__ = ["AsyncProjectionTester", "ProjectionTester", "make_events"]
 
 T = TypeVar("T")
 _Tested: TypeAlias = Projection | Callable[..., Any]
 _Tables: TypeAlias = MetaData | str | Sequence[str]
 _Database: TypeAlias = str | URL | Engine | AsyncEngine | None
 
+TOPIC: Final = "test.events"
+
 _KEY = PartitionKey("bridge.testing", TOPIC, 0)
 """No projection can have this name, so a test moves no offset of a real one."""
+
+
+def make_events(
+    persistence_id: str | UUID, *events: Model | writer.Event, after: int = 0
+) -> list[Event]:
+    """Return an entity's events as a handler would receive them after `bridge.writer.append`.
+
+    Args:
+        events: pydantic models and dataclasses, whose class names become the event types, or
+            instances of `bridge.writer.Event`.
+        after: the sequence number before the first event.
+
+    Raises:
+        InvalidEventError: `append` would refuse an event.
+    """
+    stored_id = check_append(persistence_id, after, len(events))
+    written = [
+        writer.Event(payload=one)
+        if is_model_class(type(one)) and not isinstance(one, writer.Event)
+        else one
+        for one in events
+    ]
+    return [
+        Event(
+            persistence_id=stored_id,
+            sequence_nr=number,
+            payload=row["payload"],
+            type=row["event_type"],
+            content_type=row["content_type"],
+            tags=tuple(row["tags"]),
+            timestamp_ms=row["timestamp_ms"],
+            metadata=MappingProxyType(row["metadata"]),
+            journal="events",
+            source="/test/events",
+            late=False,
+            topic=TOPIC,
+            partition=0,
+            offset=number - 1,
+        )
+        for number, row in enumerate(encode_events(stored_id, written, wall_clock_ms), after + 1)  # type: ignore[arg-type]
+    ]
 
 
 class _Opened(NamedTuple):

@@ -11,7 +11,7 @@ import pytest
 from bridge.envelope.cursor_codec import encode_cursor
 from bridge.envelope.inbound import InboundRecord
 from bridge.envelope.records import OutboundRecord
-from bridge.projections.ports import Consumer, PartitionId
+from bridge.projections.worker.ports import Consumer, PartitionId
 from tests.contracts.publisher import BATCH_BYTES, KafkaSubject, a_cursor
 
 __all__ = ["ConsumerContract", "ConsumerSubject"]

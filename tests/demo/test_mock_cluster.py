@@ -9,7 +9,7 @@ from bridge.core.relay.effects import Failed
 from bridge.demo.mock_cluster import MockCluster
 from bridge.envelope.records import OutboundRecord
 from bridge.kafka.client.brokers import Brokers
-from bridge.ops.verify.topics import read_offset_ranges, read_records
+from bridge.ops.audit.topics import read_offset_ranges, read_records
 
 CONFIG = Config.model_validate(
     {

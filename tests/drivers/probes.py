@@ -6,7 +6,7 @@ from contextlib import closing
 from bridge.config import Config
 from bridge.errors import BridgeError
 from bridge.journals.registry import open_installer
-from bridge.ops.verify.sources import open_source
+from bridge.ops.audit.sources import open_source
 from bridge.projections import SqlStore
 
 __all__ = [

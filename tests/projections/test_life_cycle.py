@@ -233,6 +233,6 @@ def test_at_the_start_a_busy_database_is_awaited_without_a_limit(shop, monkeypat
     shop.publish(numbers("anna", 1, 1))
     catch_up(Projection("patient", ["orders"], apply, store := Store(), attempts=1), shop.config)
     assert store.rows == {1: True}
-    monkeypatch.setattr("bridge.projections.worker._START_LIMIT_S", 0)
+    monkeypatch.setattr("bridge.projections.worker.loop._START_LIMIT_S", 0)
     with nullcontext() if error is BusyError else pytest.raises(UnavailableError):
         catch_up(Projection("later", ["orders"], apply, Store()), shop.config)

@@ -4,7 +4,7 @@ import pytest
 
 from bridge.errors import FencedError, OperatorError, SetupError, UnavailableError
 from bridge.relay.shard.observer import InstanceReport, ShardReport
-from bridge.service.relay_health import RelayFacts, relay_health
+from bridge.service.relay_monitor import RelayFacts, relay_health
 
 _DOWN, _BROKEN, _UNFIT = UnavailableError("down"), OperatorError("broken"), SetupError("unfit")
 _DENIED = UnavailableError("denied", code="kafka-acl")

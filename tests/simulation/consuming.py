@@ -12,7 +12,7 @@ from bridge.kafka.admin.log_ranges import LogRange
 from bridge.kafka.consume.group_consumer import RebalanceListener
 from bridge.kafka.memory.adapters import MemoryTopics
 from bridge.kafka.memory.broker import BrokerError, StoredRecord
-from bridge.projections.ports import PartitionId
+from bridge.projections.worker.ports import PartitionId
 from tests.simulation.cluster import SimBroker
 from tests.simulation.coordinator import Coordinator, UnknownMemberError
 from tests.simulation.network import BrokerLink
@@ -28,7 +28,7 @@ _FETCH_WAIT_S = 0.1
 
 
 class SimTopics:
-    """See :class:`bridge.projections.ports.TopicAdmin`."""
+    """See :class:`bridge.projections.worker.ports.TopicAdmin`."""
 
     def __init__(self, link: BrokerLink) -> None:
         self._topics = MemoryTopics(link, 0)
@@ -42,7 +42,7 @@ class SimTopics:
 
 
 class SimLogs:
-    """See :class:`bridge.projections.ports.LogInspector`; no broker here ever loses a record."""
+    """See :class:`bridge.projections.worker.ports.LogInspector`; no broker here loses records."""
 
     def __init__(self, link: BrokerLink, broker: SimBroker) -> None:
         self._link = link

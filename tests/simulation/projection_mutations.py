@@ -8,11 +8,11 @@ from unittest.mock import AsyncMock, patch
 
 from bridge.core.projection.offsets import PartitionOwnership
 from bridge.envelope.subscription import Subscription
-from bridge.projections.applier import Applier
 from bridge.projections.stores.base import ClaimLostError
 from bridge.projections.stores.control import DeadLetter, entity_of
 from bridge.projections.stores.memory import MemoryStore
 from bridge.projections.stores.memory_control import MemoryControl
+from bridge.projections.worker.applier import Applier
 from tests.simulation.mutation import Mutation
 
 __all__ = ["PROJECTION_MUTATIONS"]

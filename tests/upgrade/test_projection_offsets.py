@@ -14,10 +14,10 @@ import pytest
 from bridge.core.projection.offsets import PartitionKey
 from bridge.errors import OperatorError
 from bridge.projections import Projection, SqlStore
-from bridge.projections.tags import require_same_tags
+from bridge.projections.worker.loop import require_same_tags
+from tests.projections.handlers.test_handlers import TOPIC, Model, apply, new_applier, new_record
 from tests.projections.shop import Shop, catch_up, numbers
 from tests.projections.stores.databases import url_of
-from tests.projections.test_handlers import TOPIC, Model, apply, new_applier, new_record
 
 _RELEASED_WORKER = """
 import asyncio, sys

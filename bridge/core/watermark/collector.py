@@ -1,27 +1,63 @@
 """Fetches the events that a scan found, and records the sequence numbers that are missing."""
 
 from collections import defaultdict
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from typing import Any
 
 from bridge.core.model.discovery_stats import FoundBy
 from bridge.core.model.paging import PageLimits, cut_page
-from bridge.core.model.published_head import PublishedHead
+from bridge.core.model.published_head import NOTHING_PUBLISHED, PublishedHead
 from bridge.core.watermark.contiguous import ReadyEvent, contiguous_prefix
 from bridge.core.watermark.first_seen import FirstSeenTimes
 from bridge.core.watermark.pending_holes import PendingHoles
-from bridge.core.watermark.read_ahead import ReadAhead
 from bridge.core.watermark.requests import (
     EventRange,
     EventsRead,
     GetTime,
     ReadEvents,
+    ReadHeads,
     StoreRequest,
     leading_ranges,
 )
 from bridge.core.watermark.scan import ScanTime
 
 __all__ = ["EventCollector"]
+
+
+_MAX_AHEAD = 100_000
+"""After this many new heads, the committed ones are evicted."""
+
+
+class ReadAhead:
+    """Overlays the committed heads with those that may be uncommitted."""
+
+    def __init__(self) -> None:
+        self._heads: dict[str, PublishedHead] = {}
+        self._evict_at = _MAX_AHEAD
+
+    def note(self, heads: Mapping[str, PublishedHead]) -> None:
+        """Record that each entity's events up to its head were read."""
+        self._heads.update(heads)
+
+    def heads(
+        self, persistence_ids: Iterable[str]
+    ) -> Generator[StoreRequest, Any, dict[str, PublishedHead]]:
+        """Return the entities' heads, requesting the committed head of those not in the overlay."""
+        wanted = list(persistence_ids)
+        committed: Mapping[str, PublishedHead] = {}
+        if unknown := [pid for pid in wanted if pid not in self._heads]:
+            committed = yield ReadHeads(unknown)
+        return {
+            pid: self._heads.get(pid) or committed.get(pid, NOTHING_PUBLISHED) for pid in wanted
+        }
+
+    def tidy(self) -> Generator[StoreRequest, Any, None]:
+        """Evict committed heads once the overlay is large."""
+        if len(self._heads) < self._evict_at:
+            return
+        committed: Mapping[str, PublishedHead] = yield ReadHeads(list(self._heads), fresh=True)
+        self._heads = {p: head for p, head in self._heads.items() if committed.get(p) != head}
+        self._evict_at = len(self._heads) + _MAX_AHEAD
 
 
 class EventCollector:

@@ -14,7 +14,13 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.state.state_partition import StatePartition
 
-__all__ = ["CommittedCursor", "KafkaCursorStore", "KafkaSiblings", "latest_cursors"]
+__all__ = [
+    "CommittedCursor",
+    "KafkaCursorStore",
+    "KafkaSiblings",
+    "StableCursorStore",
+    "latest_cursors",
+]
 
 FIRST_BLOCK = 64
 """Offsets to read first, from the end; each further read goes back eight times as far."""
@@ -113,3 +119,19 @@ class KafkaCursorStore:
             "`bridge cursors reanchor`, which publishes what the tag topics lack",
             code="cursor-lost",
         )
+
+
+class StableCursorStore(KafkaCursorStore):
+    """Reads cursors beside a relay that may be running or killed, without waiting for it.
+
+    It reads up to the last stable offset, so its cursor may be outdated. Never publish from it.
+    """
+
+    def __init__(self, settings: KafkaSettings, topic: str, partition: int) -> None:
+        super().__init__(settings, topic, partition)
+        self._log = _StablePartition(settings, topic, partition)
+
+
+class _StablePartition(StatePartition):
+    def span(self, *, stable: bool = True) -> tuple[int, int]:
+        return super().span(stable=stable)

@@ -1,15 +1,19 @@
-"""Check that the brokers support exactly-once delivery."""
+"""Check that the brokers support exactly-once delivery, and grant the ACLs of `bridge acls`."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
-from bridge.errors import SetupError
+from bridge.config import Config
+from bridge.errors import ConfigError, SetupError
 from bridge.kafka.acl.errors import AclError
+from bridge.kafka.acl.probe import denied_acls
+from bridge.kafka.acl.required import Acl, Resource, required_acls
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import TRANSACTION_TIMEOUT_MS
+from bridge.kafka.factory import kafka_settings, topic_names
 from bridge.ops.check.result import CheckResult
 
-__all__ = ["ABOUT", "broker_problems", "check_brokers"]
+__all__ = ["ABOUT", "broker_problems", "check_acls", "check_brokers"]
 
 ABOUT = "kafka"
 
@@ -17,6 +21,10 @@ _VERIFICATION = "transaction.partition.verification.enable"
 _PROTOCOL_VERSION = "inter.broker.protocol.version"
 _UNKNOWN_HINT = "make sure that the cluster is Kafka 3.6 or later, or gives the same guarantees"
 _MAX_TIMEOUT = "transaction.max.timeout.ms"
+
+_HINT = "grant it; `bridge acls` prints all ACLs"
+_SAMPLE = "acl-test"
+"""Placeholder for a tag or projection whose name is not known yet."""
 
 
 def check_brokers(topics: KafkaTopics) -> Iterator[CheckResult]:
@@ -69,3 +77,57 @@ def broker_problems(broker: str, settings: Mapping[str, str]) -> Iterator[CheckR
     if longest is not None and int(longest) < TRANSACTION_TIMEOUT_MS:
         what = f"broker {broker} has {_MAX_TIMEOUT}={longest}, {TRANSACTION_TIMEOUT_MS} is needed"
         yield CheckResult("error", ABOUT, what, "raise it")
+
+
+def check_acls(
+    config: Config, journal: str, tag_topics: Collection[str], existing: Collection[str]
+) -> Iterator[CheckResult]:
+    """Yield an error for each ACL that the relay lacks, and a warning for those it can run without.
+
+    Args:
+        tag_topics: the topics of the tags found in the journal.
+        existing: the topics that the principal can see.
+    """
+    about = f"journal {journal}"
+    tests = dict(_tests(config, journal, tag_topics, existing))
+    try:
+        denied = denied_acls(kafka_settings(config), tests, f"{config.app}--{journal}--0")
+    except ConfigError as e:
+        yield CheckResult("warning", about, f"ACLs were not tested: {e.what}", e.hint)
+        return
+    for acl in denied:
+        optional = tests[acl]
+        what = optional or f"ACL {acl.operation} on {acl.resource} is missing"
+        yield CheckResult("warning" if optional else "error", about, what, _HINT, code="kafka-acl")
+    if not denied:
+        yield CheckResult("ok", about, "the relay and projections have all the ACLs they need")
+
+
+def _tests(
+    config: Config, journal: str, tag_topics: Collection[str], existing: Collection[str]
+) -> Iterator[tuple[Acl, str | None]]:
+    """Yield each ACL to probe with its warning text, or with None if the relay requires it."""
+    names = topic_names(config, journal)
+    for acl in required_acls(config, [journal], ["relay", "projections"]):
+        resource, operation = acl
+        missing = f"ACL {operation} on {resource} is missing"
+        if resource.type == "cluster":
+            continue  # covered by the broker check
+        if resource.type == "transactionalId":
+            for shard in range(config.relay.shards):
+                yield Acl(Resource(resource.type, f"{resource.name}{shard}"), operation), None
+        elif resource.type == "group" and resource.prefixed:
+            sample = Resource("group", resource.name + _SAMPLE)
+            yield Acl(sample, operation), f"{missing}: projections need it"
+        elif resource.prefixed or resource.name == "*":
+            prefix = resource.name.removesuffix("*")
+            used = {*tag_topics, *filter(names.may_be_tag_topic, existing)}
+            for name in sorted(name for name in used if name.startswith(prefix)):
+                if operation != "Create" or name not in existing:
+                    yield Acl(Resource("topic", name), operation), None
+            sample = Resource("topic", prefix + _SAMPLE)
+            yield Acl(sample, operation), f"{missing}: the topic of a new tag needs it"
+        elif operation == "Alter":
+            yield acl, f"{missing}: `bridge cursors reshard` needs it"
+        elif operation != "Create" or resource.name not in existing:
+            yield acl, None

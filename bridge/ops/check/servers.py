@@ -21,7 +21,7 @@ from bridge.kafka.admin.topics import (
 from bridge.kafka.factory import kafka_topics, routing_of, topic_names
 from bridge.kafka.state.cursors import CommittedCursor
 from bridge.ops.check import brokers as broker_checks
-from bridge.ops.check.acls import check_acls
+from bridge.ops.check.brokers import check_acls
 from bridge.ops.check.configuration import colliding_topics
 from bridge.ops.check.result import CheckResult, catch_errors, result_of_error, result_of_finding
 from bridge.ops.check.schemas import check_registry
@@ -41,7 +41,7 @@ from bridge.ops.status.collect import (
 )
 from bridge.ops.status.id_reuse import id_reuse_problem
 from bridge.ops.status.retained_wal import retained_wal_problems
-from bridge.ops.topics.plan import TAG_ROWS
+from bridge.ops.topic_plan import TAG_ROWS
 
 __all__ = ["check_servers"]
 

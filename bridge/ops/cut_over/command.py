@@ -9,11 +9,11 @@ from bridge.envelope.cut_over import CutOver
 from bridge.errors import SetupError
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import read_parked, topic_names
+from bridge.ops.audit.topics import TopicRecord, read_records
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
 from bridge.ops.reanchor.diff import tag_topics
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.reset import CursorReset
-from bridge.ops.verify.topics import TopicRecord, read_records
 
 __all__ = ["CutOverCommand", "is_cut_over"]
 

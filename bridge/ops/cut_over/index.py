@@ -6,8 +6,8 @@ from zlib import crc32
 
 from bridge.envelope.cut_over import ConnectorEvent
 from bridge.kafka.client.offsets import PartitionId
-from bridge.ops.verify.spill import TempDatabase
-from bridge.ops.verify.topics import TopicRecord
+from bridge.ops.audit.temp_database import TempDatabase
+from bridge.ops.audit.topics import TopicRecord
 
 __all__ = ["ConnectorIndex", "JournalEvent", "PartitionEvidence"]
 

@@ -18,6 +18,9 @@ from bridge.journals.registry import open_health
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.factory import topic_names
+from bridge.ops.audit.placement import Placement
+from bridge.ops.audit.retention import CLOCK_SKEW_MS
+from bridge.ops.audit.topics import read_records
 from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, PartitionEvidence
 from bridge.ops.cut_over.report import CutOverReport, EventKind
@@ -26,9 +29,6 @@ from bridge.ops.reanchor.filter import MissingRecordFilter
 from bridge.ops.reanchor.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.topic_index import TopicIndex
-from bridge.ops.verify.placement import Placement
-from bridge.ops.verify.retention import CLOCK_SKEW_MS
-from bridge.ops.verify.topics import read_records
 
 __all__ = ["Choices", "CutOverPlan", "refusal"]
 

@@ -11,9 +11,9 @@ from bridge.kafka.consume.membership import GroupInspector
 from bridge.kafka.factory import kafka_settings
 from bridge.ops.projection.topics import SubscribedTopics
 from bridge.ops.text import age, printable
-from bridge.projections.ports import PartitionId
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionFailure, control_of
+from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["projection_status", "status_lines"]
 

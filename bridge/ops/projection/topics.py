@@ -6,10 +6,10 @@ from bridge.config import Config
 from bridge.errors import OperatorError
 from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.brokers import brokers_of
-from bridge.projections.assemble import subscription_of
-from bridge.projections.ports import PartitionId
 from bridge.projections.spec import ProjectionSpec
 from bridge.projections.stores.control import PartitionStart
+from bridge.projections.worker.assemble import subscription_of
+from bridge.projections.worker.ports import PartitionId
 
 __all__ = ["SubscribedTopics"]
 

@@ -7,16 +7,25 @@ from functools import partial
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.relay.resharding import unfinished
+from bridge.envelope.digest import RowDigests
+from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import OperatorError
 from bridge.journals.ports.journal import JournalReader, PageLimits
 from bridge.journals.registry import open_journal
-from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.admin.topic_identity import possible_tag_topics
+from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.factory import read_parked, topic_names
+from bridge.ops.audit.sources import open_source
+from bridge.ops.audit.topics import TopicRecord, read_offset_ranges, read_records
 from bridge.ops.cursors.fenced_commit import commit_fenced
 from bridge.ops.cursors.show import read_cursors
-from bridge.ops.reanchor.last_records import require_last_records
 from bridge.relay.factory import process_name, require_no_running_relays
 
 __all__ = ["SameHistoryReanchorer"]
+
+
+TAIL_OFFSETS = 20
+"""Offsets read from the end of each partition, including transaction markers."""
 
 
 class SameHistoryReanchorer:
@@ -110,3 +119,70 @@ def _renamed(cursor: Cursor, found: JournalIdentity) -> Cursor:
     """Return the cursor with the database's new system id and timeline, and its old witness."""
     named = replace(cursor.identity, system=found.system, timeline=found.timeline, log=None)
     return replace(cursor, identity=named)
+
+
+def require_last_records(
+    config: Config, name: str, brokers: Brokers, journal: JournalReader
+) -> None:
+    """Compare the last records of each partition with the journal.
+
+    Args:
+        journal: an attached reader.
+
+    Raises:
+        OperatorError: the journal lacks one of these events, or has different content for it.
+    """
+    names, topics = topic_names(config, name), brokers.topics
+    found = topics.facts(possible_tag_topics(topics, names, f"{config.app}--"))
+    spans = read_offset_ranges(
+        brokers.settings, {one.name: one.partitions for one in found.values()}
+    )
+    tails = {
+        partition: (max(begin, end - TAIL_OFFSETS), end)
+        for partition, (begin, end) in spans.items()
+    }
+    ledger = read_parked(config, name, topics, brokers.settings)
+    contents, absent = RowDigests(), dict[tuple[bytes, int], TopicRecord]()
+    for record in read_records(brokers.settings, tails, contents=True):
+        if record.key is None or record.sequence_nr is None or _is_lost(ledger, record):
+            continue
+        pid, number = record.key.decode("utf-8", "surrogatepass"), record.sequence_nr
+        rows, _ = journal.read_entity(pid, number, number)
+        if not rows:
+            absent[record.key, number] = record
+        elif contents.of(rows[0]) != record.content:
+            raise _diverged(name, record, "has a different event with that sequence number")
+    if absent:
+        _require_not_lost(config, name, absent)
+
+
+def _require_not_lost(
+    config: Config, name: str, absent: dict[tuple[bytes, int], TopicRecord]
+) -> None:
+    """Require that events which the reader no longer returns were purged or deleted, not lost."""
+    with closing(open_source(config, name, None)) as source:
+        entities = sorted({pid for pid, _ in absent})
+        for row in source.rows_of(entities):
+            absent.pop((row.persistence_id, row.sequence_nr), None)
+        purged = list(source.purged(entities, with_rows=False)) if absent else []
+        kept = dict(source.kept_from(entities))
+    for (pid, number), record in absent.items():
+        known = any(one == pid and first <= number <= last for one, first, last in purged)
+        if number >= kept.get(pid, 0) and not known:
+            raise _diverged(name, record, "lacks it")
+
+
+def _is_lost(ledger: ParkedLedger, record: TopicRecord) -> bool:
+    """Return whether an earlier re-anchoring already recorded the event as lost."""
+    pid = (record.key or b"").decode("utf-8", "surrogatepass")
+    return ledger.has_lost(pid, record.sequence_nr or 0)
+
+
+def _diverged(name: str, record: TopicRecord, how: str) -> OperatorError:
+    event = f"{(record.key or b'').decode('utf-8', 'backslashreplace')!r}/{record.sequence_nr}"
+    return OperatorError(
+        f"journal {name}: event {event} is among the last records of {record.topic}, and "
+        f"the database {how}: it is not the same history",
+        "run `bridge cursors reanchor` without --same-history",
+        code="reanchor-refused",
+    )

@@ -5,8 +5,8 @@ from enum import Enum, auto
 from itertools import groupby
 from typing import NamedTuple
 
-from bridge.ops.verify.spill import TempDatabase
-from bridge.ops.verify.topics import TopicRecord
+from bridge.ops.audit.temp_database import TempDatabase
+from bridge.ops.audit.topics import TopicRecord
 
 __all__ = ["LostRecord", "Presence", "TopicIndex"]
 

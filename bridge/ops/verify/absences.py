@@ -6,9 +6,9 @@ from functools import cache
 
 from bridge.envelope.cut_over import CutOver
 from bridge.kafka.client.offsets import PartitionId
+from bridge.ops.audit.retention import Retention
 from bridge.ops.verify.merge import ExpectedRecord, FoundRecord
 from bridge.ops.verify.report import FindingKind
-from bridge.ops.verify.retention import Retention
 from bridge.ops.verify.spill import Spill
 
 __all__ = ["Absences", "EventInTopic"]

@@ -14,9 +14,9 @@ from bridge.envelope.topic_names import TopicNames
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import cursor_store, read_parked, topic_names
-from bridge.ops.verify.placement import grown_topics
+from bridge.ops.audit.placement import grown_topics
+from bridge.ops.audit.topics import OffsetRanges, read_offset_ranges
 from bridge.ops.verify.report import FindingKind
-from bridge.ops.verify.topics import OffsetRanges, read_offset_ranges
 from bridge.retry import attempts
 
 __all__ = ["CapturedOffsets", "capture_offsets"]

@@ -8,6 +8,8 @@ from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.core.model.murmur2 import partition_of
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource
+from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
+from bridge.ops.audit.topics import TopicRecord
 from bridge.ops.verify.absences import Absences
 from bridge.ops.verify.captured_offsets import CapturedOffsets
 from bridge.ops.verify.merge import (
@@ -21,12 +23,10 @@ from bridge.ops.verify.merge import (
     match,
     out_of_order_records,
 )
-from bridge.ops.verify.progress import ProgressCallback, no_progress, with_progress
 from bridge.ops.verify.report import Example, FindingKind, Report
 from bridge.ops.verify.selected_rows import entity_batches
 from bridge.ops.verify.selection import Selection
 from bridge.ops.verify.spill import Spill
-from bridge.ops.verify.topics import TopicRecord
 
 __all__ = ["Comparison", "TopicInterner", "VerifyFinding"]
 

@@ -26,17 +26,17 @@ from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import topic_names
+from bridge.ops.audit.progress import ProgressCallback
+from bridge.ops.audit.sources import open_source
+from bridge.ops.audit.topics import OffsetRanges, read_records
 from bridge.ops.verify.absences import EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
 from bridge.ops.verify.merge import FoundRecord
-from bridge.ops.verify.progress import ProgressCallback
 from bridge.ops.verify.report import FindingKind, Report
 from bridge.ops.verify.selected_rows import entity_batches
 from bridge.ops.verify.selection import Selection
-from bridge.ops.verify.sources import open_source
 from bridge.ops.verify.spill import Spill
-from bridge.ops.verify.topics import OffsetRanges, read_records
 
 __all__ = ["Candidates", "IncrementalCheck", "RecentSequenceNumbers"]
 

@@ -30,21 +30,55 @@ from bridge.config import Config
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import topic_names
+from bridge.ops.audit.placement import Placement
+from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
+from bridge.ops.audit.retention import Retention
+from bridge.ops.audit.sources import open_source
+from bridge.ops.audit.temp_database import TempDatabase
+from bridge.ops.audit.topics import TopicRecord, read_offset_ranges, read_records
 from bridge.ops.verify.absences import Absences, EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets, capture_offsets
 from bridge.ops.verify.comparison import Comparison, VerifyFinding
-from bridge.ops.verify.dead_letters import DeadLetters
-from bridge.ops.verify.placement import Placement
-from bridge.ops.verify.progress import ProgressCallback, no_progress, with_progress
 from bridge.ops.verify.report import FindingKind, Report
-from bridge.ops.verify.retention import Retention
 from bridge.ops.verify.selected_rows import selected_rows
 from bridge.ops.verify.selection import Selection, bucket_count
-from bridge.ops.verify.sources import open_source
 from bridge.ops.verify.spill import Spill
-from bridge.ops.verify.topics import TopicRecord, read_offset_ranges, read_records
 
 __all__ = ["compare", "verify"]
+
+
+_LETTERS_TABLE = (
+    "CREATE TABLE letters (pid BLOB, seq INTEGER, PRIMARY KEY (pid, seq)) WITHOUT ROWID;"
+)
+
+
+class _DeadLetters(TempDatabase):
+    """The event keys in a dead-letter topic, loaded on the first lookup.
+
+    These events were once parked, so an operator may have corrected their outbox copies.
+    """
+
+    def __init__(self, brokers: Brokers, topic: str) -> None:
+        super().__init__(_LETTERS_TABLE)
+        self._brokers = brokers
+        self._topic = topic
+        self._loaded = False
+
+    def has(self, persistence_id: bytes, sequence_nr: int) -> bool:
+        """Return whether the topic has a dead letter of this event."""
+        if not self._loaded:
+            self._load()
+        key = (persistence_id, sequence_nr)
+        return bool(self._rows("SELECT 1 FROM letters WHERE pid = ? AND seq = ?", key))
+
+    def _load(self) -> None:
+        settings, found = self._brokers.settings, self._brokers.topics.facts([self._topic])
+        spans = read_offset_ranges(
+            settings, {name: facts.partitions for name, facts in found.items()}
+        )
+        keys = ((letter.key, letter.sequence_nr) for letter in read_records(settings, spans))
+        self._insert("INSERT OR IGNORE INTO letters VALUES (?, ?)", keys)
+        self._loaded = True
 
 
 def verify(
@@ -103,7 +137,7 @@ def compare(
     }
     names = topic_names(config, report.journal)
     contents, letters = not report.keys_only, dead_letter_topic_name(config.app, report.journal)
-    with Spill() as spill, DeadLetters(brokers, letters) as dead_letters:
+    with Spill() as spill, _DeadLetters(brokers, letters) as dead_letters:
         absences = Absences(
             spill,
             Retention(brokers.settings, spans, placement, captured.cut_over),
@@ -130,7 +164,7 @@ def compare(
                 report.add(kind, comparison.example(finding))
 
 
-def _is_corrected(finding: VerifyFinding, dead_letters: DeadLetters, spill: Spill) -> bool:
+def _is_corrected(finding: VerifyFinding, dead_letters: _DeadLetters, spill: Spill) -> bool:
     """Return whether a release explains the finding: its outbox copy may have been edited."""
     key = finding.entry[1:3]
     return (

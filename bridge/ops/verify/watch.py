@@ -13,9 +13,9 @@ from typing import Self
 from bridge.config import Config
 from bridge.journals.registry import purged_keys
 from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.ops.audit.progress import ProgressCallback, no_progress
 from bridge.ops.verify.captured_offsets import capture_offsets
 from bridge.ops.verify.incremental import Candidates, IncrementalCheck
-from bridge.ops.verify.progress import ProgressCallback, no_progress
 from bridge.ops.verify.report import Report, ReportedFindings
 from bridge.ops.verify.run import compare
 from bridge.ops.verify.selection import bucket_count

@@ -24,7 +24,7 @@ from bridge.journals.shared.witness import REANCHOR
 from bridge.kafka.admin.topics import cursor_topic_name
 from bridge.kafka.client.brokers import brokers_of
 from bridge.kafka.factory import cursor_store, routing_of
-from bridge.kafka.state.stable_cursors import StableCursorStore
+from bridge.kafka.state.cursors import StableCursorStore
 
 __all__ = ["TakeoverCheck", "confirmed_mismatch", "installation_problem"]
 

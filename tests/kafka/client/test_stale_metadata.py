@@ -22,7 +22,7 @@ from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.client.stale_metadata import existing_on_controller, retry_on_stale_metadata
 from bridge.kafka.state.state_partition import StatePartition
-from bridge.ops.verify.topics import read_offset_ranges
+from bridge.ops.audit.topics import read_offset_ranges
 from tests.services import KafkaBroker
 
 _ASKERS: dict[str, Callable[[KafkaSettings, str], tuple[int, int]]] = {

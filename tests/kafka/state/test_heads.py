@@ -19,8 +19,7 @@ from bridge.kafka.admin.topic_settings import COMPACTED_TOPIC_CONFIG, TopicDefau
 from bridge.kafka.admin.topics import KafkaTopics
 from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.produce.publisher import KafkaPublisher
-from bridge.kafka.state.heads import KafkaHeads
-from bridge.kafka.state.heads_cache import CachedOffset, HeadsCache
+from bridge.kafka.state.heads import CachedOffset, HeadsCache, KafkaHeads
 from tests.contracts.heads import HeadsContract, HeadsSubject
 from tests.hostile.consumer import TopicReader
 from tests.integration.administration import Administrator

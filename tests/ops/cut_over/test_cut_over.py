@@ -5,8 +5,8 @@ from confluent_kafka import Producer
 from sqlalchemy import text
 
 from bridge.config import load_config
+from bridge.ops.audit import retention
 from bridge.ops.cut_over.command import CutOverCommand
-from bridge.ops.verify import retention
 from bridge.ops.verify.report import FindingKind
 from bridge.ops.verify.watch import VerifyWatcher
 from tests.integration.purging import purge_all

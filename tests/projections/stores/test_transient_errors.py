@@ -15,6 +15,7 @@ from bridge.errors import UnavailableError
 from bridge.projections import Event, SqlStore
 from bridge.projections.stores.base import BusyError, CommitFailedError
 from tests.contracts.offset_store import ANNA, KEY
+from tests.projections.handlers.test_handlers import ALL, BAD, INSERT, Model, apply, project
 from tests.projections.stores.databases import (
     POSTGRES,
     SERVERS,
@@ -24,7 +25,6 @@ from tests.projections.stores.databases import (
     terminate,
     url_of,
 )
-from tests.projections.test_handlers import ALL, BAD, INSERT, Model, apply, project
 
 _LOCK = text("UPDATE taken SET n = n WHERE n = :n")
 

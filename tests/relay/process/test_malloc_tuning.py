@@ -9,7 +9,7 @@ import pytest
 # Prints how many of 1,000 freed blocks are in fastbins: `smblks`, the third field of `mallinfo`.
 _COUNT_FASTBIN_BLOCKS = """
 import ctypes, platform
-from bridge.relay.process.malloc_tuning import disable_fastbins
+from bridge.relay.process.memory_tuning import disable_fastbins
 
 class Info(ctypes.Structure):
     _fields_ = [("fields", ctypes.c_int * 10)]

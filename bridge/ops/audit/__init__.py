@@ -1,0 +1,1 @@
+"""Read topics and journals in bulk, for `verify`, `reanchor` and `cut-over`."""

@@ -1,0 +1,201 @@
+"""Read the committed records of topics up to fixed offsets."""
+
+import time
+from collections.abc import Callable, Iterator, Mapping
+from typing import NamedTuple, cast
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
+from bridge.envelope.digest import content_digest
+from bridge.envelope.headers import FORMAT_HEADER
+from bridge.errors import UnavailableError
+from bridge.journals.shared.verify_digests import RecordContent, record_content
+from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.client.errors import to_bridge_error
+from bridge.kafka.client.lifecycle import create_client
+from bridge.kafka.client.settings import KafkaSettings
+from bridge.ops.audit.progress import ProgressCallback, no_progress
+
+__all__ = ["OffsetRanges", "TopicRecord", "read_offset_ranges", "read_records"]
+
+
+STALLED_S = 60.0
+"""Time-out without any record. The broker aborts an open transaction after 15 to 25 s."""
+
+_FROM_CONNECTOR = "it has the header id and no ce_id, like a record of Debezium"
+_BLOCK = 256
+_MEMORY = {"queued.max.messages.kbytes": 8_192, "fetch.max.bytes": 8_388_608}
+
+_TRANSIENT = {
+    # The client retries these; `STALLED_S` bounds the wait.
+    KafkaError._ALL_BROKERS_DOWN,
+    KafkaError._TRANSPORT,
+    KafkaError._RESOLVE,
+    KafkaError._TIMED_OUT,
+}
+
+OffsetRanges = Mapping[tuple[str, int], tuple[int, int]]
+"""The log start offset and high watermark of each (topic, partition)."""
+
+
+class TopicRecord(NamedTuple):
+    """A committed record without its value.
+
+    Attributes:
+        key: the persistence id in UTF-8; the record's key if a relay did not write it.
+        sequence_nr: None if a relay did not write the record; `problem` then says why.
+        late: 1 if the record is marked as breaking its entity's order.
+        content: see :func:`bridge.envelope.digest.content_digest`; 0 unless requested.
+        parts: the content as `verify` compares it; None unless requested.
+        other_key: the record's key, if its format does not use the persistence id.
+        event_id: the digest of the header ``id``, if a Debezium connector wrote the record.
+    """
+
+    topic: str
+    partition: int
+    offset: int
+    key: bytes | None
+    sequence_nr: int | None
+    late: int
+    problem: str | None
+    content: int = 0
+    parts: RecordContent | None = None
+    other_key: bytes | None = None
+    event_id: int | None = None
+
+
+def read_offset_ranges(settings: KafkaSettings, partitions: Mapping[str, int]) -> OffsetRanges:
+    """Return the current offset range of each partition, including open transactions.
+
+    Args:
+        partitions: the partition count of each topic.
+    """
+    ids = [(name, p) for name, count in partitions.items() for p in range(count)]
+    ranges = LogRangeReader(settings).ranges(ids)
+    return {at: (log.start, log.end) for at, log in ranges.items()}
+
+
+def read_records(
+    settings: KafkaSettings,
+    spans: OffsetRanges,
+    wants: Callable[[str, int, bytes | None], bool] | None = None,
+    progress: ProgressCallback = no_progress,
+    *,
+    contents: bool = False,
+    parts: bool = False,
+) -> Iterator[TopicRecord]:
+    """Yield the committed records in the ranges, in offset order within each partition.
+
+    Waits for transactions that are open at the end of a range, since they may have records in it.
+
+    Args:
+        wants: filters by topic, partition and key; None accepts all.
+        contents, parts: whether to fill these fields of the records.
+
+    Raises:
+        UnavailableError: the brokers are unreachable, or return nothing for a minute.
+    """
+    unread = {at: end for at, (begin, end) in spans.items() if begin < end}
+    if not unread:
+        return
+    total, done = sum(end - spans[at][0] for at, end in unread.items()), 0
+    consumer = create_client(Consumer, {**settings.reader(), **_MEMORY})
+    try:
+        consumer.assign([TopicPartition(t, p, spans[t, p][0]) for t, p in unread])
+        for block in _blocks(consumer, unread):
+            progress("reading topics", done, total)
+            done += len(block)
+            for message, at_end in block:
+                topic, partition, offset = _location(message)
+                end = unread.get((topic, partition))
+                if end is None:
+                    continue
+                if not at_end and offset < end:
+                    key = message.key()
+                    if wants is None or wants(topic, partition, key):
+                        record = _record(message, (topic, partition, offset), key, parts)
+                        yield _with_content(record, message) if contents else record
+                if offset >= end - (not at_end):
+                    del unread[topic, partition]
+                    consumer.incremental_unassign([TopicPartition(topic, partition)])
+    except KafkaException as e:
+        raise to_bridge_error(e, "reading the topics") from e
+    finally:
+        consumer.close()
+
+
+def _blocks(
+    consumer: Consumer, unread: Mapping[tuple[str, int], int]
+) -> Iterator[list[tuple[Message, bool]]]:
+    """Yield batches of (message, is end of partition) until `unread` is empty."""
+    deadline = time.monotonic() + STALLED_S
+    while unread:
+        block = [(message, message.error()) for message in consumer.consume(_BLOCK, timeout=0.1)]
+        yield [(message, error is not None) for message, error in block if _is_record_or_eof(error)]
+        if any(error is None for _, error in block):
+            deadline = time.monotonic() + STALLED_S
+        elif time.monotonic() > deadline:
+            (topic, partition), end = next(iter(unread.items()))
+            raise UnavailableError(
+                f"Kafka: {topic}[{partition}] returns no committed records up to offset {end}",
+                "`kafka-transactions.sh find-hanging` names an open transaction that hides them; "
+                "wait for its time-out, or abort it",
+                code="kafka-open-transaction",
+            )
+
+
+def _is_record_or_eof(error: KafkaError | None) -> bool:
+    """Return whether a message is a record or an end of partition. Raise permanent errors."""
+    if error is None or error.code() == KafkaError._PARTITION_EOF:
+        return True
+    if error.code() in _TRANSIENT:
+        return False
+    if error.code() == KafkaError._AUTO_OFFSET_RESET:
+        raise UnavailableError(
+            f"Kafka: records were deleted while they were being read ({error.str()})",
+            "retention has overtaken the command; run it again",
+            code="kafka-unavailable",
+        )
+    raise KafkaException(error)
+
+
+def _location(message: Message) -> tuple[str, int, int]:
+    """Return the topic, partition and offset, which are never None here."""
+    return cast("tuple[str, int, int]", (message.topic(), message.partition(), message.offset()))
+
+
+def _record(
+    message: Message, at: tuple[str, int, int], key: bytes | None, parts: bool
+) -> TopicRecord:
+    headers = dict(cast("list[tuple[str, bytes | None]]", message.headers() or ()))
+    if is_connector_record(headers):
+        event_id = event_id_digest(headers[ID_HEADER] or b"")
+        return TopicRecord(*at, key, None, 0, _FROM_CONNECTOR, event_id=event_id)
+    pid = headers.get("ce_subject") if key is not None and FORMAT_HEADER in headers else key
+    number, problem = _number(pid, headers)
+    late = int("bridge_late" in headers)
+    content = record_content(message.value(), headers) if parts else None
+    return TopicRecord(*at, pid, number, late, problem, 0, content, None if key == pid else key)
+
+
+def _with_content(record: TopicRecord, message: Message) -> TopicRecord:
+    headers = dict(cast("list[tuple[str, bytes | None]]", message.headers() or ()))
+    return record._replace(content=content_digest(message.value(), headers))
+
+
+def _number(
+    key: bytes | None, headers: Mapping[str, bytes | None]
+) -> tuple[int | None, str | None]:
+    """Return the record's sequence number, or the reason why it has none."""
+    sequence, event_id = headers.get("ce_sequence"), headers.get("ce_id")
+    if key is None:
+        return None, "it has no key"
+    if sequence is None or event_id is None:
+        return None, "it has no header ce_id or ce_sequence"
+    digits = sequence.removeprefix(b"-")
+    if not digits.isdigit() or len(sequence) > 20 or not -(2**63) <= int(sequence) < 2**63:
+        return None, f"ce_sequence is not a sequence number: {sequence[:40]!r}"
+    if event_id != b"%b/%d" % (key, int(sequence)):
+        return None, "ce_id does not match the key and ce_sequence"
+    return int(sequence), None

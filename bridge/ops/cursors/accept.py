@@ -1,0 +1,86 @@
+"""`bridge cursors accept-format` and `accept-routing`: write a changed setting into the cursors."""
+
+from dataclasses import replace
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.envelope.routing import changes_format, routing_changes
+from bridge.kafka.client.brokers import brokers_of
+from bridge.kafka.factory import routing_of, topic_names
+from bridge.ops.cursors.fenced_commit import cursors_in_use, update_cursors
+
+__all__ = ["FormatUpdater", "RoutingUpdater"]
+
+
+class FormatUpdater:
+    """Compares the configured record format of a journal with the one in its cursors.
+
+    Attributes:
+        before: the stored formats that differ, which relays refuse to start with.
+        after: the configured format.
+
+    Raises:
+        BridgeError: the brokers cannot be read.
+    """
+
+    def __init__(self, config: Config, journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._brokers = brokers_of(config)
+        self._routing = routing_of(config, journal)
+        self._cursors = cursors_in_use(config, journal, self._brokers)
+        self.before = sorted({c.format for c in self._cursors if changes_format(c, self._routing)})
+        self.after = self._routing.format
+
+    def run(self) -> None:
+        """Commit every shard's cursor with the configured format. Idempotent.
+
+        Raises:
+            FencedError: relays are running.
+        """
+        update_cursors(self._config, self._journal, self._brokers, self._cursors, self._accepted)
+
+    def _accepted(self, cursor: Cursor) -> Cursor:
+        return replace(cursor, routing=replace(cursor.routing or self._routing, format=self.after))
+
+
+class RoutingUpdater:
+    """Compares the configured routing of a journal with the routing stored in its cursors.
+
+    Attributes:
+        moves: the differences, which relays refuse to start with.
+        dropped: deleted topics of an earlier routing, which are removed from the cursors.
+
+    Raises:
+        BridgeError: the brokers cannot be read.
+    """
+
+    def __init__(self, config: Config, journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._brokers = brokers_of(config)
+        self._routing = routing_of(config, journal)
+        self._cursors = cursors_in_use(config, journal, self._brokers)
+        found = (
+            move for cursor in self._cursors for move in routing_changes(cursor, self._routing)
+        )
+        self.moves = list(dict.fromkeys(found))
+        self.dropped = self._deleted_old_topics()
+
+    def run(self) -> None:
+        """Commit every shard's cursor with the configured routing. Idempotent.
+
+        Raises:
+            FencedError: relays are running.
+        """
+        update_cursors(self._config, self._journal, self._brokers, self._cursors, self._accepted)
+
+    def _accepted(self, cursor: Cursor) -> Cursor:
+        topics = tuple(topic for topic in cursor.topics if topic.name not in self.dropped)
+        return replace(cursor, routing=replace(self._routing, format=cursor.format), topics=topics)
+
+    def _deleted_old_topics(self) -> list[str]:
+        names, internal = topic_names(self._config, self._journal), f"{self._config.app}--"
+        used = {topic.name for cursor in self._cursors for topic in cursor.topics}
+        old = {name for name in used if not (name.startswith(internal) or names.routes_to(name))}
+        return sorted(old - self._brokers.topics.identities(old).keys())

@@ -1,1 +1,0 @@
-"""`bridge topics`: the topics that a configuration needs."""

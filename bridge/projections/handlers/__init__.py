@@ -1,0 +1,1 @@
+"""Inspect and call an application's handlers."""

@@ -1,0 +1,138 @@
+"""Call a handler, whatever kind of callable it is, and await whatever it returns."""
+
+import asyncio
+import concurrent.futures
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+from sqlalchemy.ext.asyncio import AsyncConnection, AsyncSession
+
+from bridge.envelope.inbound import Event
+from bridge.projections.handlers.signatures import is_async, is_generator, is_kind
+from bridge.projections.stores.base import HandlerMisuseError, OffsetStore
+
+__all__ = [
+    "HandlerCaller",
+    "RepeatBatchError",
+    "call_on_thread",
+    "call_with",
+    "finish",
+    "is_generator",
+]
+
+_Handler = Callable[..., Any]
+
+
+class RepeatBatchError(Exception):
+    """The handler was given the wrong kind of connection: roll back, and apply the batch again."""
+
+
+class HandlerCaller:
+    """Calls the handler of one projection."""
+
+    def __init__(self, handler: _Handler, store: OffsetStore[Any]) -> None:
+        self._handler = handler
+        self._store = store
+        self._is_async = is_kind(handler, inspect.iscoroutinefunction)
+        self._wraps_async = is_async(handler)
+        self._returned_awaitable = False
+
+    async def without_transaction(self, event: Event) -> None:
+        """Apply an event for ``at_least_once``."""
+        if self._is_async:
+            await finish(self._handler(event))
+        else:  # A blocking handler must not stop the consumer's heartbeats.
+            await finish(await asyncio.to_thread(call_on_thread, self._handler, event))
+
+    async def in_transaction(self, event: Event, tx: Any) -> None:
+        """Apply an event for ``exactly_once``.
+
+        Raises:
+            RepeatBatchError: once, when a plain function turns out to return an awaitable.
+        """
+        if self._wraps_async:
+            await finish(self._handler(event, tx))
+            return
+        results: list[object] = []
+
+        def call(plain: Any) -> None:
+            if plain is tx:
+                results.append(self._handler(event, tx))
+            elif self._returned_awaitable:
+                proxy = _ConnectionProxy(plain)
+                results.append(self._handler(event, proxy))
+                proxy.bridge_target = tx
+            else:
+                results.append(self._call_plain(event, plain))
+
+        await self._store.call_plain(tx, call)
+        await finish(results[0])
+
+    def _call_plain(self, event: Event, plain: Any) -> object:
+        result = self._handler(event, plain)
+        if not inspect.isawaitable(result):
+            return result
+        _abandon(result)
+        self._returned_awaitable = True
+        raise RepeatBatchError
+
+
+class _ConnectionProxy:
+    """Proxies the synchronous connection during a plain call, and the asynchronous one afterwards.
+
+    A handler may dispatch some events to plain functions and others to coroutine functions.
+    """
+
+    def __init__(self, target: Any) -> None:
+        self.bridge_target = target
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.bridge_target, name)
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:  # an ORM session checks its bind with isinstance
+        return type(self.bridge_target)
+
+
+async def finish(result: object) -> None:
+    """Await a handler's result, and the result of that, until nothing is left to do."""
+    while result is not None:
+        if isinstance(result, concurrent.futures.Future):
+            result = asyncio.wrap_future(result)
+        if inspect.isawaitable(result):
+            result = await result
+        elif inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise HandlerMisuseError("the handler returned a generator, whose body does not run")
+        else:
+            return
+
+
+async def call_with(tx: Any, call: Callable[[Any], object], *, plain: bool) -> None:
+    """Run `call` to its end with a transaction; with its synchronous form if `plain`."""
+    if not plain or not isinstance(tx, AsyncConnection | AsyncSession):
+        await finish(call(tx))
+        return
+    result = await tx.run_sync(call)
+    if inspect.isawaitable(result):
+        _abandon(result)
+        raise HandlerMisuseError(
+            "a plain function got a synchronous transaction, but returned an awaitable; write it "
+            "as `async def`"
+        )
+    await finish(result)
+
+
+def call_on_thread(function: _Handler, *arguments: object) -> object:
+    """Call a function whose outcome a future will carry."""
+    try:
+        return function(*arguments)
+    except StopIteration as e:  # a future cannot carry it, and would never complete
+        raise RuntimeError("the handler raised StopIteration") from e
+
+
+def _abandon(awaitable: object) -> None:
+    if inspect.iscoroutine(awaitable):
+        awaitable.close()
+    elif asyncio.isfuture(awaitable):
+        awaitable.cancel()

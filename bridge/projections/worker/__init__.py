@@ -1,0 +1,1 @@
+"""The worker that claims a projection's partitions, and applies their records."""

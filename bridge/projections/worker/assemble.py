@@ -1,0 +1,69 @@
+"""Build a projection's worker from the configuration."""
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.envelope.subscription import Subscription
+from bridge.errors import ConfigError
+from bridge.kafka.acl.required import projection_group_name
+from bridge.kafka.admin.log_ranges import LogRangeReader
+from bridge.kafka.admin.topics import cursor_topic_name
+from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.consume.group_consumer import GroupConsumer
+from bridge.kafka.factory import topic_names
+from bridge.kafka.record_formats import payload_decoder
+from bridge.kafka.state.cursors import latest_cursors
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.worker.claimer import PartitionClaimer
+from bridge.projections.worker.loop import Worker
+from bridge.projections.worker.ports import WorkerObserver
+from bridge.projections.worker.switch_barrier import SwitchBarrier
+
+__all__ = ["assemble_worker", "subscription_of"]
+
+
+def assemble_worker(
+    projection: ProjectionSpec,
+    config: Config,
+    brokers: Brokers | None = None,
+    observer: WorkerObserver | None = None,
+) -> Worker:
+    """Create the worker of a projection, without starting it.
+
+    Args:
+        brokers: overrides the configured brokers.
+    """
+    brokers = brokers or brokers_of(config)
+    topics, logs = brokers.topics, LogRangeReader(brokers.settings)
+    group = projection_group_name(config.app, projection.name)
+    settings, subscription = brokers.settings, subscription_of(projection, config)
+
+    def cursors_of(topic: str) -> list[Cursor]:
+        name = cursor_topic_name(config.app, subscription.journal_of(topic))
+        return latest_cursors(settings, topics, name)
+
+    return Worker(
+        projection,
+        subscription,
+        GroupConsumer(brokers.settings, group, check_crcs=brokers.check_crcs),
+        topics,
+        PartitionClaimer(projection, topics, logs),
+        observer,
+        payload_decoder(config),
+        SwitchBarrier(projection, cursors_of),
+    )
+
+
+def subscription_of(projection: ProjectionSpec, config: Config) -> Subscription:
+    """Return the topics of a projection's tags in all journals.
+
+    Raises:
+        ConfigError: a tag has no topic.
+    """
+    names = {journal: topic_names(config, journal) for journal in config.journals}
+    subscription = Subscription(projection.tags, names)
+    if subscription.without_topic:
+        raise ConfigError(
+            f"projection {projection.name}: tag {subscription.without_topic[0]!r} is not relayed",
+            "see topics.include and topics.exclude",
+        )
+    return subscription

@@ -1,0 +1,415 @@
+"""The main loop of a projection: subscribe, claim partitions, fetch and apply batches."""
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import count
+
+import structlog
+
+from bridge.core.model.backoff import Backoff
+from bridge.core.projection.offsets import PartitionOwnership
+from bridge.envelope.formats.decoder import PayloadDecoder
+from bridge.envelope.inbound import InboundRecord
+from bridge.envelope.subscription import Subscription
+from bridge.errors import BridgeError, OperatorError, UnavailableError
+from bridge.kafka.acl.errors import is_acl_missing_at_start
+from bridge.projections.running import ProjectionHealth
+from bridge.projections.spec import ProjectionSpec
+from bridge.projections.stores.base import BusyError
+from bridge.projections.stores.control import TagTopics, control_of, require_control
+from bridge.projections.worker.applier import Applier
+from bridge.projections.worker.claimer import PartitionClaimer
+from bridge.projections.worker.ports import Consumer, PartitionId, TopicAdmin, WorkerObserver
+from bridge.projections.worker.switch_barrier import SwitchBarrier
+
+__all__ = ["Worker", "require_same_tags"]
+
+_log = structlog.get_logger("bridge.projection")
+
+REVOCATION_S = 8.0
+"""How long a rebalance waits for the batch in flight; after that the batch is fenced."""
+
+_START_LIMIT_S = 30.0
+"""How long a worker that has never reached its read model keeps trying."""
+
+_TOPICS_EVERY_S = 2.0
+_WARN_EVERY_S = 60.0
+_CAUGHT_UP_PAUSE_S = 0.05
+_RECLAIM_S = 1.0
+"""Pause before a lost partition is claimed again, because the group may be about to revoke it."""
+
+_RETRY_PAUSE = Backoff(first_ms=200, max_ms=5_000)
+
+
+class Worker:
+    """Runs one projection as a member of its consumer group."""
+
+    def __init__(
+        self,
+        projection: ProjectionSpec,
+        subscription: Subscription,
+        consumer: Consumer,
+        topics: TopicAdmin,
+        claims: PartitionClaimer,
+        observer: WorkerObserver | None = None,
+        decoder: PayloadDecoder | None = None,
+        barrier: SwitchBarrier | None = None,
+    ) -> None:
+        self._error: BridgeError | None = None
+        self._releasing = asyncio.Event()
+        self._projection = projection
+        self._store = projection.store
+        self._subscription = subscription
+        self._consumer = consumer
+        self._topics = topics
+        self._claimer = claims
+        self._barrier = barrier or SwitchBarrier(projection, lambda _: ())
+        self._applier = Applier(
+            projection,
+            subscription,
+            self._pause,
+            observer,
+            decoder,
+            self._barrier.require_duplicate,
+            self._releasing.is_set,
+        )
+        self._claims: dict[PartitionId, PartitionOwnership] = {}
+        self._not_before: dict[PartitionId, float] = {}
+        self._batch = asyncio.Lock()
+        self._querying = asyncio.Lock()
+        self._ready = asyncio.Event()
+        self._assignment = 0
+        self._stopping = self._has_read = False
+        self._subscribed: frozenset[str] = frozenset()
+        self._next_refresh_s = self._next_warning_s = 0.0
+        self._unreported: frozenset[str] = frozenset()
+
+    @property
+    def error(self) -> BridgeError | None:
+        """The server's error that it is retrying, if any."""
+        return self._error or self._applier.error
+
+    @property
+    def health(self) -> ProjectionHealth:
+        """Its state."""
+        if self._stopping:
+            return ProjectionHealth("stopped")
+        if error := self.error:
+            return ProjectionHealth("unavailable", error)
+        return ProjectionHealth("running" if self._ready.is_set() else "starting")
+
+    @property
+    def stopping(self) -> bool:
+        """Whether it is stopping or has stopped."""
+        return self._stopping
+
+    @property
+    def owned(self) -> frozenset[PartitionId]:
+        """The partitions that the group has assigned to it."""
+        return frozenset(self._consumer.assigned() if self._subscribed else ())
+
+    def stop(self) -> None:
+        """Request a clean shutdown: finish the batch in flight unless it is slow."""
+        self._stopping = True
+        self._releasing.set()
+
+    async def run(self) -> None:
+        """Run until stopped.
+
+        Raises:
+            BridgeError: the projection has failed permanently.
+        """
+        # A new topic takes a moment to reach every broker's metadata, so do not warn yet.
+        self._next_warning_s = _now_s() + _TOPICS_EVERY_S
+        is_open = False
+        try:
+            is_open = await self._retrying(self._store.open, _START_LIMIT_S)
+            if is_open and await self._retrying(self._register, _START_LIMIT_S):
+                await self._consumer.start(self)
+                self._ready.set()
+                began_s = _now_s()
+                while await self._retrying(self._round, began_s=began_s):
+                    pass
+        finally:
+            self._stopping = True
+            self._ready.set()
+            self._report_missing_topics()
+            await self._consumer.stop()
+            if is_open:
+                async with self._querying:  # a running query would leave its connection open
+                    await self._store.close()
+
+    async def _retrying(
+        self,
+        step: Callable[[], Awaitable[None]],
+        limit_s: float = math.inf,
+        began_s: float | None = None,
+    ) -> bool:
+        """Repeat a step until it succeeds; return False if the worker is stopped first.
+
+        Args:
+            limit_s: how long to retry a server that is not merely busy.
+            began_s: when the worker began to read; by default, now.
+        """
+        began_s = _now_s() if began_s is None else began_s
+        for failures in count(1):
+            if self._stopping:
+                break
+            try:
+                await step()
+            except UnavailableError as e:
+                running_s = _now_s() - began_s
+                if is_acl_missing_at_start(e, running_s, has_worked=self._has_read) or (
+                    running_s >= limit_s and not isinstance(e, BusyError)
+                ):
+                    raise
+                self._error = e.detached()
+                name = self._projection.name
+                _log.warning("unavailable", projection=name, code=e.code, error=e.what)
+                # Fetched records may not have been applied, so claim and seek again.
+                self._claims.clear()
+                await self._pause(_RETRY_PAUSE.delay_ms(failures))
+            else:
+                self._error = None
+                return True
+        return False
+
+    async def _register(self) -> None:
+        await require_same_tags(self._projection, self._subscription.topics_by_tag)
+
+    async def revoked(self) -> None:
+        """Drop all claims, after waiting up to `REVOCATION_S` for the batch in flight."""
+        self._releasing.set()
+        try:
+            async with asyncio.timeout(REVOCATION_S), self._batch:
+                pass
+        except TimeoutError:
+            _log.warning("revoked_during_batch", projection=self._projection.name)
+        self.assigned()
+        if not self._stopping:
+            self._releasing.clear()
+
+    def assigned(self) -> None:
+        """Drop all claims, so that they are renewed: the consumer has lost its positions."""
+        self._assignment += 1
+        self._applier.error = None  # its partition may now be another worker's
+        self._claims.clear()
+
+    async def caught_up(self) -> bool:
+        """Wait until all events committed before this call are applied; False if stopped first."""
+        await self._ready.wait()
+        if self._stopping:
+            return False
+        found = await asyncio.to_thread(self._topics.identities, self._subscription.topics)
+        self._unreported = self._subscription.topics - found.keys()
+        await asyncio.to_thread(self._topics.await_visible, found)
+        ends = await self._claimer.ends(found.values())
+        while True:
+            async with self._querying:
+                if self._stopping:
+                    return False
+                with suppress(UnavailableError):  # the worker reports it, and retries
+                    if not await self._claimer.is_lagging(found, ends):
+                        self._report_missing_topics()
+                        return True
+            await asyncio.sleep(_CAUGHT_UP_PAUSE_S)
+
+    async def lag(self) -> Mapping[PartitionId, int]:
+        """Return each partition's lag: the high watermark minus the stored offset.
+
+        It waits until the worker has started, and queries both the brokers and the read model.
+
+        Raises:
+            BridgeError: one of them does not respond.
+        """
+        await self._ready.wait()
+        found = await asyncio.to_thread(self._topics.identities, self._subscription.topics)
+        ranges = await self._claimer.ranges(found.values())
+        async with self._querying:
+            stored = {} if self._stopping else await self._store.stored(self._projection.name)
+        return {
+            tp: max(0, log.end - (stored[tp].next_offset if tp in stored else log.start))
+            for tp, log in ranges.items()
+        }
+
+    async def dead_letters(self) -> int:
+        """Count the events that wait as dead letters. Raises the read model's errors."""
+        await self._ready.wait()
+        async with self._querying:
+            control = None if self._stopping else control_of(self._store)
+            waiting = await control.waiting(self._projection.name) if control else ()
+        return sum(entity.events for entity in waiting)
+
+    async def _pause(self, ms: float) -> bool:
+        """Wait for `ms`. Return True, at once, if the worker must release its partitions."""
+        if ms > 0 and not self._releasing.is_set():
+            try:
+                async with asyncio.timeout(ms / 1000):
+                    await self._releasing.wait()
+            except TimeoutError:
+                return False
+        return self._releasing.is_set()
+
+    async def _round(self) -> None:
+        if (now := _now_s()) >= self._next_refresh_s:
+            await self._refresh_subscription()
+            await self._drop_outdated_claims()
+            self._next_refresh_s = now + _TOPICS_EVERY_S
+        if not self._subscribed:
+            await self._pause(_TOPICS_EVERY_S * 1000)
+            return
+        await self._claim_assigned()
+        await self._barrier.poll()
+        places = [tp for tp in self._claims if tp not in self._barrier.waiting]
+        fetched = await self._consumer.fetch(places, self._applier.fetch_records)
+        # No other task ran since the fetch, so these claims belong to these records.
+        owned = {tp: self._claims[tp] for tp in fetched if tp in self._claims}
+        if owned:
+            self._has_read = True
+            await self._apply(owned, fetched)
+        if not owned or self._barrier.waiting:  # a switch offset follows a marker
+            await self._skip_markers()
+        self._consumer.mirror({tp: claim.next_offset for tp, claim in self._claims.items()})
+
+    async def _refresh_subscription(self) -> None:
+        """Subscribe only to topics that exist: a missing topic would block all the others."""
+        wanted = self._subscription.topics
+        found = frozenset(await asyncio.to_thread(self._topics.identities, wanted))
+        self._unreported = wanted - found
+        if _now_s() >= self._next_warning_s:
+            self._report_missing_topics()
+        if not found <= self._subscribed:
+            # A deleted topic stays subscribed, so that checking its claims reports it.
+            self._subscribed |= found
+            self._consumer.subscribe(self._subscribed)
+
+    def _report_missing_topics(self) -> None:
+        if missing := sorted(self._unreported):
+            self._unreported, self._next_warning_s = frozenset(), _now_s() + _WARN_EVERY_S
+            _log.warning("topics_missing", projection=self._projection.name, topics=missing)
+
+    async def _drop_outdated_claims(self) -> None:
+        """Notice a reset or a skip in a partition that gets no records, and so no failed batch."""
+        if claims := dict(self._claims):
+            stored = await self._store.stored(self._projection.name)
+            for tp, claim in claims.items():
+                if tp not in stored or stored[tp].epoch != claim.epoch:
+                    self._claims.pop(tp, None)
+
+    async def _claim_assigned(self) -> None:
+        now = _now_s()
+        wanted = [
+            tp
+            for tp in self._consumer.assigned()
+            if tp not in self._claims and self._not_before.get(tp, 0.0) <= now
+        ]
+        if not wanted or self._releasing.is_set():
+            return
+        async with self._batch:
+            assignment = self._assignment
+            claims = await self._claimer.take(wanted)
+            await self._register()  # after the claims, which a later reset invalidates
+            for tp, claim in claims.items():
+                if assignment != self._assignment:
+                    return  # a rebalance has invalidated these claims
+                if not self._releasing.is_set() and self._consumer.seek(tp, claim.next_offset):
+                    self._claims[tp] = claim
+                    self._barrier.forget(tp)
+                    _log.info("claimed", offset=claim.next_offset, **_where(claim))
+
+    async def _apply(
+        self,
+        owned: Mapping[PartitionId, PartitionOwnership],
+        fetched: Mapping[PartitionId, Sequence[InboundRecord]],
+    ) -> None:
+        moved, topics = await self._claimer.check(owned)
+        await self._barrier.update(owned, topics)
+        for tp, claim in owned.items():
+            records = await self._barrier.admitted(tp, fetched[tp])
+            async with self._batch:
+                if self._claims.get(tp) is not claim:
+                    continue  # revoked or claimed again since the fetch
+                await self._move(tp, moved, partial(self._applier.apply, claim, records))
+                self._put_back(tp, fetched[tp])
+
+    def _put_back(self, tp: PartitionId, fetched: Sequence[InboundRecord]) -> None:
+        """Have the records that were not applied fetched again."""
+        claim = self._claims.get(tp)
+        if claim is not None and claim.next_offset <= fetched[-1].offset:
+            first = next(record for record in fetched if record.offset >= claim.next_offset)
+            if not self._consumer.seek(tp, first.offset):
+                del self._claims[tp]
+
+    async def _move(
+        self,
+        tp: PartitionId,
+        moved: set[PartitionId],
+        move: Callable[[], Awaitable[PartitionOwnership | None]],
+    ) -> None:
+        """Run `move` and keep the resulting claim, unless a rebalance has happened meanwhile.
+
+        Args:
+            moved: partitions whose leader has changed; they are claimed again instead.
+        """
+        del self._claims[tp]
+        assignment = self._assignment
+        if tp in moved:
+            return
+        claim = await move()
+        if assignment != self._assignment:
+            return
+        if claim is None:
+            self._not_before[tp] = _now_s() + _RECLAIM_S
+        else:
+            self._claims[tp] = claim
+
+    async def _skip_markers(self) -> None:
+        """Store offsets past transaction markers and aborted records, which retention may
+        delete.
+        """
+        ahead: dict[PartitionId, tuple[PartitionOwnership, int]] = {}
+        for tp, claim in list(self._claims.items()):
+            position = await self._consumer.position(tp)
+            if position is not None and position > claim.next_offset:
+                ahead[tp] = (claim, position)
+        if not ahead:
+            return
+        moved, _ = await self._claimer.check({tp: claim for tp, (claim, _) in ahead.items()})
+        for tp, (claim, position) in ahead.items():
+            async with self._batch:
+                if self._claims.get(tp) is claim:
+                    await self._move(tp, moved, partial(self._applier.skip, claim, position))
+
+
+def _now_s() -> float:
+    """Return the time of the event loop's clock, which also times the pauses."""
+    return asyncio.get_running_loop().time()
+
+
+def _where(claim: PartitionOwnership) -> dict[str, object]:
+    return claim.key._asdict() | {"epoch": claim.epoch}
+
+
+async def require_same_tags(projection: ProjectionSpec, topics: TagTopics) -> None:
+    """Store a new projection's tags, or compare them with the stored ones.
+
+    Raises:
+        OperatorError: they differ. Events could then come from other topics than before.
+        SetupError: the projection needs dead letters, and its store cannot keep them.
+    """
+    if projection.on_error == "dead_letter":
+        require_control(projection.store, "on_error='dead_letter'")
+    if (control := control_of(projection.store)) is None:
+        return
+    stored = await control.register(projection.name, topics)
+    if stored.keys() != topics.keys():
+        raise OperatorError(
+            f"projection {projection.name} has offsets for the tags {sorted(stored)}, not "
+            f"{sorted(topics)}: events could be applied twice or not at all",
+            "restore the list, rebuild the read model with `bridge projection reset`, or give the "
+            "projection a new name and new tables",
+            code="projection-tags",
+        )
