@@ -80,6 +80,7 @@ class Layout:
         event_id: identifies an event that has no sequence number; see `identity`.
         binary_payload: an optional column of bytes that replaces `payload` unless it is NULL.
         updates_rows: the framework updates or moves rows after it has written them.
+        content_type_column: a column with each event's media type, in place of `content_type`.
         is_own: `bridge init` creates the table, with a commit order of its own.
     """
 
@@ -102,7 +103,28 @@ class Layout:
     event_id: str | None = None
     binary_payload: str | None = None
     updates_rows: bool = False
+    content_type_column: str | None = None
     is_own: bool = False
+
+    @property
+    def key(self) -> tuple[str, ...]:
+        """The columns of the persistence id, and that of the sequence number if there is one."""
+        return (*self.persistence_id, *filter(None, [self.sequence_nr]))
+
+    @property
+    def tag_column(self) -> str | None:
+        """The journal's column with the tags, if they are in one."""
+        return self.tags.column if isinstance(self.tags, TagColumn) else None
+
+    @property
+    def tag_table(self) -> TagTable | None:
+        """The separate table of tags, if there is one."""
+        return self.tags if isinstance(self.tags, TagTable) else None
+
+    @property
+    def time_alias(self) -> str:
+        """The name under which statements select the event time in milliseconds."""
+        return "timestamp_ms" if self.is_own else "timestamp"
 
     @property
     def identity(self) -> str | None:
@@ -116,8 +138,7 @@ class Layout:
     @property
     def names(self) -> tuple[str, ...]:
         """The distinct columns that are read, except `binary_payload`."""
-        tags = self.tags.column if isinstance(self.tags, TagColumn) else None
-        single = (self.sequence_nr, self.payload, tags, self.timestamp, self.event_type)
+        single = (self.sequence_nr, self.payload, self.tag_column, self.timestamp, self.event_type)
         more = (self.metadata, self.skip[0] if self.skip else None, self.id, self.identity)
         named = (*self.persistence_id, *single, *self.headers, *more)
         return tuple(dict.fromkeys(name for name in named if name is not None))

@@ -16,6 +16,7 @@ from bridge.journals.ports.health import JournalHealth, Lag
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.journals.shared.witness import Witness
+from bridge.layouts import BRIDGE
 
 __all__ = ["GenericHealth"]
 
@@ -59,7 +60,7 @@ class GenericHealth(JournalHealth):
         newest = newest.where(size_of(events.tags, dialect) <= _MAX_TAG_BYTES)
         with self._connected().transaction() as connection:
             lists = connection.execute(newest.limit(row_limit)).scalars().all()
-        return distinct_tags(None, map(as_text, lists), tag_limit)
+        return distinct_tags(BRIDGE, map(as_text, lists), tag_limit)
 
     def close(self) -> None:
         if self._session is not None:

@@ -26,6 +26,7 @@ from bridge.journals.ports.verify import (
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, payload_digest, row_content
 from bridge.journals.shared.verify_tags import tag_reader
+from bridge.layouts import BRIDGE
 
 __all__ = ["GenericSource"]
 
@@ -53,7 +54,7 @@ class GenericSource:
             if not isinstance(position, GapsPosition):
                 raise wrong_ordering(self._events.fullname, position)
         self._session = GenericSession(url, f"verifying journal {self._events.fullname}")
-        self._read_tags = tag_reader(None)
+        self._read_tags = tag_reader(BRIDGE)
 
     def rows(self) -> Iterator[SourceEvent]:
         return self._rows(true())
@@ -135,7 +136,7 @@ class GenericSource:
                 content = known = None
                 if limit is not None and size <= limit and kind_size <= MAX_TEXT_BYTES:
                     digest = self._digest(id_, payload, size)
-                    content = row_content(None, digest, kind and as_text(kind), time)
+                    content = row_content(BRIDGE, digest, kind and as_text(kind), time)
                 if tags_size <= MAX_TEXT_BYTES:
                     known = self._read_tags(None if tags is None else as_text(tags))
                 state = state_by_id(id_, position, origin)

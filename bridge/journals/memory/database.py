@@ -108,8 +108,8 @@ class MemoryDatabase:
         """Insert a row a second time, as when its insert trigger fires again."""
         with self.lock:
             txid = self.take_txid()
-            place = (self.take_ordering(), row.persistence_id, row.sequence_nr)
-            self._finish(txid, (StoredRow(txid, row._replace(place=place)),), {})
+            sort_key = (self.take_ordering(), row.persistence_id, row.sequence_nr)
+            self._finish(txid, (StoredRow(txid, row._replace(place=sort_key)),), {})
 
     def flush(self) -> None:
         """Make all ended transactions durable."""
@@ -233,7 +233,7 @@ class MemoryTransaction:
     ) -> None:
         """Insert an event; see :class:`bridge.core.model.rows.JournalRow` for the values."""
         txid = self.take_id()
-        place = (self._database.take_ordering(), persistence_id, sequence_nr)
+        sort_key = (self._database.take_ordering(), persistence_id, sequence_nr)
         row = JournalRow(
             persistence_id,
             sequence_nr,
@@ -243,7 +243,7 @@ class MemoryTransaction:
             event_type,
             content_type,
             metadata,
-            place,
+            sort_key,
         )
         self._rows.append(StoredRow(txid, row))
 

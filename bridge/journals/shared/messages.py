@@ -8,10 +8,18 @@ from bridge.core.model.positions import (
     WalPosition,
     WatermarkPosition,
 )
-from bridge.errors import OperatorError, SetupError
+from bridge.errors import ConfigError, OperatorError, SetupError
 from bridge.journals.ports.findings import Finding, warning
+from bridge.layouts import Layout
 
-__all__ = ["SAMPLED_ENTITIES", "compacted", "holds_events", "refuse_role", "wrong_ordering"]
+__all__ = [
+    "SAMPLED_ENTITIES",
+    "compacted",
+    "holds_events",
+    "refuse_role",
+    "require_default_name",
+    "wrong_ordering",
+]
 
 
 SAMPLED_ENTITIES = 100
@@ -48,6 +56,15 @@ def refuse_role(relay_role: str | None, database: str, instead: str) -> None:
     if relay_role is not None:
         what = f"bridge does not grant privileges in {database}"
         raise SetupError(what, f"leave out --relay-role; {instead}", code="unsupported")
+
+
+def require_default_name(layout: Layout, table: str) -> None:
+    """Raise `ConfigError` if bridge's own table was given another name."""
+    if layout.is_own and table != layout.table:
+        raise ConfigError(
+            f"layout bridge has its events in {layout.table}, not in {table!r}",
+            "leave the table name out",
+        )
 
 
 def holds_events(name: str) -> SetupError:

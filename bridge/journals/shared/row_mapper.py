@@ -1,7 +1,7 @@
 """Convert raw columns to a `JournalRow`, in the same way for every SQL database.
 
 A raw row is ``(persistence_id, sequence_nr, payload, size, tags, timestamp_ms, event_type,
-content_type, metadata, *place)``. `size` counts the bytes of all its variable-length columns.
+content_type, metadata, *sort_key)``. `size` counts the bytes of all its variable-length columns.
 Invalid bytes in a string are surrogate escapes. `timestamp_ms` is None for a time that has no value
 in milliseconds, such as infinity.
 
@@ -28,7 +28,6 @@ __all__ = [
     "RawRow",
     "RowMaker",
     "distinct_tags",
-    "joined_tags",
     "manifest",
     "row_maker",
     "usable_id",
@@ -59,17 +58,17 @@ _PLAIN = r'"([^"\\\x00-\x1f]+)"'  # a JSON string that is not empty and has no e
 _ONE_PLAIN_MEMBER = re.compile(rf"\{{{_PLAIN}: ?{_PLAIN}\}}")
 
 
-def row_maker(shape: Layout | None) -> RowMaker:
-    """Return the converter for raw rows of a third-party layout, or of `bridge_events` (None)."""
-    tags_of = _cached(_tag_parser(shape))
-    metadata_of = _metadata_parser(shape)
-    typed_payload = shape is not None and shape.typed_payload
-    content_type = shape.content_type if shape else None
+def row_maker(layout: Layout) -> RowMaker:
+    """Return the converter for raw rows of a layout."""
+    tags_of = _cached(_tag_parser(layout))
+    metadata_of = _metadata_parser(layout)
+    typed_payload = layout.typed_payload
+    content_type, stores_type = layout.content_type, layout.content_type_column is not None
 
     def make(raw: RawRow, payload: bytes | None) -> JournalRow:
         pid, number, tags, timestamp, metadata = raw[0], raw[1], raw[4], raw[5], raw[8]
         event_type = manifest(payload) if typed_payload else raw[6]
-        media_type, place = raw[7] if shape is None else raw[7] or content_type, raw[SORT_KEY:]
+        media_type, key = raw[7] if stores_type else raw[7] or content_type, raw[SORT_KEY:]
         try:
             if (
                 type(number) is int is type(timestamp)
@@ -80,11 +79,11 @@ def row_maker(shape: Layout | None) -> RowMaker:
                 tags = tags_of(tags) if tags else ()
                 metadata = metadata_of(metadata) if metadata else ()
                 return new_row(
-                    (pid, number, payload, tags, timestamp, event_type, media_type, metadata, place)
+                    (pid, number, payload, tags, timestamp, event_type, media_type, metadata, key)
                 )
         except _BAD_VALUE:
             pass  # the checks below name the column
-        row = JournalRow("", 0, payload, (), 0, event_type, media_type, (), place)
+        row = JournalRow("", 0, payload, (), 0, event_type, media_type, (), key)
         return _checked_row(raw, row, tags_of, metadata_of)
 
     return make
@@ -176,24 +175,20 @@ def _cause(error: Exception) -> str:
     return "it is nested too deeply" if isinstance(error, RecursionError) else shortened(str(error))
 
 
-def joined_tags(shape: Layout | None) -> bool:
-    """Return whether the layout's tags are comma-separated instead of JSON."""
-    return shape is not None and isinstance(shape.tags, TagColumn) and shape.tags.format == "commas"
-
-
-def distinct_tags(shape: Layout | None, texts: Iterable[str | None], limit: int) -> list[str]:
+def distinct_tags(layout: Layout, texts: Iterable[str | None], limit: int) -> list[str]:
     """Return up to `limit` tags of tags columns, sorted. Invalid columns are skipped."""
-    parse, found = _tag_parser(shape), dict[str, None]()
+    parse, found = _tag_parser(layout), dict[str, None]()
     for text in filter(None, texts):
         with suppress(*_BAD_VALUE):
             found |= dict.fromkeys(parse(text))
     return sorted(islice(found, limit))
 
 
-def _tag_parser(shape: Layout | None) -> Callable[[str], _Tags]:
-    if shape is not None and isinstance(shape.tags, TagColumn) and shape.tags.path:
-        return partial(_tags_at, shape.tags.path.split(".")[1:])
-    return _joined_tags if joined_tags(shape) else _json_tags
+def _tag_parser(layout: Layout) -> Callable[[str], _Tags]:
+    if isinstance(layout.tags, TagColumn) and layout.tags.path:
+        return partial(_tags_at, layout.tags.path.split(".")[1:])
+    is_joined = isinstance(layout.tags, TagColumn) and layout.tags.format == "commas"
+    return _joined_tags if is_joined else _json_tags
 
 
 def _joined_tags(text: str) -> _Tags:
@@ -220,9 +215,9 @@ def _tag_list(found: object) -> _Tags:
     return tuple(dict.fromkeys(tag for tag in tags if tag))
 
 
-def _metadata_parser(shape: Layout | None) -> Callable[[str], _Metadata]:
-    parse = _own_metadata if shape is None else _foreign_metadata
-    if shape is not None and shape.headers and shape.metadata:
+def _metadata_parser(layout: Layout) -> Callable[[str], _Metadata]:
+    parse = _own_metadata if layout.is_own else _foreign_metadata
+    if layout.headers and layout.metadata:
         parse = _headers_and_metadata
     one_member: Callable[[str], Any] = _ONE_PLAIN_MEMBER.fullmatch
     # An event id or a trace context is usually all there is; matching it is faster than parsing.

@@ -55,25 +55,24 @@ def payload_digest(payload: bytes | None) -> bytes:
 
 
 def row_content(
-    shape: Layout | None, digest: bytes | None, event_type: str | None, time_ms: object
+    layout: Layout, digest: bytes | None, event_type: str | None, time_ms: object
 ) -> RowContent | None:
     """Return the content of a row; None if a part of it could not be read.
 
     Args:
-        shape: of a foreign SQL table; None for rows that have both a type and a time.
         digest: at least 8 bytes of `payload_digest`; None if the payload was not read.
     """
     if digest is None:
         return None
     payload = int.from_bytes(digest[:8], signed=True)
     kind = None
-    if shape is None or not shape.typed_payload:
+    if not layout.typed_payload:
         kind = crc32((event_type or DEFAULT_EVENT_TYPE).encode("utf-8", "surrogatepass"))
-    if shape is not None and shape.timestamp is None:
+    if layout.timestamp is None:
         return RowContent(payload, kind, None, False)
     if not isinstance(time_ms, int) or int(time_ms) not in _INT64:
         return None
-    return RowContent(payload, kind, int(time_ms), shape is not None and shape.time_format != "ms")
+    return RowContent(payload, kind, int(time_ms), layout.time_format != "ms")
 
 
 def record_content(value: bytes | None, headers: Mapping[str, bytes | None]) -> RecordContent:

@@ -15,9 +15,9 @@ _MAX_CACHED = 10_000
 _MAX_CACHED_LENGTH = 1_000
 
 
-def tag_reader(shape: Layout | None) -> TagReader:
+def tag_reader(layout: Layout) -> TagReader:
     """Return the parser for a journal's tags; it gives None for tags that cannot be read."""
-    make = row_maker(shape)
+    make = row_maker(layout)
 
     def parse(text: str | None) -> tuple[str, ...] | None:
         row = make(("", 0, None, 0, text, 0, None, None, None), None)

@@ -22,7 +22,7 @@ __all__ = ["health", "installer", "outbox", "reader", "verify_source"]
 
 def _table(target: Target) -> SqliteTable:
     journal = target.journal
-    columns = journal.shape if journal.columns else None
+    columns = journal.effective_layout if journal.columns else None
     return SqliteTable(journal.layout, journal.install, journal.table, columns)
 
 

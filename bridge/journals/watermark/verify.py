@@ -13,6 +13,7 @@ from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event, text_of
 from bridge.journals.shared.verify_digests import RowContent, payload_digest, row_content
 from bridge.journals.shared.verify_tags import valid_tags
+from bridge.layouts import BRIDGE
 
 __all__ = ["StoredEvent", "UnorderedSource"]
 
@@ -69,7 +70,7 @@ class UnorderedSource(ABC):
         content, limit = None, self._max_payload_bytes
         if limit is not None and len(row.payload or b"") <= limit:
             digest = payload_digest(row.payload)
-            content = row_content(None, digest, row.event_type, row.timestamp_ms)
+            content = row_content(BRIDGE, digest, row.event_type, row.timestamp_ms)
         return row.persistence_id, row.sequence_nr, valid_tags(row.tags), content
 
     def rows(self) -> Iterator[SourceEvent]:

@@ -72,7 +72,7 @@ class MysqlSubject(ForeignSubject):
         self.app = APP
         self.url = url
         self.table = table
-        if table.layout == "actor-ts":
+        if table.layout_name == "actor-ts":
             self.run(ACTOR_TS_TABLE)
 
     def run(self, statement: str, *params: object) -> tuple[tuple[Any, ...], ...]:
@@ -103,8 +103,8 @@ class MysqlSubject(ForeignSubject):
         )
 
     def begin(self) -> SqlWriting:
-        values = bridge_values if self.table.layout == "bridge" else actor_ts_values
-        return SqlWriting(Client(self.url), _INSERT[self.table.layout], values)
+        values = bridge_values if self.table.layout_name == "bridge" else actor_ts_values
+        return SqlWriting(Client(self.url), _INSERT[self.table.layout_name], values)
 
     def save_copy(self) -> None:
         self.run("CREATE TABLE saved_state AS SELECT * FROM bridge_state")

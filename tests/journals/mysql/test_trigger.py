@@ -44,7 +44,7 @@ _UUID = "8f14e45f-ceea-167a-5a36-dedd4bea0000"
 def _install_format_1(subject: MysqlSubject) -> None:
     is_mariadb = "MariaDB" in subject.run("SELECT VERSION()")[0][0]
     collation = "utf8mb4_nopad_bin" if is_mariadb else "utf8mb4_0900_bin"
-    path = Path(__file__).parent / f"format_1/{subject.table.layout}.sql"
+    path = Path(__file__).parent / f"format_1/{subject.table.layout_name}.sql"
     for statement in frozen_statements(path):
         subject.run(statement.replace("{collation}", collation))
 

@@ -42,7 +42,7 @@ class PostgresSubject(ForeignSubject):
         self._copy: list[tuple[Any, ...]] = []
         if prepared:
             return
-        if table.layout == "actor-ts":
+        if table.layout_name == "actor-ts":
             self.run(ACTOR_TS_TABLE)
         self.installer().install(None)
 
@@ -66,9 +66,9 @@ class PostgresSubject(ForeignSubject):
         )
 
     def begin(self) -> SqlWriting:
-        values = bridge_values if self.table.layout == "bridge" else actor_ts_values
+        values = bridge_values if self.table.layout_name == "bridge" else actor_ts_values
         conn = psycopg.connect(self.url, autocommit=True, prepare_threshold=None)
-        return SqlWriting(conn, _INSERT[self.table.layout], values)
+        return SqlWriting(conn, _INSERT[self.table.layout_name], values)
 
     def save_copy(self) -> None:
         with psycopg.connect(self.url) as conn:

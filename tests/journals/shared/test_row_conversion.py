@@ -19,10 +19,10 @@ from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.row_mapper import row_maker
 from bridge.kafka.memory.adapters import MemoryTopics
 from bridge.kafka.memory.broker import MemoryBroker
-from bridge.layouts import THIRD_PARTY_LAYOUTS, TagColumn
+from bridge.layouts import BRIDGE, THIRD_PARTY_LAYOUTS, TagColumn
 from bridge.relay.shard.topic_catalog import TopicCatalog
 
-_SHAPE = replace(THIRD_PARTY_LAYOUTS["message-db"], tags=TagColumn("tags", "json"))
+_LAYOUT = replace(THIRD_PARTY_LAYOUTS["message-db"], tags=TagColumn("tags", "json"))
 _NAMES = TopicNames(app="shop", journal="orders", template="{app}.{tag}", exclude=("private",))
 _LIMITS = PageLimits(10, 10_000, EventLimits(payload_bytes=2_000, metadata_bytes=1_000))
 _COLUMNS = {
@@ -43,9 +43,9 @@ def _raw(**columns):
     return tuple((_COLUMNS | columns).values())
 
 
-def _row(shape=_SHAPE, **columns):
+def _row(layout=_LAYOUT, **columns):
     raw = _raw(**columns)
-    return row_maker(shape)(raw, raw[2])
+    return row_maker(layout)(raw, raw[2])
 
 
 def _encoded(*rows, max_topics=50):
@@ -100,19 +100,19 @@ def test_an_unreadable_event_of_an_excluded_tag_parks_nothing():
     assert (row.problem, row.records) == (None, ())
 
 
-@pytest.mark.parametrize("shape", [None, _SHAPE])
-def test_json_null_is_no_metadata_and_decimals_are_numbers(shape):
-    row = _row(shape, metadata="null", time=Decimal("1500.0"), number=Decimal(3))
+@pytest.mark.parametrize("layout", [BRIDGE, _LAYOUT])
+def test_json_null_is_no_metadata_and_decimals_are_numbers(layout):
+    row = _row(layout, metadata="null", time=Decimal("1500.0"), number=Decimal(3))
     assert not isinstance(row, UnreadableRow)
     assert (row.metadata, row.timestamp_ms, row.sequence_nr) == ((), 1_500, 3)
     assert type(row.timestamp_ms) is type(row.sequence_nr) is int
 
 
 def test_unparsed_copies_give_the_same_row_as_those_that_the_database_parsed():
-    shape = replace(_SHAPE, tags=TagColumn("meta", path="$.a.tags"))
-    parsed = _row(shape, tags='["x"]', metadata='{"id": "1", "k": "v"}')
+    layout = replace(_LAYOUT, tags=TagColumn("meta", path="$.a.tags"))
+    parsed = _row(layout, tags='["x"]', metadata='{"id": "1", "k": "v"}')
     raw = _row(
-        shape, tags='raw:{"a": {"tags": ["x"]}}', metadata='raw:{"id": "1"}{"id": 0, "k": "v"}'
+        layout, tags='raw:{"a": {"tags": ["x"]}}', metadata='raw:{"id": "1"}{"id": 0, "k": "v"}'
     )
     assert raw == parsed
 
@@ -134,7 +134,7 @@ def test_an_event_that_exceeds_the_topic_limit_uses_none_of_it():
 def test_an_event_over_a_limit_is_parked_by_its_size(content, reason):
     withheld = _raw(payload=None, size=200_000_005, tags=None)
     rows, used = take_page(
-        [withheld, _raw(number=2)], row_maker(_SHAPE), lambda _: content, _LIMITS
+        [withheld, _raw(number=2)], row_maker(_LAYOUT), lambda _: content, _LIMITS
     )
     (row,), topics = _encoded(*rows)
     assert reason in row.problem
@@ -146,7 +146,7 @@ def test_a_page_ends_at_its_byte_budget_and_skips_a_row_that_was_deleted_meanwhi
         _raw(number=1, payload=None, size=4_000),
         *(_raw(number=n, size=4_000) for n in (2, 3)),
     ]
-    rows, used = take_page(found, row_maker(_SHAPE), lambda _: None, _LIMITS)
+    rows, used = take_page(found, row_maker(_LAYOUT), lambda _: None, _LIMITS)
     assert ([row.sequence_nr for row in rows], used) == ([2], 2)
 
 
@@ -160,7 +160,7 @@ _ANY = st.none() | _TEXT | st.binary(max_size=4) | st.integers() | st.floats() |
 
 
 @given(
-    shape=st.sampled_from([None, _SHAPE, THIRD_PARTY_LAYOUTS["actor-ts"]]),
+    layout=st.sampled_from([BRIDGE, _LAYOUT, THIRD_PARTY_LAYOUTS["actor-ts"]]),
     columns=st.fixed_dictionaries(
         {},
         optional={
@@ -177,8 +177,8 @@ _ANY = st.none() | _TEXT | st.binary(max_size=4) | st.integers() | st.floats() |
         },
     ),
 )
-def test_any_raw_row_is_published_or_fits_the_dead_letter_topic(shape, columns):
-    (row,), _ = _encoded(_row(shape, **columns))
+def test_any_raw_row_is_published_or_fits_the_dead_letter_topic(layout, columns):
+    (row,), _ = _encoded(_row(layout, **columns))
     if row.problem is not None:
         facts = MemoryTopics(MemoryBroker(), 1).ensure(["dlq", "parked"])
         entity = ParkedEntity(row.persistence_id, ((row.sequence_nr,) * 2,), 0, row.problem, 0)
@@ -195,12 +195,12 @@ def test_any_raw_row_is_published_or_fits_the_dead_letter_topic(shape, columns):
     name=st.text('a"\\\n\0ä ', max_size=3),
     value=st.text('a"\\\n\0ä :,}', max_size=6),
     escaped=st.booleans(),
-    shape=st.sampled_from([None, _SHAPE, THIRD_PARTY_LAYOUTS["debezium-outbox"]]),
+    layout=st.sampled_from([BRIDGE, _LAYOUT, THIRD_PARTY_LAYOUTS["debezium-outbox"]]),
 )
-def test_metadata_of_one_member_is_read_as_any_other_json(name, value, escaped, shape):
+def test_metadata_of_one_member_is_read_as_any_other_json(name, value, escaped, layout):
     text = f'{{"{name}": "{value}"}}'
     if escaped:
         text = json.dumps({name: value}, ensure_ascii=False)
     # The space takes it past the shortcut for one plain member.
-    one, other = (row_maker(shape)(_raw(metadata=m), b"{}") for m in (text, f" {text}"))
+    one, other = (row_maker(layout)(_raw(metadata=m), b"{}") for m in (text, f" {text}"))
     assert (type(one), one) == (type(other), other)

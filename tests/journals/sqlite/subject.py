@@ -38,7 +38,7 @@ class SqliteSubject(ForeignSubject):
         self.url = f"sqlite:///{path}"
         conn = self.connect()
         conn.execute(f"PRAGMA journal_mode = {mode}")
-        if table.layout == "actor-ts":
+        if table.layout_name == "actor-ts":
             conn.execute(ACTOR_TS_TABLE)
         conn.close()
 
@@ -63,8 +63,8 @@ class SqliteSubject(ForeignSubject):
         )
 
     def begin(self) -> SqlWriting:
-        values = bridge_values if self.table.layout == "bridge" else actor_ts_values
-        return SqlWriting(self.connect(), _INSERT[self.table.layout], values)
+        values = bridge_values if self.table.layout_name == "bridge" else actor_ts_values
+        return SqlWriting(self.connect(), _INSERT[self.table.layout_name], values)
 
     def save_copy(self) -> None:
         self.run("PRAGMA wal_checkpoint(TRUNCATE)")

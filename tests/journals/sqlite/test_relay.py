@@ -30,7 +30,7 @@ def _configured(
             {
                 "app": app,
                 "kafka": {"bootstrap_servers": kafka.bootstrap_servers},
-                "journals": {"orders": {"url": subject.url, "layout": table.layout}},
+                "journals": {"orders": {"url": subject.url, "layout": table.layout_name}},
                 "topics": {"partitions": 3, "replication_factor": 1},
             }
         )

@@ -41,5 +41,7 @@ def test_large_and_invalid_values_are_left_out(tmp_path: Path, encoding: str, op
         assert [row.content for row in sorted(source.rows_of([b"a"]))] == [r.content for r in rows]
     assert peak < 1_000_000
     digests = (payload_digest('"€"'.encode()), b"", None, payload_digest(b"1"), None)
-    assert [row.content for row in rows] == [row_content(_TABLE.shape, d, None, 5) for d in digests]
+    assert [row.content for row in rows] == [
+        row_content(_TABLE.layout, d, None, 5) for d in digests
+    ]
     assert [row.sequence_nr for row in rows if not row.tags_known] == [4]

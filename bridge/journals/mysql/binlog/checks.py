@@ -82,7 +82,7 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
 
 def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
     for name, column in columns(session, table.table).items():
-        is_read = name in READ_COLUMNS[table.layout]
+        is_read = name in READ_COLUMNS[table.layout_name]
         if problem := _column_problem(column, is_read=is_read, is_mariadb=session.is_mariadb):
             yield error(
                 f"{table.table}: column {name} {problem}, which is not read from the binary log",

@@ -72,14 +72,14 @@ def end_at_snapshot(session: MysqlSession) -> GtidState:
         _await_commits(session)
         return end_now(session)
     status = {name.lower(): value for name, value in session.rows(load("binlog", "snapshot"))}
-    file, place = (
+    file, offset = (
         status["binlog_snapshot_file"],
         int(status["binlog_snapshot_position"]),
     )
-    gtids = session.value(load("binlog", "gtids_at"), {"file": file, "place": place})
+    gtids = session.value(load("binlog", "gtids_at"), {"file": file, "offset": offset})
     if gtids is None:
         raise SetupError(
-            f"MySQL: the server does not report the GTIDs before {file}:{place}",
+            f"MySQL: the server does not report the GTIDs before {file}:{offset}",
             "check log_bin; if that file has a row larger than max_allowed_packet, run "
             "FLUSH BINARY LOGS; then run the command again",
             code="database-settings",

@@ -161,7 +161,9 @@ def open_log(session: MysqlSession, url: str, table: MysqlTable, limits: PageLim
         )
     [(database, name)], is_mariadb = found, session.is_mariadb
     charsets: dict[int, str] = dict(session.rows(load("binlog", "collations")))
-    decoder = RowDecoder(table.layout, table.table, limits.event, charsets, is_mariadb=is_mariadb)
+    decoder = RowDecoder(
+        table.layout_name, table.table, limits.event, charsets, is_mariadb=is_mariadb
+    )
 
     def open_stream(state: GtidState) -> BinlogStream:
         return BinlogStream(url, (database, name), state, decoder, is_mariadb=is_mariadb)

@@ -26,15 +26,15 @@ BinlogOffset = tuple[str, int]
 
 def end_of_log(session: MysqlSession) -> BinlogOffset:
     """Return where the next event will be written."""
-    file, place, *_ = log_status(session)
-    return file, int(place)
+    file, offset, *_ = log_status(session)
+    return file, int(offset)
 
 
-def note_event(session: MysqlSession, reader: tuple[str, str], place: BinlogOffset) -> None:
+def note_event(session: MysqlSession, reader: tuple[str, str], at: BinlogOffset) -> None:
     """Record the event that was written at an earlier end of the log, if there is one."""
-    event = _event_at(session, place)
+    event = _event_at(session, at)
     if event is not None:
-        noted = [timeline(session), *place, event]
+        noted = [timeline(session), *at, event]
         write_state(session, reader, {NOTED_EVENT: json.dumps(noted)})
 
 
@@ -43,25 +43,26 @@ def require_same_log(session: MysqlSession, reader: tuple[str, str], display_nam
     noted = read_state(session, *reader).get(NOTED_EVENT)
     if noted is None:
         return
-    server, file, place, event = json.loads(noted)
+    server, file, offset, event = json.loads(noted)
     if server != timeline(session):
         return  # another server has another log, with the same transactions
     files = [name for name, *_ in session.rows(load("binlog", "files"))]
     if file in files:
-        if _event_at(session, (file, place)) == event:
+        if _event_at(session, (file, offset)) == event:
             return
     elif all(_number(one) > _number(file) for one in files):
         return
     raise OperatorError(
-        f"journal {display_name}: the binary log was replaced: {event} is not in {file} at {place}",
+        f"journal {display_name}: the binary log was replaced: {event} is not in {file} "
+        f"at {offset}",
         f"it was reset; run `bridge init`, which sets a new start position; {REANCHOR}",
         code="log-lost",
     )
 
 
-def _event_at(session: MysqlSession, place: BinlogOffset) -> str | None:
-    file, at = place
-    statement = load("binlog", "event").format(place=int(at))
+def _event_at(session: MysqlSession, at: BinlogOffset) -> str | None:
+    file, offset = at
+    statement = load("binlog", "event").format(offset=int(offset))
     try:
         found = session.rows(statement, {"file": file})
     except OperatorError:  # no event starts at this offset

@@ -45,21 +45,20 @@ class RowDecoder:
     """Decodes the rows that were inserted into one table.
 
     Args:
-        layout: of the table.
         display_name: the journal's name in messages.
         charsets: of the server, by the id of a collation.
     """
 
     def __init__(
         self,
-        layout: str,
+        layout_name: str,
         display_name: str,
         limits: EventLimits,
         charsets: Mapping[int, str],
         *,
         is_mariadb: bool,
     ) -> None:
-        self._names = READ_COLUMNS[layout]
+        self._names = READ_COLUMNS[layout_name]
         self._display_name = display_name
         self._limits = limits
         self._small = min(limits.payload_bytes, limits.metadata_bytes)

@@ -65,18 +65,18 @@ class BinlogSource(MysqlSource):
 
     def _list_after(self, cursor: Cursor | None) -> None:
         """List the keys committed after a cursor, up to the snapshot."""
-        place = self._binlog_position(cursor)
+        start = self._binlog_position(cursor)
         before = self._listed_from
-        if before is not None and progress_key(place) >= progress_key(before):
+        if before is not None and progress_key(start) >= progress_key(before):
             return
-        rows = pending_rows(self._session, self._url, self._table, place, self._until)
+        rows = pending_rows(self._session, self._url, self._table, start, self._until)
         while block := list(islice(rows, BLOCK_ROWS)):
             keys = [
                 (stored_id(row[0]), row[1], GtidState.parse(str(row.place[0])).size, row.place[1])
                 for row in block
             ]
             self._session.rows(load("binlog", "list"), {"rows": json.dumps(keys)})
-        self._listed_from = place
+        self._listed_from = start
 
     def _binlog_position(self, cursor: Cursor | None) -> BinlogPosition:
         position = cursor.position if cursor else None
@@ -90,7 +90,7 @@ class BinlogSource(MysqlSource):
             yield from self._by_key("listed_events", entities, **parts)
 
     def _state(self, cursor: Cursor | None, row: _Raw) -> int:
-        pid, seq, _, place, time, _, is_backfill = row[:7]
+        pid, seq, _, logged_at, time, _, is_backfill = row[:7]
         position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
         if is_backfill:
             if isinstance(origin, BinlogPosition):
@@ -100,5 +100,7 @@ class BinlogSource(MysqlSource):
             return state_in_backfill(position, (pid, seq), time)
         if not isinstance(position, BinlogPosition):
             return RowState.PENDING
-        pending = place is not None and (1, *map(int, place.split())) > progress_key(position)
+        pending = logged_at is not None and (1, *map(int, logged_at.split())) > progress_key(
+            position
+        )
         return RowState.PENDING if pending else RowState.EXPECTED

@@ -41,8 +41,8 @@ class MysqlBackfill:
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
             nonlocal number
             _, number, time = raw[SORT_KEY:]
-            place = raw[:2] if position.by_entity else (time, *raw[:2])
-            return self._rows.make((*raw[:SORT_KEY], *place), payload)
+            sort_key = raw[:2] if position.by_entity else (time, *raw[:2])
+            return self._rows.make((*raw[:SORT_KEY], *sort_key), payload)
 
         rows, more = self._rows.page(statement, {"after": number}, limits, make)
         if rows:
@@ -57,9 +57,9 @@ class MysqlBackfill:
         self._session.rows(self._statements.get("backfill", "sort", order=order))
         self._at, self._number = position, 0
         if position.after is not None:
-            place = _KEYSETS[position.by_entity]
+            sort_key = _KEYSETS[position.by_entity]
             count_before = self._statements.get(
-                "backfill", "count_before", order=f"({order})", place=f"({place})"
+                "backfill", "count_before", order=f"({order})", sort_key=f"({sort_key})"
             )
             params = {f"after_{i}": part for i, part in enumerate(position.after)}
             self._number = int(self._session.value(count_before, params))

@@ -67,9 +67,9 @@ class RowExpressions:
     """
 
     def __init__(
-        self, shape: Layout, columns: Mapping[str, MysqlColumn], row: str, *, copied: bool = True
+        self, layout: Layout, columns: Mapping[str, MysqlColumn], row: str, *, copied: bool = True
     ) -> None:
-        self._shape = shape
+        self._layout = layout
         self._columns = columns
         self._row = row
         self._copied = copied
@@ -93,15 +93,15 @@ class RowExpressions:
     @property
     def is_event(self) -> str:
         """False for a row that the layout skips."""
-        if self._shape.skip is None:
+        if self._layout.skip is None:
             return "TRUE"
-        name, value = self._shape.skip
+        name, value = self._layout.skip
         return fragment("wanted", column=self.column(name), value=literal(value))
 
     @property
     def id_text(self) -> str:
         """The persistence id, which may be NULL or unusable."""
-        name = self._shape.persistence_id[0]
+        name = self._layout.persistence_id[0]
         if self._kind(name) != "binary":
             return self.text(name)
         column = self.column(name)
@@ -110,7 +110,7 @@ class RowExpressions:
     @property
     def number(self) -> str:
         """The sequence number, NULL if it is unusable; 0 in a layout without one."""
-        name = self._shape.sequence_nr
+        name = self._layout.sequence_nr
         return fragment("integer", column=self.column(name)) if name else "0"
 
     @property
@@ -131,12 +131,12 @@ class RowExpressions:
     @property
     def content_id(self) -> str:
         """A stand-in id from the row's values; `binlog.rows` computes the same."""
-        shape = self._shape
-        name = shape.tags.column if isinstance(shape.tags, TagColumn) else None
+        layout = self._layout
+        name = layout.tag_column
         tags = self.column(name) if name and self._kind(name) in BINARY_TYPES else self.text(name)
-        time = self.time if shape.timestamp else "NULL"
-        values = (self.id_text, self.text(shape.sequence_nr), time, self.payload, tags)
-        hashed = (f"COALESCE(SHA2({v}, 256), '')" for v in (*values, self.text(shape.event_type)))
+        time = self.time if layout.timestamp else "NULL"
+        values = (self.id_text, self.text(layout.sequence_nr), time, self.payload, tags)
+        hashed = (f"COALESCE(SHA2({v}, 256), '')" for v in (*values, self.text(layout.event_type)))
         return stand_in(f"CONCAT_WS('/', {', '.join(hashed)})")
 
     @property
@@ -147,21 +147,21 @@ class RowExpressions:
     @property
     def event_key(self) -> str:
         """16 bytes that identify an event without a sequence number; NULL if nothing does."""
-        if self._shape.identity is None:
+        if self._layout.identity is None:
             return "NULL"
-        event_id = self._header(self._shape.identity)
+        event_id = self._header(self._layout.identity)
         return fragment("event_key", event_id=event_id, id=self.id_text, payload=self.payload)
 
     @property
     def payload(self) -> str:
         """Bytes as they are, anything else as a string."""
-        name = self._shape.payload
-        return self.column(name) if self._shape.binary else self.text(name)
+        name = self._layout.payload
+        return self.column(name) if self._layout.binary else self.text(name)
 
     @property
     def time(self) -> str:
         """Milliseconds since 1970; 0 for NULL, and NULL for a value that is no time."""
-        name, form = self._shape.timestamp, self._shape.time_format
+        name, form = self._layout.timestamp, self._layout.time_format
         if name is None:
             return fragment("time_none")
         dates = "timestamp" if self._kind(name) == "timestamp" else "datetime"
@@ -170,7 +170,7 @@ class RowExpressions:
     @property
     def tags(self) -> str:
         """The tags in the form that the layout's row mapper parses."""
-        match self._shape.tags:
+        match self._layout.tags:
             case FixedTags(tags):
                 return literal(list(tags))
             case TagTable(table, name, keys):
@@ -183,15 +183,15 @@ class RowExpressions:
     @property
     def metadata(self) -> str:
         """Headers and metadata; or the reason to park the event, if a string is not UTF-8."""
-        shape = self._shape
-        found = self.text(shape.metadata)
-        if shape.headers:
-            pairs = (f"{literal(name)}, {self._header(name)}" for name in shape.headers)
+        layout = self._layout
+        found = self.text(layout.metadata)
+        if layout.headers:
+            pairs = (f"{literal(name)}, {self._header(name)}" for name in layout.headers)
             headers = fragment("headers", headers=", ".join(pairs))
             both = fragment("headers_and_metadata", headers=headers, text=found)
-            found = both if shape.metadata else headers
-        tags = shape.tags.column if isinstance(shape.tags, TagColumn) else None
-        for name in (tags, shape.event_type, shape.metadata):
+            found = both if layout.metadata else headers
+        tags = layout.tag_column
+        for name in (tags, layout.event_type, layout.metadata):
             if name is not None and self._kind(name) in BINARY_TYPES:
                 is_utf8 = fragment("is_utf8", column=self.column(name))
                 problem = literal(f"column {name} holds bytes that are not UTF-8")

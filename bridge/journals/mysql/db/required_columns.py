@@ -49,8 +49,8 @@ _NARROW_MAX = 65_535
 
 def wrong_columns(found: dict[str, MysqlColumn], table: MysqlTable) -> list[str]:
     """Describe each missing or mistyped column of the journal."""
-    if table.shape is not None:
-        return _wrong(found, _layout_columns(table.shape))
+    if not table.layout.is_own:
+        return _wrong(found, _layout_columns(table.layout))
     return [*_wrong(found, _EVENTS), *_wrong_ids(found)]
 
 
@@ -59,15 +59,15 @@ def wrong_copies(found: dict[str, MysqlColumn]) -> list[str]:
     return [*_wrong(found, _OUTBOX), *_wrong_ids(found)]
 
 
-def _layout_columns(shape: Layout) -> dict[str, frozenset[str]]:
+def _layout_columns(layout: Layout) -> dict[str, frozenset[str]]:
     """Return the columns that are read, with their accepted types; an empty set accepts any."""
-    wanted = dict.fromkeys(shape.names, frozenset[str]())
-    wanted |= dict.fromkeys(shape.persistence_id, _IDS)
-    wanted[shape.payload] = _BYTES if shape.binary else _TEXT | {"json"}
-    if shape.sequence_nr:
-        wanted[shape.sequence_nr] = INTEGER_TYPES
-    if shape.timestamp:
-        wanted[shape.timestamp] = _TIMES[shape.time_format]
+    wanted = dict.fromkeys(layout.names, frozenset[str]())
+    wanted |= dict.fromkeys(layout.persistence_id, _IDS)
+    wanted[layout.payload] = _BYTES if layout.binary else _TEXT | {"json"}
+    if layout.sequence_nr:
+        wanted[layout.sequence_nr] = INTEGER_TYPES
+    if layout.timestamp:
+        wanted[layout.timestamp] = _TIMES[layout.time_format]
     return wanted
 
 
@@ -91,44 +91,45 @@ def _wrong_ids(found: dict[str, MysqlColumn]) -> list[str]:
 
 def has_unique_key(session: MysqlSession, table: MysqlTable) -> bool:
     """Return whether a unique key prevents two rows with one id and sequence number."""
-    shape = table.shape
-    if shape is None or shape.sequence_nr is None:
+    layout = table.layout
+    if layout.is_own or layout.sequence_nr is None:
         return True
-    key = {*shape.persistence_id, shape.sequence_nr}
-    return any(unique <= key for unique in unique_keys(session, table.table))
+    return any(unique <= set(layout.key) for unique in unique_keys(session, table.table))
 
 
 def lossy_columns(found: Mapping[str, MysqlColumn], table: MysqlTable) -> Iterator[Finding]:
     """Warn of column types that change a value, or allow one that would be parked."""
-    shape = table.shape
-    if shape is None:
+    layout = table.layout
+    if layout.is_own:
         return
-    payload = found.get(shape.payload)
+    payload = found.get(layout.payload)
     if payload is not None and 0 < payload.length <= _NARROW_MAX:
         yield warning(
-            f"{table.table}: column {shape.payload} is {payload.declared.upper()}, which holds "
+            f"{table.table}: column {layout.payload} is {payload.declared.upper()}, which holds "
             f"only {payload.length:,} characters or bytes: a session without a strict sql_mode, "
             "or INSERT IGNORE, cuts a longer payload, and it is published cut",
-            f"use {'LONGBLOB' if shape.binary else 'LONGTEXT'}",
+            f"use {'LONGBLOB' if layout.binary else 'LONGTEXT'}",
         )
     for name, column in found.items():
-        if loss := _loss(name, column, shape, copied=table.install is not None):
+        if loss := _loss(name, column, layout, copied=table.install is not None):
             yield warning(f"{table.table}: column {name} {loss[0]}", loss[1])
 
 
-def _loss(name: str, column: MysqlColumn, shape: Layout, *, copied: bool) -> tuple[str, str] | None:
-    if name == shape.timestamp and column.kind == "float":
+def _loss(
+    name: str, column: MysqlColumn, layout: Layout, *, copied: bool
+) -> tuple[str, str] | None:
+    if name == layout.timestamp and column.kind == "float":
         return "is FLOAT, which rounds times by up to a minute", "use DATETIME(3) or DOUBLE"
-    if name == shape.payload and column.kind in {"json", "char"}:
+    if name == layout.payload and column.kind in {"json", "char"}:
         lost = "trailing spaces" if column.kind == "char" else "key order, white space and digits"
         return f"is {column.kind.upper()}, which does not keep {lost}", "use LONGTEXT"
-    if name == shape.payload and column.charset not in {None, *_ALL_OF_UNICODE}:
+    if name == layout.payload and column.charset not in {None, *_ALL_OF_UNICODE}:
         return (
             f"has character set {column.charset}: the server refuses other characters, or "
             "stores '?' for them",
             "convert it to utf8mb4",
         )
-    if name in shape.persistence_id and copied and column.length > MAX_ID_CHARACTERS:
+    if name in layout.persistence_id and copied and column.length > MAX_ID_CHARACTERS:
         return (
             f"can hold ids of more than {MAX_ID_CHARACTERS} characters, whose events are parked",
             "keep ids shorter",

@@ -13,25 +13,12 @@ from bridge.journals.mysql.db.column_sql import (
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.typed_ids import integer_id, uuid_bytes
-from bridge.layouts import Layout, TagColumn
+from bridge.layouts import Layout
 
 __all__ = ["INLINE_BYTES", "MysqlStatements", "load"]
 
 INLINE_BYTES = 65_536
 """A larger value is fetched alone, unless a page has room for many of them."""
-
-_OWN = Layout(
-    table="bridge_events",
-    persistence_id=("persistence_id",),
-    sequence_nr="sequence_nr",
-    payload="payload",
-    tags=TagColumn("tags", "json"),
-    binary=True,
-    timestamp="timestamp_ms",
-    time_format="ms",
-    event_type="event_type",
-    metadata="metadata",
-)
 
 
 def load(file: str, name: str) -> str:
@@ -61,10 +48,10 @@ class MysqlStatements:
         *,
         keyed: bool = False,
     ) -> None:
-        shape, columns = table.shape or _OWN, columns or {}
+        layout, columns = table.layout, columns or {}
         self.inline_bytes = inline_bytes
-        self._id_column = columns.get(shape.persistence_id[0])
-        row = RowExpressions(shape, columns, "raw", copied=table.reader is None)
+        self._id_column = columns.get(layout.persistence_id[0])
+        row = RowExpressions(layout, columns, "raw", copied=table.reader is None)
         is_unicode = fragment("is_unicode", text="CONVERT(persistence_id USING utf8mb4)")
         exact = "journal.persistence_id"
         fits = f"CHAR_LENGTH({exact}) <= {MAX_ID_CHARACTERS}"
@@ -78,11 +65,11 @@ class MysqlStatements:
             "read_id": f"IF({is_unicode}, persistence_id, {stand_in('persistence_id')})",
             "paged_id": "persistence_id" if is_enum else "raw_id",  # an enum sorts by its index
             "inline": str(inline_bytes),
-            "time": quoted(table.time_column),
-            "content_type": "content_type" if table.is_own else "NULL",
-            "copied_tags": load("source", "tags_copied") if table.tag_table else "tags",
-            "numbered": "NOT NULL" if shape.sequence_nr else "NULL",
-            **_sources(table, shape, row, collation, keyed=keyed),
+            "time": quoted(table.layout.time_alias),
+            "content_type": layout.content_type_column or "NULL",
+            "copied_tags": load("source", "tags_copied") if table.layout.tag_table else "tags",
+            "numbered": "NOT NULL" if layout.sequence_nr else "NULL",
+            **_sources(table, layout, row, collation, keyed=keyed),
         }
         self._values["app"], self._values["reader"] = table.reader or ("", "")
         of_copy = {"id": self._values["read_id"], "tags": self._values["copied_tags"]}
@@ -127,12 +114,12 @@ class MysqlStatements:
 
 
 def _sources(
-    table: MysqlTable, shape: Layout, row: RowExpressions, collation: str, *, keyed: bool
+    table: MysqlTable, layout: Layout, row: RowExpressions, collation: str, *, keyed: bool
 ) -> dict[str, str]:
     """Return the journal as table expressions; each needs an alias after it."""
     width = MAX_ID_BYTES if table.reader else MAX_ID_CHARACTERS  # a narrow type sorts faster
-    raw_id = row.column(shape.persistence_id[0])
-    number = row.column(shape.sequence_nr) if shape.sequence_nr else "0"
+    raw_id = row.column(layout.persistence_id[0])
+    number = row.column(layout.sequence_nr) if layout.sequence_nr else "0"
     columns = {
         "persistence_id": (
             f"CONVERT(LEFT({row.persistence_id}, {width}) USING utf8mb4) COLLATE {collation}"
@@ -140,16 +127,16 @@ def _sources(
         "sequence_nr": f"COALESCE({row.number}, 0)",
         "payload": row.payload,
         "tags": row.tags,
-        table.time_column: row.time,
-        "event_type": row.text(shape.event_type),
-        "content_type": row.text("content_type" if table.is_own else None),
+        table.layout.time_alias: row.time,
+        "event_type": row.text(layout.event_type),
+        "content_type": row.text(layout.content_type_column),
         "metadata": row.metadata,
-        "moment": f"COALESCE({row.time}, 0)" if shape.timestamp else "0",
+        "moment": f"COALESCE({row.time}, 0)" if layout.timestamp else "0",
         "is_event": row.is_event,
         "raw_id": raw_id,
         "raw_nr": number,
         # Together these find the row by an index.
-        "row_key": row.column(shape.identity) if shape.identity else raw_id,
+        "row_key": row.column(layout.identity) if layout.identity else raw_id,
         "row_nr": number,
     }
 
@@ -157,11 +144,11 @@ def _sources(
         selected = ", ".join(f"{sql} AS {quoted(name)}" for name, sql in (columns | more).items())
         return f"(SELECT {selected} FROM {quoted(table.table)} AS raw {join} WHERE {wanted})"
 
-    journal = select(row.is_event if shape.sequence_nr else "FALSE")
+    journal = select(row.is_event if layout.sequence_nr else "FALSE")
     if keyed:
         join = f"STRAIGHT_JOIN bridge_keys AS known ON known.event_key = {row.event_key}"
         numbers = dict.fromkeys(("sequence_nr", "raw_nr", "moment"), "known.number")
         journal = select(row.is_event, join, **numbers)
-    order = {"moment": row.column(shape.id)} if shape.id else {}
+    order = {"moment": row.column(layout.id)} if layout.id else {}
     waiting = select(row.is_event, "", event_key=row.event_key, **order)
     return {"journal": journal, "marked": select("TRUE"), "waiting": waiting}

@@ -1,10 +1,11 @@
 """A journal table's description, and the names of the objects that are installed for it."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bridge.errors import ConfigError
+from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.row_mapper import RowMaker, row_maker
-from bridge.layouts import THIRD_PARTY_LAYOUTS, Layout, TagTable
+from bridge.layouts import BRIDGE, LAYOUTS, Layout, TagColumn
 
 __all__ = [
     "BEFORE_TABLE",
@@ -28,7 +29,9 @@ TAGS_TABLE = "bridge_tags"
 INSERT_TRIGGER = "bridge_outbox_copy"
 TAG_TRIGGER = "bridge_tags_copy"
 
-_EVENTS = "bridge_events"
+
+_OWN = replace(BRIDGE, tags=TagColumn("tags", "json"))
+"""MySQL has no arrays."""
 
 
 @dataclass(frozen=True)
@@ -45,53 +48,35 @@ class MysqlTable:
         ConfigError: `install` or `table` does not fit the layout.
     """
 
-    layout: str
+    layout_name: str
     install: str | None
     table: str
     reader: tuple[str, str] | None = None
     columns: Layout | None = None
 
     def __post_init__(self) -> None:
-        if self.install != (None if self.is_own or self.reader else "outbox"):
+        if self.install != (None if self.layout.is_own or self.reader else "outbox"):
             raise ConfigError(
-                f"install {self.install!r} does not fit layout {self.layout!r} on MySQL",
+                f"install {self.install!r} does not fit layout {self.layout_name!r} on MySQL",
                 "a third-party table takes outbox; layout bridge and ordering binlog take none",
             )
-        if self.layout == "bridge" and self.table != _EVENTS:
-            raise ConfigError(
-                f"layout bridge has its events in {_EVENTS}, not in {self.table!r}",
-                "leave the table name out",
-            )
+        require_default_name(self.layout, self.table)
 
     @property
-    def is_own(self) -> bool:
-        """Whether `init` creates the table; otherwise it belongs to the application."""
-        return self.layout == "bridge"
-
-    @property
-    def time_column(self) -> str:
-        """Name of the journal's column with an event's time."""
-        return "timestamp_ms" if self.is_own else "timestamp"
-
-    @property
-    def shape(self) -> Layout | None:
-        """The columns of a third-party table; None for `bridge_events`."""
-        return self.columns or (None if self.is_own else THIRD_PARTY_LAYOUTS[self.layout])
-
-    @property
-    def tag_table(self) -> TagTable | None:
-        """The layout's separate table of tags, if it has one."""
-        return self.shape.tags if self.shape and isinstance(self.shape.tags, TagTable) else None
+    def layout(self) -> Layout:
+        """The table's columns."""
+        found = self.columns or LAYOUTS[self.layout_name]
+        return _OWN if found.is_own else found
 
     @property
     def is_unnumbered(self) -> bool:
         """Whether events get their sequence numbers as they are copied."""
-        return self.shape is not None and self.shape.sequence_nr is None
+        return self.layout.sequence_nr is None
 
     @property
     def has_keys(self) -> bool:
         """Whether such events have an identity, under which `bridge_keys` lists their numbers."""
-        return self.shape is not None and self.shape.identity is not None
+        return self.layout.identity is not None
 
     @property
     def triggers(self) -> dict[str, str]:
@@ -101,7 +86,7 @@ class MysqlTable:
         """
         if self.install is None:
             return {}
-        tags = {TAG_TRIGGER: self.tag_table.table} if self.tag_table else {}
+        tags = {TAG_TRIGGER: self.layout.tag_table.table} if self.layout.tag_table else {}
         return {**tags, INSERT_TRIGGER: self.table}
 
     @property
@@ -112,7 +97,7 @@ class MysqlTable:
     @property
     def row_maker(self) -> RowMaker:
         """The converter for raw rows of the reading statements."""
-        return row_maker(self.shape)
+        return row_maker(self.layout)
 
 
 def quoted(name: str) -> str:

@@ -21,7 +21,7 @@ def table_of(target: Target) -> MysqlTable:
     """Describe the journal's table and the objects installed for it."""
     journal = target.journal
     reader = target.relay if journal.effective_ordering == "binlog" else None
-    columns = journal.shape if journal.columns else None
+    columns = journal.effective_layout if journal.columns else None
     return MysqlTable(journal.layout, journal.install, journal.table, reader, columns)
 
 

@@ -76,11 +76,11 @@ class MysqlHealth(JournalHealth):
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         session = self._connected()
-        has_ids = self._table.is_own or self._table.reader is None
+        has_ids = self._table.layout.is_own or self._table.reader is None
         name = "tag_lists" if has_ids else "some_tag_lists"
         statement = reading_statements(session, self._table).get("health", name)
         lists = session.rows(statement, {"rows": row_limit})
-        return distinct_tags(self._table.shape, (decoded(data) for (data,) in lists), tag_limit)
+        return distinct_tags(self._table.layout, (decoded(data) for (data,) in lists), tag_limit)
 
     def close(self) -> None:
         if self._session is not None:

@@ -101,7 +101,7 @@ class MysqlOutbox(SqlOutbox[MysqlSession]):
         runs = json.dumps(list(_runs(sorted(rows.values()))))
         session.rows(sql.get("outbox", "note"), {"runs": runs})
         ids = {"ids": json.dumps(list(rows))}
-        if self._table.tag_table:
+        if self._table.layout.tag_table:
             tags = [tag for (tag,) in session.rows(sql.get("outbox", "tags_of"), ids)]
             session.rows(sql.get("outbox", "delete_tags"), {"ids": json.dumps(tags)})
         session.rows(sql.get("outbox", "delete"), ids)

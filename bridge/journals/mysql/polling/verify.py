@@ -60,7 +60,7 @@ class MysqlSource:
     ) -> None:
         self._table = table
         self.has_outbox = table.install is not None
-        self._read_tags = tag_reader(table.shape)
+        self._read_tags = tag_reader(table.layout)
         self._cursor = cursor
         for position in (cursor.position, cursor.origin) if cursor else ():
             if not isinstance(position, self._positions):
@@ -69,7 +69,7 @@ class MysqlSource:
         try:
             found = columns(self._session, table.table)
             self._sql = MysqlStatements(table, exact_collation(self._session), columns=found)
-            self._id_column = found.get(table.shape.persistence_id[0]) if table.shape else None
+            self._id_column = found.get(table.layout.persistence_id[0])
             self._parts = self._fragments(max_payload_bytes)
             self._begin()
         except BaseException:
@@ -108,8 +108,10 @@ class MysqlSource:
         if not texts:
             return
         meta = f"{self._table.table}_meta"
-        with_meta = self._table.layout == "actor-ts" and engine_of(self._session, meta) is not None
-        with_marks = self._table.shape is not None and self._table.shape.skip is not None
+        with_meta = (
+            self._table.layout_name == "actor-ts" and engine_of(self._session, meta) is not None
+        )
+        with_marks = self._table.layout.skip is not None
         name = "kept_with_meta" if with_meta else "kept_with_marks" if with_marks else "kept"
         statement = self._sql.get(_FILE, name, meta=quoted(meta), **_AMONG)
         for pid, first in self._session.rows(statement, self._among(texts)):
@@ -153,7 +155,7 @@ class MysqlSource:
             content = None
             if digest is not None and not gone and len(kind or b"") <= MAX_TEXT_BYTES:
                 text = digest if isinstance(digest, str) else digest.decode()
-                content = row_content(self._table.shape, bytes.fromhex(text), decoded(kind), time)
+                content = row_content(self._table.layout, bytes.fromhex(text), decoded(kind), time)
             state = self._state(self._cursor, row)
             yield source_event((pid, seq or 0), known, state, content, gone=bool(gone))
 

@@ -62,17 +62,17 @@ class Ddl:
         needed = {
             "state": True,
             "before": table.reader is not None,
-            "events": table.is_own,
+            "events": table.layout.is_own,
             "outbox": table.install is not None,
             "purged": table.install is not None,
-            "tags": table.tag_table is not None,
+            "tags": table.layout.tag_table is not None,
             "keys": table.has_keys,
         }
         return [self._own(f"create_{name}") for name, wanted in needed.items() if wanted]
 
     def lock(self) -> MysqlStep:
         """Return the statement that keeps writers and relays waiting until UNLOCK TABLES."""
-        tags = self._table.tag_table
+        tags = self._table.layout.tag_table
         more = [f"{quoted(tags.table)} WRITE"] if tags else []
         if self._table.has_keys:
             more += [f"{KEYS_TABLE} WRITE", f"{KEYS_TABLE} AS known READ"]
@@ -88,10 +88,10 @@ class Ddl:
         """Return the statements of `bridge uninstall`, except those for `bridge_state`."""
         table = MysqlStep(self.statements.get("install", "drop_read_table"))
         if self._table.install is None:
-            return [table] if self._table.is_own else []
+            return [table] if self._table.layout.is_own else []
         triggers = [self.drop_trigger(name) for name in reversed(self._table.triggers)]
         keys = [MysqlStep(load("install", "drop_keys"))] if self._table.is_unnumbered else []
-        tags = [MysqlStep(load("install", "drop_tags"))] if self._table.tag_table else []
+        tags = [MysqlStep(load("install", "drop_tags"))] if self._table.layout.tag_table else []
         probe = MysqlStep(load("definer", "drop_probe"), may_fail=True)
         return [*triggers, probe, *tags, *keys, MysqlStep(load("install", "drop_purged")), table]
 
@@ -154,7 +154,7 @@ class Ddl:
         # Without TRIGGER the relay could not see whether the trigger is there.
         journals = [(quoted(name), "SELECT, TRIGGER") for name in table.triggers.values()]
         outbox = (quoted(table.read_table), "SELECT, DELETE")
-        tags = [(quoted(TAGS_TABLE), "SELECT, DELETE")] if table.tag_table else []
+        tags = [(quoted(TAGS_TABLE), "SELECT, DELETE")] if table.layout.tag_table else []
         keys = [(quoted(KEYS_TABLE), "SELECT")] if table.has_keys else []
         purged = (quoted(PURGED_TABLE), "SELECT, INSERT, UPDATE")
         return [*journals, *tags, *keys, outbox, purged, state]

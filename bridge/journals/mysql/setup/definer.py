@@ -115,7 +115,11 @@ class Definer:
     def _table_uses(self) -> list[str]:
         """Return statements that need the triggers' privileges on tables, and change nothing."""
         table = self._table
-        written = [OUTBOX, *[TAGS_TABLE] * bool(table.tag_table), *[KEYS_TABLE] * table.has_keys]
+        written = [
+            OUTBOX,
+            *[TAGS_TABLE] * bool(table.layout.tag_table),
+            *[KEYS_TABLE] * table.has_keys,
+        ]
         return [
             *(_sql("may_select", table=quoted(name)) for name in table.triggers.values()),
             *(_sql("may_insert", table=name) for name in written),

@@ -61,12 +61,12 @@ def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
             yield error(f"table {BEFORE_TABLE} does not exist", _INIT)
     if engine_of(session, STATE_TABLE) is None:
         yield error(f"table {STATE_TABLE} does not exist", _INIT)
-    ids = table.shape.persistence_id[0] if table.shape else "persistence_id"
+    ids = table.layout.persistence_id[0]
     yield from _check_table(session, table.table, ids, lambda found: wrong_columns(found, table))
     yield from _check_columns(session, table)
     if table.install is not None:
         yield from _check_table(session, table.read_table, "persistence_id", wrong_copies)
-        for name in (PURGED_TABLE, *([TAGS_TABLE] if table.tag_table else [])):
+        for name in (PURGED_TABLE, *([TAGS_TABLE] if table.layout.tag_table else [])):
             if engine_of(session, name) is None:
                 yield error(f"table {name} does not exist", _INIT)
         triggers = Triggers(session, table)
@@ -127,7 +127,7 @@ def _check_compaction(session: MysqlSession, table: MysqlTable) -> Iterator[Find
 
 
 def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
-    shape, found = table.shape, columns(session, table.table)
+    found = columns(session, table.table)
     yield from lossy_columns(found, table)
-    if found and shape and not has_unique_key(session, table):
-        yield no_unique_key(table.table, (*shape.persistence_id, str(shape.sequence_nr)))
+    if found and not has_unique_key(session, table):
+        yield no_unique_key(table.table, table.layout.key)

@@ -63,7 +63,7 @@ class MysqlInstaller(Installer):
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         """`bridge_state` is dropped only if it is empty afterwards."""
         with self._connection() as (_, ddl):
-            kept = "" if drop_events or not self._table.is_own else " -- only if it is empty"
+            kept = "" if drop_events or not self._table.layout.is_own else " -- only if it is empty"
             before = [step.sql for step in ddl.revocation(relay_role)]
             tables = [step.sql for step in ddl.removal()]
             after = [step.sql for step in (*ddl.delete_relay_state(self._relay), ddl.drop_state())]
@@ -121,7 +121,7 @@ class MysqlInstaller(Installer):
         """Refuse a table or server that cannot work."""
         table = self._table
         found = columns(session, table.table)
-        if not table.is_own and not found:
+        if not table.layout.is_own and not found:
             raise SetupError(
                 f"table {table.table} does not exist",
                 "let the application create it first",
@@ -130,7 +130,7 @@ class MysqlInstaller(Installer):
         problems = wrong_columns(found, table) if found else []
         if problems:
             raise SetupError(
-                f"{table.table} is not a journal of layout {table.layout}: {problems[0]}",
+                f"{table.table} is not a journal of layout {table.layout_name}: {problems[0]}",
                 "correct layout and table in the configuration",
                 code="journal-unfit",
             )
@@ -147,7 +147,7 @@ class MysqlInstaller(Installer):
 
     def _record(self, session: MysqlSession, ddl: Ddl) -> None:
         table = self._table
-        what = {"layout": table.layout, "install": table.install, "table": table.table}
+        what = {"layout": table.layout_name, "install": table.install, "table": table.table}
         values = {"install": json.dumps(what), "system": new_token()}
         known = read_state(session, "", table.table)
         if table.install is not None and _INSTALLED_TIME not in known:  # it reads the whole table
@@ -159,7 +159,7 @@ class MysqlInstaller(Installer):
 
     def _require_no_events(self, session: MysqlSession, ddl: Ddl) -> None:
         table = self._table
-        if not table.is_own or engine_of(session, table.table) is None:
+        if not table.layout.is_own or engine_of(session, table.table) is None:
             return
         if session.value(ddl.statements.get("install", "has_rows")):
             raise holds_events(table.table)

@@ -40,11 +40,11 @@ def definitions(
     table: MysqlTable, columns: Mapping[str, MysqlColumn], collation: str
 ) -> dict[str, Definition]:
     """Return the triggers by name, in the order in which they are created."""
-    shape, tags = table.shape, table.tag_table
-    if shape is None or table.install is None:
+    layout, tags = table.layout, table.layout.tag_table
+    if table.install is None:
         return {}
-    row = RowExpressions(shape, columns, "NEW")
-    bodies = {INSERT_TRIGGER: _body(_copy(shape, row, table, collation), row.id_text, row.payload)}
+    row = RowExpressions(layout, columns, "NEW")
+    bodies = {INSERT_TRIGGER: _body(_copy(layout, row, collation), row.id_text, row.payload)}
     if tags is not None:
         tag = fragment("text", column=f"NEW.{quoted(tags.column)}")
         event = tagged_event("NEW", tags.keys)
@@ -57,15 +57,15 @@ def definitions(
     return found
 
 
-def _copy(shape: Layout, row: RowExpressions, table: MysqlTable, collation: str) -> str:
+def _copy(layout: Layout, row: RowExpressions, collation: str) -> str:
     # A tag table has no rows of the event yet: by this key they are found when the copy is read.
-    tags = tagged_event("NEW", table.tag_table.keys.values()) if table.tag_table else row.tags
-    kind = "numbered" if shape.sequence_nr else "identified" if shape.identity else "unnumbered"
+    tags = tagged_event("NEW", layout.tag_table.keys.values()) if layout.tag_table else row.tags
+    kind = "numbered" if layout.sequence_nr else "identified" if layout.identity else "unnumbered"
     return _sql(
         f"copy_{kind}",
         collation=collation,
         columns=_COLUMNS,
-        content=", ".join([row.payload, tags, row.text(shape.event_type), row.metadata]),
+        content=", ".join([row.payload, tags, row.text(layout.event_type), row.metadata]),
         content_id=row.content_id,
         event_key=row.event_key,
         has_usable_key=row.has_usable_key,

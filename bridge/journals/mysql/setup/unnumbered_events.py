@@ -108,10 +108,10 @@ def copying(
 
 
 def _keys_of_copies(table: MysqlTable, sql: MysqlStatements) -> list[str]:
-    shape = table.shape
-    if shape is None or shape.identity not in shape.headers:
+    layout = table.layout
+    if layout.identity not in layout.headers:
         return []
-    path = literal(f"$.{json.dumps(shape.identity, ensure_ascii=False)}")
+    path = literal(f"$.{json.dumps(layout.identity, ensure_ascii=False)}")
     event_id = f"NULLIF(JSON_UNQUOTE(JSON_EXTRACT(metadata, {path})), 'null')"
     key = fragment("event_key", event_id=event_id, id="persistence_id", payload="payload")
     return [sql.get("install", "add_keys_of_copies", event_key=key, limit=str(MAX_UNNUMBERED))]
@@ -120,7 +120,7 @@ def _keys_of_copies(table: MysqlTable, sql: MysqlStatements) -> list[str]:
 def _identity(session: MysqlSession, table: MysqlTable) -> str:
     """Return a digest of how keys are computed; keys computed in another way match no row."""
     found = columns(session, table.table)
-    key = RowExpressions(table.shape, found, "raw").event_key if table.shape else ""
+    key = RowExpressions(table.layout, found, "raw").event_key
     return hashlib.sha256(key.encode()).hexdigest()[:16]
 
 

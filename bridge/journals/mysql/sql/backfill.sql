@@ -35,7 +35,7 @@ FROM {journal} AS journal WHERE {is_backfill} ORDER BY {order}
 
 -- name: count_before
 -- Counts the sorted backfill rows at or before a sort key.
-SELECT COALESCE(MAX(number), 0) FROM bridge_backfill WHERE {order} <= {place}
+SELECT COALESCE(MAX(number), 0) FROM bridge_backfill WHERE {order} <= {sort_key}
 
 -- name: rows
 bridge_backfill AS backfill

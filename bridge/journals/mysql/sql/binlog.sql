@@ -30,7 +30,7 @@ SHOW BINARY LOGS
 
 -- name: event
 -- Returns the event at a file offset. Fails if no event starts there.
-SHOW BINLOG EVENTS IN %(file)s FROM {place} LIMIT 1
+SHOW BINLOG EVENTS IN %(file)s FROM {offset} LIMIT 1
 
 -- name: grants
 -- Includes the grants of the session's role.
@@ -52,7 +52,7 @@ SELECT id, character_set_name FROM information_schema.collations WHERE id IS NOT
 SHOW STATUS WHERE variable_name IN ('Binlog_snapshot_file', 'Binlog_snapshot_position')
 
 -- name: gtids_at
-SELECT BINLOG_GTID_POS(%(file)s, %(place)s)
+SELECT BINLOG_GTID_POS(%(file)s, %(offset)s)
 
 -- name: keys
 SELECT {stored_id}, sequence_nr FROM {journal} AS journal

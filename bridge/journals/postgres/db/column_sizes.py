@@ -35,7 +35,6 @@ class ContentColumns:
     """Fragments for statements with parameters, over one of `table_expressions`.
 
     Args:
-        shape: of a third-party table; None for `bridge_events`.
         as_bytes: select strings as bytes in the database's encoding.
 
     Attributes:
@@ -45,11 +44,11 @@ class ContentColumns:
         raw_row_without_join: the same for rows that are in no table; it converts values repeatedly.
     """
 
-    def __init__(self, shape: Layout | None, *, as_bytes: bool) -> None:
-        self._shape = shape
+    def __init__(self, layout: Layout, *, as_bytes: bool) -> None:
+        self._layout = layout
         self._as_bytes = as_bytes
-        values = dict(_OWN if shape is None else _THIRD_PARTY)
-        if shape is not None and shape.binary_payload:
+        values = dict(_OWN if layout.is_own else _THIRD_PARTY)
+        if layout.binary_payload:
             values["content_type"] = _BINARY_TYPE
         self._joined = self._parts(_JOINED)
         self.join = sql.SQL(_fill("content", **values, once="OFFSET 0"))
@@ -67,11 +66,11 @@ class ContentColumns:
         return _fill("large_row", **self._joined, **texts)
 
     def _parts(self, values: Mapping[str, str]) -> dict[str, str]:
-        shape, payload = self._shape, values["payload"]
+        layout, payload = self._layout, values["payload"]
         payload_size = _fill("payload_size", payload=payload)
-        if shape is not None and not shape.binary:
+        if not layout.binary:
             payload = stored_bytes(payload) if self._as_bytes else f"convert_to({payload}, 'UTF8')"
-        if shape is not None and shape.binary_payload:
+        if layout.binary_payload:
             payload = f"coalesce(binary_payload, {payload})"
             payload_size = f"coalesce(octet_length(binary_payload), {payload_size})"
         sizes = {"payload_size": payload_size, "metadata_size": _fill("metadata_size", **values)}
@@ -80,7 +79,7 @@ class ContentColumns:
             **sizes,
             "size": _fill("size", **sizes, id_size=values["id_size"]),
             "payload_bytes": payload,
-            "time": "timestamp_ms" if shape is None else '"timestamp"',
+            "time": f'"{layout.time_alias}"',
         }
 
     def _string(self, value: str) -> str:

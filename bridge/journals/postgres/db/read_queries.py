@@ -66,11 +66,10 @@ class ReadQueries:
         fitting = max(1024, 4 * limits.max_bytes // limits.max_rows)
         self.inline_bytes = min(fitting, limits.event.payload_bytes, limits.event.metadata_bytes)
         self._inline = {"inline_bytes": self.inline_bytes}
-        self.row_maker = row_maker(table.shape)
+        self.row_maker = row_maker(table.layout)
         if codec is not None:
-            text_payload = table.shape is not None and not table.shape.binary
-            self.row_maker = decoding(self.row_maker, codec, text_payload=text_payload)
-        self._content = ContentColumns(table.shape, as_bytes=codec is not None)
+            self.row_maker = decoding(self.row_maker, codec, text_payload=not table.layout.binary)
+        self._content = ContentColumns(table.layout, as_bytes=codec is not None)
         self._selected = {"columns": self._content.raw_row, "content": self._content.join}
         self._journal = with_parameters(journal_source(table))
         txid = sql.Identifier(table.txid_column)

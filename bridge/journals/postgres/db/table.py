@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import Literal
 
 from bridge.errors import ConfigError
-from bridge.layouts import THIRD_PARTY_LAYOUTS, Layout
+from bridge.journals.shared.messages import require_default_name
+from bridge.layouts import LAYOUTS, Layout
 
 __all__ = [
     "BEFORE_TABLE",
@@ -70,7 +71,7 @@ class JournalTable:
         ConfigError: `install` does not fit the layout, or a name is invalid.
     """
 
-    layout: str
+    layout_name: str
     install: Install | None
     schema: str
     table: str
@@ -80,21 +81,21 @@ class JournalTable:
     own_schema: str | None = None
 
     def __post_init__(self) -> None:
-        if self.shape is None:
+        if self.layout.is_own:
             self._require_own()
         elif (self.install is None) != (self.by_id or self.reader is not None):
             raise ConfigError(
-                f"install {self.install!r} does not fit layout {self.layout!r}",
+                f"install {self.install!r} does not fit layout {self.layout_name!r}",
                 "use install outbox or columns, or install none with ordering gaps or wal",
             )
-        elif self.by_id and not (self.shape.id and self.shape.id_at_insert):
+        elif self.by_id and not (self.layout.id and self.layout.id_at_insert):
             raise ConfigError(
-                f"layout {self.layout} has no ids that ordering gaps could read by",
+                f"layout {self.layout_name} has no ids that ordering gaps could read by",
                 "use install outbox",
             )
-        elif self.install == "columns" and self.shape.sequence_nr is None:
+        elif self.install == "columns" and self.layout.sequence_nr is None:
             raise ConfigError(
-                f"layout {self.layout} has no sequence numbers, which install columns needs",
+                f"layout {self.layout_name} has no sequence numbers, which install columns needs",
                 "use install outbox",
             )
         for name in (self.schema, self.table):
@@ -103,30 +104,24 @@ class JournalTable:
     def _require_own(self) -> None:
         if self.install is not None:
             raise ConfigError(
-                f"install {self.install!r} does not fit layout {self.layout!r}", "leave it out"
+                f"install {self.install!r} does not fit layout {self.layout_name!r}", "leave it out"
             )
-        if self.table != "bridge_events":
-            raise ConfigError(
-                f"layout bridge has its events in bridge_events, not in {self.table!r}",
-                "leave the table name out",
-            )
+        require_default_name(self.layout, self.table)
 
     @property
-    def shape(self) -> Layout | None:
-        """The columns of a third-party table; None for `bridge_events`."""
-        return self.columns or (
-            None if self.layout == "bridge" else THIRD_PARTY_LAYOUTS[self.layout]
-        )
+    def layout(self) -> Layout:
+        """The table's columns."""
+        return self.columns or LAYOUTS[self.layout_name]
 
     @property
     def is_changed(self) -> bool:
         """Whether the installation creates or changes more than `bridge_state`."""
-        return self.shape is None or self.install is not None
+        return self.layout.is_own or self.install is not None
 
     @property
     def untouched(self) -> bool:
         """Whether this is a third-party table that is read from the WAL, and so never altered."""
-        return self.shape is not None and self.reader is not None
+        return not self.layout.is_own and self.reader is not None
 
     @property
     def own_schema_name(self) -> str:
@@ -166,7 +161,7 @@ class JournalTable:
     @property
     def id_column(self) -> str:
         """The name of `ordering_column` in the table itself, which a layout may choose."""
-        own_id = self.shape.id if self.by_id and self.shape else None
+        own_id = self.layout.id if self.by_id else None
         return own_id or self.ordering_column
 
     @property

@@ -51,9 +51,9 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
         more: further columns of a third-party table with sequence numbers.
     """
     name = _quoted(table.schema, table.table)
-    if table.shape is None:
+    if table.layout.is_own:
         return sql.SQL(_fill("own_source", journal=name, usable_id=usable_id("raw.persistence_id")))
-    if table.shape.sequence_nr is None:
+    if table.layout.sequence_nr is None:
         keys = _optional(_fill("purged_keys", purged=_purged(table)), "purged_key")
         source = stored_source(table).as_string(None)
         return sql.SQL(_fill("numbered_source", source=source, keys=keys))
@@ -62,28 +62,28 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
         further |= {table.txid_column: table.txid_column}
     if table.install != "outbox" and table.reader is None:
         further |= {table.ordering_column: table.id_column}
-    return sql.SQL(_source(table, table.shape, name, _LOCATION | further))
+    return sql.SQL(_source(table, table.layout, name, _LOCATION | further))
 
 
 def stored_source(table: JournalTable, *more: str) -> sql.Composable:
     """Return the events in a third-party table as the trigger copies them, with `event_key`."""
     further = _LOCATION | {column: column for column in more}
-    return sql.SQL(_source(table, _third_party(table), _quoted(table.schema, table.table), further))
+    return sql.SQL(_source(table, table.layout, _quoted(table.schema, table.table), further))
 
 
 def read_source(table: JournalTable) -> sql.Composable:
     """Return the rows that the relay reads, with the columns that carry the order."""
     if table.install != "outbox":
         return journal_source(table)
-    shape = _third_party(table)
+    layout = table.layout
     source = _fill(
         "outbox_source",
         outbox=_quoted(table.read_schema, table.read_table),
         usable_id=usable_id("raw.persistence_id"),
-        binary_payload="binary_payload" if shape.binary_payload else _NO_BYTES,
-        wanted=_fill("first_copy", purged=_purged(table)) if shape.identity else "true",
+        binary_payload="binary_payload" if layout.binary_payload else _NO_BYTES,
+        wanted=_fill("first_copy", purged=_purged(table)) if layout.identity else "true",
     )
-    if shape.identity or shape.binary_payload:  # format 1 lacks these columns
+    if layout.identity or layout.binary_payload:  # format 1 lacks these columns
         source = _optional(source, "event_key", "purged_key", "binary_payload")
     return sql.SQL(source)
 
@@ -102,35 +102,35 @@ def logged_source(table: JournalTable, raw: str) -> sql.Composable:
         raw: a table expression with parameters that has the journal's columns, and `ctid`.
     """
     here = "\0"  # occurs in no SQL, so that `raw` escapes the doubling of % below
-    if table.shape is None:
+    if table.layout.is_own:
         source = _fill("own_source", journal=here, usable_id=usable_id("raw.persistence_id"))
     else:
-        source = _source(table, table.shape, here, _LOCATION)
+        source = _source(table, table.layout, here, _LOCATION)
     return sql.SQL(source.replace("%", "%%").replace(here, raw))
 
 
 def marked_source(table: JournalTable) -> sql.Composable:
     """Return the journal including its non-event rows, which the column `mark` identifies."""
-    if table.shape is None or table.shape.skip is None:
+    if table.layout.skip is None:
         raise ValueError(f"{table.display_name} has no such rows")
-    name, mark = _quoted(table.schema, table.table), {"mark": table.shape.skip[0]}
-    return sql.SQL(_source(table, replace(table.shape, skip=None), name, mark))
+    name, mark = _quoted(table.schema, table.table), {"mark": table.layout.skip[0]}
+    return sql.SQL(_source(table, replace(table.layout, skip=None), name, mark))
 
 
 def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
     """Return SQL for each of bridge's columns but `binary_payload`; `raw` is the row's alias."""
-    shape = _third_party(table)
-    found = _DIALECT.columns(shape, raw, lambda name: _quoted(table.schema, name))
+    layout = table.layout
+    found = _DIALECT.columns(layout, raw, lambda name: _quoted(table.schema, name))
     columns = {name: "NULL::text" if text == "NULL" else text for name, text in found.items()}
     stored_id = columns["persistence_id"]
-    stored_nr = columns["sequence_nr"] if shape.sequence_nr else "NULL::bigint"
-    payload = columns["payload"] if shape.binary else stored_bytes(columns["payload"])
-    event_id = f"{raw}.{_quoted(shape.identity)}::text" if shape.identity else None
-    rising = f"{raw}.{_quoted(shape.id)}" if shape.id else None
-    time = columns["timestamp"] if shape.timestamp else None
+    stored_nr = columns["sequence_nr"] if layout.sequence_nr else "NULL::bigint"
+    payload = columns["payload"] if layout.binary else stored_bytes(columns["payload"])
+    event_id = f"{raw}.{_quoted(layout.identity)}::text" if layout.identity else None
+    rising = f"{raw}.{_quoted(layout.id)}" if layout.id else None
+    time = columns["timestamp"] if layout.timestamp else None
     # Derived from the content, so that a row and its copy get the same stand-in.
     content = ", ".join(filter(None, (stored_id, stored_nr, event_id, rising, time)))
-    key = [stored_id, stored_nr] if shape.sequence_nr else [stored_id]
+    key = [stored_id, stored_nr] if layout.sequence_nr else [stored_id]
     usable = _fill(
         "usable_key",
         missing=" OR ".join(f"{part} IS NULL" for part in key),
@@ -147,9 +147,9 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
     }
 
 
-def is_event(shape: Layout, raw: str) -> str:
+def is_event(layout: Layout, raw: str) -> str:
     """Return the condition that the row aliased `raw` is an event."""
-    return _DIALECT.wanted(shape, raw)
+    return _DIALECT.wanted(layout, raw)
 
 
 def event_key(event_id: str, persistence_id: str, payload: str) -> str:
@@ -184,14 +184,14 @@ def with_parameters(part: sql.Composable) -> sql.Composable:
     return sql.SQL(part.as_string(None).replace("%", "%%"))
 
 
-def _source(table: JournalTable, shape: Layout, raw: str, more: Mapping[str, str]) -> str:
+def _source(table: JournalTable, layout: Layout, raw: str, more: Mapping[str, str]) -> str:
     """Return a table expression; `more` maps further output names to the table's columns."""
-    binary = shape.binary_payload
+    binary = layout.binary_payload
     columns = event_columns(table, "raw")
     columns["binary_payload"] = _quoted(binary) if binary else _NO_BYTES
     columns |= {name: f"raw.{_quoted(column)}" for name, column in more.items()}
     selected = ", ".join(f"{text} AS {_quoted(name)}" for name, text in columns.items())
-    source = _fill("source", columns=selected, raw=raw, wanted=is_event(shape, "raw"))
+    source = _fill("source", columns=selected, raw=raw, wanted=is_event(layout, "raw"))
     return _optional(source, binary) if binary else source
 
 
@@ -207,12 +207,6 @@ def _stand_in(unique: str) -> str:
 @cache
 def _patterns() -> str:
     return _literal(json.dumps(VALID_TEXT))
-
-
-def _third_party(table: JournalTable) -> Layout:
-    if table.shape is None:
-        raise ValueError(f"{table.display_name} is not a third-party table")
-    return table.shape
 
 
 def _purged(table: JournalTable) -> str:

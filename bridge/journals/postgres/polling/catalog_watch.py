@@ -11,7 +11,6 @@ from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.setup.install_step import Names
-from bridge.layouts import TagTable
 
 __all__ = ["CatalogWatch"]
 
@@ -111,8 +110,8 @@ def _version_statement(table: JournalTable, oids: list[int]) -> bytes:
     names = Names(table)
     ours = [table.read_table, PURGED_TABLE] if table.install == "outbox" else []
     others = [names.own(name) for name in ours]
-    if table.shape is not None and isinstance(table.shape.tags, TagTable):
-        others.append(sql.Identifier(table.schema, table.shape.tags.table))
+    if tags := table.layout.tag_table:
+        others.append(sql.Identifier(table.schema, tags.table))
     relations = sql.SQL(", ").join(
         sql.SQL("to_regclass({})").format(name.as_string(None)) for name in others
     )

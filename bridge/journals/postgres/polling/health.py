@@ -56,7 +56,7 @@ class PostgresHealth(JournalHealth):
             "journal": with_parameters(journal_source(table)),
             "txid": parameter_safe(table.txid_column),
             "ordering": parameter_safe(table.ordering_column),
-            "time": sql.Identifier("timestamp_ms" if table.shape is None else "timestamp"),
+            "time": sql.Identifier(table.layout.time_alias),
         }
 
     def ping(self) -> None:
@@ -113,7 +113,7 @@ class PostgresHealth(JournalHealth):
         return None if found is None else int(found)
 
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
-        own = self._table.shape is None
+        own = self._table.layout.is_own
         tag_list = sql.SQL("array_to_json(tags)::text" if own else "tags")
         by_order = (
             "{ordering} DESC" if self._table.by_id else "{txid} DESC NULLS LAST, {ordering} DESC"
@@ -132,7 +132,7 @@ class PostgresHealth(JournalHealth):
             )
             params = {"rows": row_limit, "max_bytes": _MAX_TAG_BYTES}
             lists = conn.execute(statement.encode(), params).fetchall()
-        return distinct_tags(self._table.shape, (text for (text,) in lists), tag_limit)
+        return distinct_tags(self._table.layout, (text for (text,) in lists), tag_limit)
 
     def close(self) -> None:
         if self._conn is not None:

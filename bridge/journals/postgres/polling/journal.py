@@ -106,7 +106,7 @@ class PostgresJournal:
                 if self._checkpoints is not None:
                     self._checkpoints.register(conn, identity.system, cursor)
                 # A number that the trigger assigns is always new: SQL drops such second copies.
-                if self._table.shape is not None and self._table.shape.sequence_nr:
+                if self._table.layout.sequence_nr:
                     purged = PostgresPurgedEvents(conn, self._table.home)
                     self._duplicates = DuplicateFilter(purged)
             self._barrier.reset(identity.timeline)
@@ -160,8 +160,7 @@ class PostgresJournal:
         self._conn = self._catch_up = self._readers = None
 
     def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
-        shape = self._table.shape
-        if shape and not shape.sequence_nr and (rows := rows_without_number(conn, self._table)):
+        if not self._table.layout.sequence_nr and (rows := rows_without_number(conn, self._table)):
             _log.warning("purged_rows_left_out", table=self._table.display_name, rows=rows)
 
     def _first_position(self, conn: Connection[TupleRow]) -> Position:

@@ -116,7 +116,7 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
 
     def _records_keys(self, conn: Connection[TupleRow]) -> bool:
         """Checked for each purge, because `bridge init` may upgrade the tables at any time."""
-        if self._table.shape is None or self._table.shape.identity is None:
+        if self._table.layout.identity is None:
             return False
         purged = sql.Identifier(self._table.home, PURGED_TABLE).as_string(None)
         return conn.execute(self._sql("has_keys"), {"purged": purged}).fetchone() == (True,)

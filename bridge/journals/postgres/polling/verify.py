@@ -71,7 +71,7 @@ class PostgresSource:
         self._table = table
         self._max_payload_bytes = max_payload_bytes
         self.has_outbox = table.install == "outbox"
-        self._read_tags = tag_reader(table.shape)
+        self._read_tags = tag_reader(table.layout)
         self._cursor = cursor
         self._numbers = count()
         for position in (cursor.position, cursor.origin) if cursor else ():
@@ -166,10 +166,10 @@ class PostgresSource:
             **outbox,
         )
         position, origin = _position_and_origin(self._cursor)
-        shape, by_id = table.shape, table.by_id
+        layout, by_id = table.layout, table.by_id
         for pid, seq, found, gone, tags, tags_fit, digest, kind, time in self._stream(statement):
             state = state_by_id(found, position, origin) if by_id else found
-            content = row_content(shape, digest, kind, time)
+            content = row_content(layout, digest, kind, time)
             known = read_tags(tags) if tags_fit else None
             yield source_event((pid, seq), known, state, content, gone=gone)
 
@@ -177,7 +177,7 @@ class PostgresSource:
         """Return the rows of a table that has an outbox, with their sequence numbers."""
         table, compared = self._table, self._compared(self._max_payload_bytes)
         parts = {"journal": stored_source(table), "compared": compared, "stored": stored}
-        if table.shape is None or table.shape.sequence_nr:
+        if table.layout.sequence_nr:
             return self._part("numbered_rows", **parts)
         ours = {
             "outbox": sql.Identifier(table.read_schema, table.read_table),
@@ -190,8 +190,8 @@ class PostgresSource:
 
     def _compared(self, max_payload_bytes: int | None) -> sql.Composable:
         """Return the columns that are compared; without a limit, the digest is NULL."""
-        own = self._table.shape is None
-        tags = "array_to_json(tags)::text" if own else "tags::text"
+        layout = self._table.layout
+        tags = "array_to_json(tags)::text" if layout.is_own else "tags::text"
         no_digest = sql.SQL("NULL::bytea")
         return self._part(
             "compared",
@@ -199,7 +199,7 @@ class PostgresSource:
             tags_fit=self._fits(tags, MAX_TEXT_BYTES),
             type_fits=self._fits("event_type::text", MAX_TEXT_BYTES),
             digest=no_digest if max_payload_bytes is None else self._digest(max_payload_bytes),
-            time=sql.Identifier("timestamp_ms" if own else "timestamp"),
+            time=sql.Identifier(layout.time_alias),
         )
 
     def _digest(self, max_bytes: int) -> sql.Composable:
@@ -207,10 +207,10 @@ class PostgresSource:
             name, limit = sql.Identifier(column), sql.Literal(max_bytes)
             return self._part("digest_of_bytes", payload=name, max_bytes=limit)
 
-        shape, digest = self._table.shape, of_bytes("payload")
-        if shape is not None and not shape.binary:
+        layout, digest = self._table.layout, of_bytes("payload")
+        if not layout.binary:
             digest = self._part("digest_of_text", fits=self._fits("payload", max_bytes))
-        if shape is None or not shape.binary_payload:
+        if not layout.binary_payload:
             return digest
         binary = of_bytes("binary_payload")
         return self._part("digest_of_either", payload=digest, binary_payload=binary)
@@ -242,9 +242,9 @@ class PostgresSource:
             origin=sql.Literal(str(_window(origin).old)),
             old=sql.Literal(str(window.old)),
             new=sql.Literal(str(window.new or window.old)),
-            place_ordering=sql.Literal(ordering),
-            place_pid=sql.Literal(pid),
-            place_seq=sql.Literal(seq),
+            after_ordering=sql.Literal(ordering),
+            after_pid=sql.Literal(pid),
+            after_seq=sql.Literal(seq),
         )
 
     def _unread(self, position: Position | None) -> sql.Composable:
@@ -285,7 +285,7 @@ class PostgresSource:
 
     def _kept_statement(self, among: dict[str, sql.Composable]) -> str:
         table = self._table
-        if table.layout == "actor-ts":
+        if table.layout_name == "actor-ts":
             name = f"{table.table}_meta"
             meta = catalog.relation(self._conn, table.schema, name)
             if meta and not catalog.missing_privileges(self._conn, meta.oid, ["SELECT"]):
@@ -297,12 +297,12 @@ class PostgresSource:
                     meta=identifier,
                     **among,
                 )
-        if table.shape and table.shape.skip:
+        if table.layout.skip:
             return compose(
                 _FILE,
                 "kept_with_marks",
                 marked=marked_source(table),
-                value=sql.Literal(table.shape.skip[1]),
+                value=sql.Literal(table.layout.skip[1]),
                 **among,
             )
         return compose(_FILE, "kept", journal=self._journal, **among)

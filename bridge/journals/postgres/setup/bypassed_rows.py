@@ -27,7 +27,7 @@ def bypassed_rows(conn: Connection, table: JournalTable, limit: int) -> int:
     Returns:
         0 to `limit`; 0 if there is no trigger, or if events have no sequence numbers.
     """
-    if table.install is None or table.shape is None or table.shape.sequence_nr is None:
+    if table.install is None or table.layout.sequence_nr is None:
         return 0
     [(count,)] = conn.execute(bypassed_query(located(conn, table), limit).encode()).fetchall()
     return int(count)

@@ -67,9 +67,9 @@ def check_column_sources(
             yield error(
                 f"{display_name} is a generated or identity column", f"drop it and {_AGAIN}"
             )
-        elif table.shape is None:
+        elif table.layout.is_own:
             yield from _check_default(table, column, display_name)
-    if table.shape is None:
+    if table.layout.is_own:
         yield from _check_order_is_last(table, columns)
 
 
@@ -131,7 +131,7 @@ def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> 
     for trigger in triggers:
         if not trigger.before_insert_row:
             continue
-        if table.shape is None:
+        if table.layout.is_own:
             yield error(
                 f"BEFORE trigger {trigger.name} on {table.display_name} runs after the defaults",
                 "drop it: a row that it depends on could get a smaller ordering",

@@ -30,7 +30,7 @@ from bridge.journals.postgres.setup.install_step import (
 from bridge.journals.postgres.setup.repair import begin_repair, copy_waiting, repairs
 from bridge.journals.postgres.setup.triggers import TableTraits, columns_function, outbox_function
 from bridge.journals.postgres.setup.txid_index import index_steps
-from bridge.layouts import Layout, TagTable
+from bridge.layouts import Layout
 
 __all__ = [
     "installation",
@@ -85,13 +85,13 @@ def installation(
     damage: Damage = Damage.NONE,
 ) -> list[InstallStep]:
     """Return the steps of `plan`."""
-    names, shape = Names(table), table.shape
-    if shape is None:
+    names, layout = Names(table), table.layout
+    if layout.is_own:
         body = _events(names)
     elif table.install == "outbox":
-        body = _outbox(names, shape, traits)
+        body = _outbox(names, layout, traits)
     elif table.install == "columns":
-        body = _columns(names, shape, members)
+        body = _columns(names, layout, members)
     else:
         body = [] if table.untouched else [names.install("record")]
     if table.reader is None:
@@ -150,11 +150,11 @@ def _events(names: Names) -> list[str]:
     ]
 
 
-def _outbox(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
+def _outbox(names: Names, layout: Layout, traits: TableTraits) -> list[str]:
     """Writers lock the journal before the outbox, so an existing outbox is locked second here."""
     source, trigger = stored_source(names.table), INSERT_TRIGGER["outbox"]
     function = FUNCTIONS["outbox"][trigger]
-    kind, convert = ("bytea", "convert_to") if shape.binary else ("text", "convert_from")
+    kind, convert = ("bytea", "convert_to") if layout.binary else ("text", "convert_from")
     payload = {
         "payload_type": sql.SQL(kind),
         "payload_type_name": sql.Literal(kind),
@@ -165,18 +165,18 @@ def _outbox(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
         names.install("create_outbox", source=source),
         names.install("create_purged", source=source),
         names.install("prepare_purged"),
-        *_identity(names, PURGED_TABLE, "purged", "purged_key" if shape.identity else None),
+        *_identity(names, PURGED_TABLE, "purged", "purged_key" if layout.identity else None),
         *locked(names.install("lock_for_trigger")),
         names.install("prepare_outbox", **payload),
-        names.install("resume_sequence", assigns_numbers=sql.Literal(not shape.sequence_nr)),
+        names.install("resume_sequence", assigns_numbers=sql.Literal(not layout.sequence_nr)),
         *_identity(
-            names, names.table.read_table, "outbox", "event_key" if shape.identity else None
+            names, names.table.read_table, "outbox", "event_key" if layout.identity else None
         ),
         names.install("position_index", index_name=sql.Identifier("bridge_outbox_position")),
-        outbox_function(names, function, shape, traits),
+        outbox_function(names, function, layout, traits),
         # Rows of a tag table are written after the event, and exist only at commit time.
-        *_trigger(names, trigger, "AFTER INSERT", deferred=isinstance(shape.tags, TagTable)),
-        *([] if shape.sequence_nr else [copy_waiting(names), names.install("record_copied")]),
+        *_trigger(names, trigger, "AFTER INSERT", deferred=layout.tag_table is not None),
+        *([] if layout.sequence_nr else [copy_waiting(names), names.install("record_copied")]),
         names.install("record"),
         names.install("record_snapshot"),
     ]
@@ -195,13 +195,13 @@ def _identity(names: Names, table: str, kind: str, key_column: str | None) -> li
     return statements
 
 
-def _columns(names: Names, shape: Layout, members: Sequence[Relation]) -> list[str]:
+def _columns(names: Names, layout: Layout, members: Sequence[Relation]) -> list[str]:
     parents = [member for member in members if not member.leaf]
     insert, functions = INSERT_TRIGGER["columns"], FUNCTIONS["columns"]
     return [
         names.install("create_sequence"),
-        columns_function(names, functions[insert], shape, "columns_insert"),
-        columns_function(names, functions[UPDATE_TRIGGER], shape, "columns_update"),
+        columns_function(names, functions[insert], layout, "columns_insert"),
+        columns_function(names, functions[UPDATE_TRIGGER], layout, "columns_update"),
         *locked(names.install("lock_for_columns")),
         names.install("add_columns"),
         *_trigger(names, insert, "BEFORE INSERT"),
@@ -252,7 +252,7 @@ def _revokes(names: Names, relay_role: str) -> list[str]:
     require_valid(relay_role)
     role = sql.Identifier(relay_role)
     table = names.table
-    kept = _application_relations(table) if table.shape else []
+    kept = [] if table.layout.is_own else _application_relations(table)
     return [
         *(names.remove("revoke_read", relation=name, role=role) for name in kept),
         *(
@@ -274,8 +274,8 @@ def _schemas(table: JournalTable) -> list[sql.Identifier]:
 
 def _application_relations(table: JournalTable) -> list[sql.Identifier]:
     """Return the relations that the relay reads in the table's schema."""
-    tags = table.shape.tags if table.shape else None
-    names = [table.table, *([tags.table] if isinstance(tags, TagTable) else [])]
+    tags = table.layout.tag_table
+    names = [table.table, *([tags.table] if tags else [])]
     return [sql.Identifier(table.schema, name) for name in names + [table.sequence] * table.by_id]
 
 

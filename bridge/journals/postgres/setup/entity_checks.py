@@ -37,7 +37,7 @@ def check_merged_ids(
     conn: Connection, table: JournalTable, journal: CatalogRelation
 ) -> Iterator[Finding]:
     """Warn of a collation under which ids that differ only in case or accents are equal."""
-    ids = table.shape.persistence_id if table.shape else ("persistence_id",)
+    ids = table.layout.persistence_id
     params = {"oid": journal.oid, "ids": list(ids)}
     row = conn.execute(load("catalog")["merging_collation"], params).fetchone()
     columns = catalog.columns(conn, journal.oid)
@@ -55,21 +55,21 @@ def check_lossy_columns(
     conn: Connection, table: JournalTable, journal: CatalogRelation
 ) -> Iterator[Finding]:
     """Warn of columns that change a value, or hide a row, before bridge can read it."""
-    shape = table.shape
-    if shape is None:
+    layout = table.layout
+    if layout.is_own:
         return
     columns = catalog.columns(conn, journal.oid)
     types = {column.name: column.type for column in columns}
     losses = [
-        (shape.payload, "character", "trailing spaces are lost", "text"),
-        (shape.timestamp, "real", "times are rounded by up to a minute", "timestamptz"),
+        (layout.payload, "character", "trailing spaces are lost", "text"),
+        (layout.timestamp, "real", "times are rounded by up to a minute", "timestamptz"),
     ]
-    if table.layout not in _JSONB_BY_DESIGN:
+    if table.layout_name not in _JSONB_BY_DESIGN:
         loss = "key order, white space and repeated keys are not published as written"
-        losses.append((shape.payload, "jsonb", loss, "json or text"))
-    if table.by_id and not all(c.not_null for c in columns if c.name == shape.id):
+        losses.append((layout.payload, "jsonb", loss, "json or text"))
+    if table.by_id and not all(c.not_null for c in columns if c.name == layout.id):
         yield warning(
-            f"column {shape.id} of {table.display_name} may be NULL: such a row would never be "
+            f"column {layout.id} of {table.display_name} may be NULL: such a row would never be "
             "read",
             "ALTER TABLE … SET NOT NULL, or use install outbox",
         )
@@ -81,14 +81,14 @@ def check_lossy_columns(
             )
 
 
-def has_unique_key(conn: Connection, shape: Layout, journal: CatalogRelation) -> bool:
+def has_unique_key(conn: Connection, layout: Layout, journal: CatalogRelation) -> bool:
     """Return whether a unique index prevents two rows for one event, or no key is defined."""
-    number = shape.sequence_nr or shape.identity
+    number = layout.sequence_nr or layout.identity
     return number is None or any(
         index.unique
         and index.columns
         and not index.partial
-        and set(index.columns) <= {*shape.persistence_id, number}
+        and set(index.columns) <= {*layout.persistence_id, number}
         for index in catalog.indexes(conn, journal.oid)
     )
 
@@ -98,11 +98,11 @@ def check_key(conn: Connection, table: JournalTable, journal: CatalogRelation) -
 
     Partitioned tables are skipped: their unique keys include the partition key.
     """
-    shape = table.shape
-    if shape is None or shape.sequence_nr is None or journal.kind != "r":
+    layout = table.layout
+    if layout.is_own or layout.sequence_nr is None or journal.kind != "r":
         return
-    if not has_unique_key(conn, shape, journal):
-        key = ", ".join([*shape.persistence_id, shape.sequence_nr])
+    if not has_unique_key(conn, layout, journal):
+        key = ", ".join(layout.key)
         fate = "dropped as a duplicate"
         if table.install == "outbox":
             fate = f"parked, or {fate} once the first is purged"
@@ -135,9 +135,9 @@ def check_compaction(
 
 def _truncated_entity(conn: Connection, table: JournalTable) -> str | None:
     """Find an entity whose first event is gone, by the key's index; skip composite ids."""
-    shape = table.shape
-    pid, *more = shape.persistence_id if shape else ("persistence_id",)
-    number = shape.sequence_nr if shape else "sequence_nr"
+    layout = table.layout
+    pid, *more = layout.persistence_id
+    number = layout.sequence_nr
     if more or number is None:
         return None
     statement = compose(

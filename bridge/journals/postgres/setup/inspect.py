@@ -32,7 +32,6 @@ from bridge.journals.postgres.setup.plan_and_apply import MIN_SERVER_VERSION
 from bridge.journals.postgres.setup.required_columns import wrong_columns, wrong_read_columns
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.wal.checks import check_log
-from bridge.layouts import TagTable
 
 __all__ = ["inspect"]
 
@@ -121,7 +120,7 @@ def _check_record(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     own = records.get(table.table)
     if own is None:
         yield error(f"nothing was installed for {table.display_name}", _INIT)
-    elif (own["layout"], own["install"]) != (table.layout, table.install):
+    elif (own["layout"], own["install"]) != (table.layout_name, table.install):
         yield error(
             f"{table.display_name} was installed as {own['layout']}, install {own['install']}",
             "name that in the configuration, or uninstall it first",
@@ -149,10 +148,11 @@ def _check_journal(
 
 
 def _check_tag_table(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    if table.shape is None or not isinstance(table.shape.tags, TagTable):
+    tags = table.layout.tag_table
+    if tags is None:
         return
-    display_name = f"{table.schema}.{table.shape.tags.table}"
-    found = catalog.relation(conn, table.schema, table.shape.tags.table)
+    display_name = f"{table.schema}.{tags.table}"
+    found = catalog.relation(conn, table.schema, tags.table)
     if found is None:
         yield error(f"table {display_name} does not exist", "check `schema` and `layout`")
     else:

@@ -141,19 +141,19 @@ def _format_1(conn: Connection, table: JournalTable) -> Iterator[Drift]:
         risk = "its trigger fails inserts with unusual values and leaves out binary Marten events"
     what = f"{table.display_name} was installed in format 1: {risk}"
     yield Drift(Damage.NONE, warning(what, _UPGRADE))
-    if table.install == "outbox" and table.shape is not None:
+    if table.install == "outbox":
         found = conn.execute(_statement(table, "function_source").encode()).fetchone()
-        if found and (keys := _format_1_mismatch(table.shape, found[0])):
+        if found and (keys := _format_1_mismatch(table.layout, found[0])):
             yield _other_configuration(table, keys)
 
 
-def _format_1_mismatch(shape: Layout, source: str) -> str:
+def _format_1_mismatch(layout: Layout, source: str) -> str:
     """Compare by the names and tags in the function's source, which is all that format 1 keeps."""
     read = {name.replace('""', '"') for name in re.findall(r'NEW\."((?:[^"]|"")+)"', source)}
-    unread = {shape.id, shape.identity} - set(shape.headers)
-    if differing := (read ^ set(shape.names)) - unread:
+    unread = {layout.id, layout.identity} - set(layout.headers)
+    if differing := (read ^ set(layout.names)) - unread:
         return ", ".join(sorted(differing))
-    match shape.tags:
+    match layout.tags:
         case FixedTags(tags):
             expected = f"to_jsonb({sql.Literal(list(tags)).as_string(None)}::text[])"
         case TagTable(table):
@@ -169,16 +169,16 @@ def _format_1_mismatch(shape: Layout, source: str) -> str:
 
 def _mapping(table: JournalTable) -> dict[str, Any]:
     """Return the settings that the triggers contain, as they read back from JSON."""
-    shape = table.shape
-    if shape is None or table.install is None:
+    layout = table.layout
+    if table.install is None:
         return {}
     mapping: dict[str, Any] = {
-        "persistence_id": list(shape.persistence_id),
-        "sequence_nr": shape.sequence_nr,
+        "persistence_id": list(layout.persistence_id),
+        "sequence_nr": layout.sequence_nr,
     }
     if table.install == "columns":
         return mapping
-    match shape.tags:
+    match layout.tags:
         case FixedTags(fixed):
             tags: object = {"fixed": list(fixed)}
         case TagTable(name, column, keys):
@@ -186,21 +186,21 @@ def _mapping(table: JournalTable) -> dict[str, Any]:
         case TagColumn(column, kind, path):
             tags = {"column": column, "format": kind, "path": path}
     return mapping | {
-        "payload": [shape.payload, shape.binary, shape.binary_payload],
+        "payload": [layout.payload, layout.binary, layout.binary_payload],
         "tags": tags,
-        "timestamp": [shape.timestamp, shape.time_format],
-        "event_type": shape.event_type,
-        "headers": list(shape.headers),
-        "metadata": shape.metadata,
-        "deleted": list(shape.skip or ()),
-        "id": shape.id,
-        "event_id": shape.identity,
+        "timestamp": [layout.timestamp, layout.time_format],
+        "event_type": layout.event_type,
+        "headers": list(layout.headers),
+        "metadata": layout.metadata,
+        "deleted": list(layout.skip or ()),
+        "id": layout.id,
+        "event_id": layout.identity,
     }
 
 
 def _statement(table: JournalTable, name: str, **more: sql.Composable) -> str:
-    shape, functions = table.shape, FUNCTIONS[table.install]
-    copied = [*shape.names, shape.binary_payload] if shape and table.install == "outbox" else []
+    layout, functions = table.layout, FUNCTIONS[table.install]
+    copied = [*layout.names, layout.binary_payload] if table.install == "outbox" else []
     values = {
         "trigger_names": sql.Literal(list(functions)),
         "function_names": sql.Literal(list(functions.values())),

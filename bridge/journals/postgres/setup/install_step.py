@@ -92,7 +92,7 @@ def locked(lock: str) -> list[str]:
 
 def _record(table: JournalTable) -> str:
     """Value of the key `install` in `bridge_state`."""
-    return json.dumps({"layout": table.layout, "install": table.install, "table": table.table})
+    return json.dumps({"layout": table.layout_name, "install": table.install, "table": table.table})
 
 
 def on_member(names: Names, statement: str, member: Relation) -> str:

@@ -154,7 +154,7 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
     require_same_name(conn, table)
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None:
-        if table.shape is None:
+        if table.layout.is_own:
             return _Survey(damage=_damage(conn, table, []))
         raise SetupError(
             f"table {table.display_name} does not exist",
@@ -166,29 +166,29 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
     problems = wrong_columns(table, columns)
     if problems:
         raise SetupError(
-            f"{table.display_name} is not a journal of layout {table.layout}: {problems[0]}",
+            f"{table.display_name} is not a journal of layout {table.layout_name}: {problems[0]}",
             code="journal-unfit",
         )
     _require_few_unnumbered(conn, table)
     members = catalog.members(conn, journal.oid)
     if table.install == "columns":
         _require_last_trigger(conn, table, members)
-    damage, shape = _damage(conn, table, members), table.shape
-    if shape is None:
+    damage, layout = _damage(conn, table, members), table.layout
+    if layout.is_own:
         return _Survey(members, damage=damage)
     traits = TableTraits(
-        unique_key=has_unique_key(conn, shape, journal),
-        binary_payload=any(column.name == shape.binary_payload for column in columns),
-        formatted_headers=has_formatted_headers(shape, columns),
+        unique_key=has_unique_key(conn, layout, journal),
+        binary_payload=any(column.name == layout.binary_payload for column in columns),
+        formatted_headers=has_formatted_headers(layout, columns),
     )
     is_new = not table.untouched and table.table not in installed(conn, table)
     # These installations copy, record or compare the rows that exist.
-    surveys = not shape.sequence_nr or not traits.unique_key or shape.updates_rows or members[1:]
+    surveys = not layout.sequence_nr or not traits.unique_key or layout.updates_rows or members[1:]
     if (damage and table.install) or (is_new and surveys and table.install == "outbox"):
         _require_all_rows(conn, table, journal)
     risks = [*check_key(conn, table, journal), *_missed_rows(table, damage)]
     if is_new:
-        if shape.sequence_nr and not traits.unique_key:
+        if layout.sequence_nr and not traits.unique_key:
             _require_distinct_keys(conn, table)
         risks += [*check_copy(table), *_uncertain_order(conn, table)]
     for risk in risks:
@@ -213,11 +213,11 @@ def _lacks_objects(conn: Connection, table: JournalTable) -> bool:
 
 
 def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
-    if damage < Damage.MISSED or table.shape is None:
+    if damage < Damage.MISSED or table.layout.is_own:
         return
-    if table.shape.sequence_nr:
+    if table.layout.sequence_nr:
         hint = "if the table holds any, relays stop until `bridge cursors reanchor` publishes them"
-    elif table.shape.identity:
+    elif table.layout.identity:
         hint = "those that the table still holds are copied now"
     else:
         hint = "without `columns.event_id` they cannot be found: write them again"
@@ -238,7 +238,7 @@ def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
 
 
 def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    if table.shape is None or table.shape.sequence_nr or table.shape.id or table.shape.timestamp:
+    if table.layout.sequence_nr or table.layout.id or table.layout.timestamp:
         return
     statement = compose("state", "entity_with_several_rows", journal=stored_source(table))
     if found := conn.execute(statement.encode()).fetchone():
@@ -271,7 +271,7 @@ def _require_schema(conn: Connection, table: JournalTable) -> None:
         raise SetupError(
             f"schema {table.schema} does not exist", "create it first", code="journal-unfit"
         )
-    if not schema.may_create and (table.own_schema is None or table.shape is None):
+    if not schema.may_create and (table.own_schema is None or table.layout.is_own):
         raise SetupError(
             f"role {conn.info.user} may not create anything in schema {table.schema}",
             f"GRANT CREATE, USAGE ON SCHEMA {table.schema} to it",
@@ -309,7 +309,7 @@ def _require_all_rows(
 
 def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
     """Limit the events without sequence numbers: a first install copies them while writers wait."""
-    if table.shape is None or table.shape.sequence_nr or table.table in installed(conn, table):
+    if table.layout.sequence_nr or table.table in installed(conn, table):
         return
     statement = compose(
         "state",

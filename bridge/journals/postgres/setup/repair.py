@@ -34,12 +34,12 @@ def begin_repair(names: Names, damage: Damage) -> list[str]:
 
 def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: bool) -> list[str]:
     """Return the statements to run once the trigger is correct. They block no writer."""
-    table, shape = names.table, names.table.shape
-    outbox = shape if table.install == "outbox" else None
-    statements = _complete_copies(names, outbox, traits) if outbox else []
+    table, layout = names.table, names.table.layout
+    has_outbox = table.install == "outbox"
+    statements = _complete_copies(names, layout, traits) if has_outbox else []
     if damage >= Damage.MISSED:
         statements += _recover(names, damage)
-    if outbox and outbox.sequence_nr and (partitioned or outbox.updates_rows):
+    if has_outbox and layout.sequence_nr and (partitioned or layout.updates_rows):
         rows = _part(
             names, "backfill_rows", aged=aged_rows(table), missing=missing_condition(table)
         )
@@ -48,24 +48,24 @@ def repairs(names: Names, traits: TableTraits, damage: Damage, *, partitioned: b
     return [*statements, *([names.fill(_FILE, "end_repair")] if damage else [])]
 
 
-def _complete_copies(names: Names, shape: Layout, traits: TableTraits) -> list[str]:
+def _complete_copies(names: Names, layout: Layout, traits: TableTraits) -> list[str]:
     source = stored_source(names.table, "tableoid")
-    number = sql.SQL("sequence_nr" if shape.sequence_nr else "place")
+    number = sql.SQL("sequence_nr" if layout.sequence_nr else "place")
     copy = sql.SQL(_copy(names, _part(names, "located_rows", source=source, number=number)))
     statements = [names.fill(_FILE, "copy_again", copy=copy, uncopied=sql.Literal(UNCOPIED))]
     if traits.binary_payload:
         statements.append(names.fill(_FILE, "add_binary_payloads", source=source))
-    if shape.identity in shape.headers:
-        payload = "payload" if shape.binary else stored_bytes("payload")
+    if layout.identity in layout.headers:
+        payload = "payload" if layout.binary else stored_bytes("payload")
         key = sql.SQL(event_key("event_id", "persistence_id", payload))
-        header = sql.Literal(f'{json.dumps(shape.identity, ensure_ascii=False)}: "')
+        header = sql.Literal(f'{json.dumps(layout.identity, ensure_ascii=False)}: "')
         statements.insert(0, names.fill(_FILE, "add_event_keys", event_key=key, header=header))
     return statements
 
 
 def _recover(names: Names, damage: Damage) -> list[str]:
     table = names.table
-    if table.shape is not None and table.shape.sequence_nr is None:
+    if table.layout.sequence_nr is None:
         wanted = names.fill(_FILE, "has_no_number")
         if damage is Damage.SWAPPED:
             return [_copy_in_order(names, stored_source(table, "xmin", "cmin"), wanted)]

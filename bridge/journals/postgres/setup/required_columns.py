@@ -49,49 +49,49 @@ _COPIES: Mapping[str, Sequence[str]] = {
 
 def wrong_columns(table: JournalTable, found: Iterable[PostgresColumn]) -> list[str]:
     """Describe each missing or mistyped column of the journal."""
-    if table.shape is None:
+    if table.layout.is_own:
         return _differences(_EVENTS, found)
-    columns, wanted = list(found), _layout_columns(table.shape)
-    optional = {column.name for column in columns} & {table.shape.binary_payload}
+    columns, wanted = list(found), _layout_columns(table.layout)
+    optional = {column.name for column in columns} & {table.layout.binary_payload}
     return _differences(wanted | {name: ("bytea",) for name in optional if name}, columns)
 
 
-def has_formatted_headers(shape: Layout, found: Iterable[PostgresColumn]) -> bool:
+def has_formatted_headers(layout: Layout, found: Iterable[PostgresColumn]) -> bool:
     """Return whether a session's settings could change how a header or event id is printed."""
     plain = (*_TEXTS, *_JSON, "boolean", "numeric")
-    printed = (*shape.headers, shape.identity)
+    printed = (*layout.headers, layout.identity)
     return any(column.name in printed and column.type not in plain for column in found)
 
 
 def wrong_read_columns(table: JournalTable, found: Iterable[PostgresColumn]) -> list[str]:
     """Do the same for the table that the relay reads, including the columns for the order."""
-    if table.shape is None:
+    if table.layout.is_own:
         return _differences(_EVENTS, found)
     if table.by_id:
-        return _differences(_layout_columns(table.shape), found)
+        return _differences(_layout_columns(table.layout), found)
     order = {table.txid_column: ("xid8",), table.ordering_column: ("bigint",)}
-    columns = _COPIES if table.install == "outbox" else _layout_columns(table.shape)
+    columns = _COPIES if table.install == "outbox" else _layout_columns(table.layout)
     return _differences({**columns, **order}, found)
 
 
-def _layout_columns(shape: Layout) -> dict[str, Sequence[str]]:
+def _layout_columns(layout: Layout) -> dict[str, Sequence[str]]:
     """Return the columns that are read, each with its accepted types."""
-    wanted: dict[str, Sequence[str]] = dict.fromkeys(shape.persistence_id, _TEXTS)
-    if shape.sequence_nr:
-        wanted[shape.sequence_nr] = _COUNT
-    wanted[shape.payload] = ("bytea",) if shape.binary else _JSON
-    if shape.timestamp:
-        wanted[shape.timestamp] = _TIMES[shape.time_format]
-    if isinstance(shape.tags, TagColumn):
-        tags = _JSON if shape.tags.path else _TAGS[shape.tags.format]
-        wanted.setdefault(shape.tags.column, tags)
-    if shape.event_type:
-        wanted.setdefault(shape.event_type, _WORDS)
-    if shape.metadata:
-        wanted.setdefault(shape.metadata, _JSON)
-    if shape.id:
-        wanted.setdefault(shape.id, _COUNT)
-    for name in shape.names:
+    wanted: dict[str, Sequence[str]] = dict.fromkeys(layout.persistence_id, _TEXTS)
+    if layout.sequence_nr:
+        wanted[layout.sequence_nr] = _COUNT
+    wanted[layout.payload] = ("bytea",) if layout.binary else _JSON
+    if layout.timestamp:
+        wanted[layout.timestamp] = _TIMES[layout.time_format]
+    if isinstance(layout.tags, TagColumn):
+        tags = _JSON if layout.tags.path else _TAGS[layout.tags.format]
+        wanted.setdefault(layout.tags.column, tags)
+    if layout.event_type:
+        wanted.setdefault(layout.event_type, _WORDS)
+    if layout.metadata:
+        wanted.setdefault(layout.metadata, _JSON)
+    if layout.id:
+        wanted.setdefault(layout.id, _COUNT)
+    for name in layout.names:
         wanted.setdefault(name, ())
     return wanted
 

@@ -7,7 +7,6 @@ from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.statements import load
 from bridge.journals.postgres.db.table import FUNCTIONS, INSERT_TRIGGER, JournalTable
-from bridge.layouts import TagTable
 
 __all__ = ["check_trigger_runs"]
 
@@ -22,8 +21,8 @@ def check_trigger_runs(conn: Connection, table: JournalTable) -> Iterator[Findin
     needs = [(table.home, table.sequence, "USAGE")]
     if table.install == "outbox":
         needs += [(table.home, table.read_table, one) for one in ("SELECT", "INSERT")]
-        if table.shape and isinstance(table.shape.tags, TagTable):
-            needs.append((table.schema, table.shape.tags.table, "SELECT"))
+        if tags := table.layout.tag_table:
+            needs.append((table.schema, tags.table, "SELECT"))
     function = FUNCTIONS[table.install][INSERT_TRIGGER[table.install]]
     schemas, names, privileges = map(list, zip(*needs, strict=True))
     params = {"schemas": schemas, "names": names, "privileges": privileges}

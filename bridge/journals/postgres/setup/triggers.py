@@ -9,7 +9,7 @@ from bridge.journals.postgres.db.local_settings import TEXT_FORMS
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table_expressions import event_columns, is_event, stored_bytes
 from bridge.journals.postgres.setup.install_step import Names
-from bridge.layouts import Layout, TagTable
+from bridge.layouts import Layout
 
 __all__ = ["UNCOPIED", "TableTraits", "columns_function", "outbox_function"]
 
@@ -44,26 +44,26 @@ class TableTraits:
     formatted_headers: bool = False
 
 
-def outbox_function(names: Names, name: str, shape: Layout, traits: TableTraits) -> str:
+def outbox_function(names: Names, name: str, layout: Layout, traits: TableTraits) -> str:
     """Return the statement that creates the function which copies a row to the outbox."""
     columns = event_columns(names.table, "NEW")
     values = {variable: columns[column] for variable, column in _VARIABLES.items()}
-    if shape.binary_payload and traits.binary_payload:
-        values["copy_binary"] = f"NEW.{sql.Identifier(shape.binary_payload).as_string(None)}"
+    if layout.binary_payload and traits.binary_payload:
+        values["copy_binary"] = f"NEW.{sql.Identifier(layout.binary_payload).as_string(None)}"
     assignments = (f"{to} := {text};" for to, text in values.items() if not text.startswith("NULL"))
     # Formats 1 and 2 may write the same metadata column differently.
-    compared = ["payload", "event_type", *([] if shape.metadata else ["metadata"])]
+    compared = ["payload", "event_type", *([] if layout.metadata else ["metadata"])]
     texts = {
         "copy_columns": load("trigger")["copy_columns"],
-        "number": "copy_nr" if shape.sequence_nr else "copy_place",
+        "number": "copy_nr" if layout.sequence_nr else "copy_place",
         "compared": ", ".join(compared),
         "compared_with": ", ".join(f"copy_{name.removeprefix('event_')}" for name in compared),
-        "payload_type": "bytea" if shape.binary else "text",
-        "wanted": is_event(shape, "NEW"),
+        "payload_type": "bytea" if layout.binary else "text",
+        "wanted": is_event(layout, "NEW"),
         "assignments": "\n    ".join(assignments),
-        "missing": "copy_id IS NULL" + (" OR copy_nr IS NULL" if shape.sequence_nr else ""),
+        "missing": "copy_id IS NULL" + (" OR copy_nr IS NULL" if layout.sequence_nr else ""),
         "usable_id": f"({columns['persistence_id']})",
-        "whole_row": stored_bytes("NEW::text") if shape.binary else "NEW::text",
+        "whole_row": stored_bytes("NEW::text") if layout.binary else "NEW::text",
     }
     parts = {key: sql.SQL(text) for key, text in texts.items()}
     insert = sql.SQL(names.fill("trigger", "insert", **parts))
@@ -81,15 +81,15 @@ def outbox_function(names: Names, name: str, shape: Layout, traits: TableTraits)
         duplicate=sql.Literal(_DUPLICATE),
     )
     settings = dict(TEXT_FORMS) if traits.formatted_headers else {}
-    if isinstance(shape.tags, TagTable):
+    if layout.tag_table:
         # raise into the trigger's exception handler instead of hiding tags
         settings["row_security"] = "off"
     return _function(names, name, body, settings)
 
 
-def columns_function(names: Names, name: str, shape: Layout, body: str) -> str:
+def columns_function(names: Names, name: str, layout: Layout, body: str) -> str:
     """Return the statement that creates a function of `columns`; `body` names its SQL."""
-    key = (*shape.persistence_id, shape.sequence_nr or "")
+    key = (*layout.persistence_id, layout.sequence_nr or "")
     new = sql.SQL(", ").join(sql.SQL("NEW.") + sql.Identifier(column) for column in key)
     return _function(names, name, names.fill("trigger", body, key=new), {})
 

@@ -31,7 +31,7 @@ ORDER BY copied.txid DESC, ordering DESC OFFSET %(kept)s LIMIT 1
 -- one first, as backfill. So sequence numbers missing between the purged range and the page are
 -- looked up. OFFSET forces one index lookup per such entity.
 WITH page AS MATERIALIZED (
-  SELECT ctid AS place, txid, ordering, persistence_id, sequence_nr FROM {outbox}
+  SELECT ctid AS location, txid, ordering, persistence_id, sequence_nr FROM {outbox}
   WHERE (txid, ordering) > (%(after_txid)s::xid8, %(after_ordering)s)
     AND (txid, ordering) <= (%(last_txid)s::xid8, %(last_ordering)s)
     AND pg_visible_in_snapshot(txid, %(released)s::pg_snapshot)
@@ -42,7 +42,7 @@ WITH page AS MATERIALIZED (
                    WHERE noted.persistence_id = page.persistence_id), 0) AS purged_nr
   FROM page GROUP BY persistence_id
 ), released AS MATERIALIZED (
-  SELECT place, persistence_id, sequence_nr FROM page
+  SELECT location, persistence_id, sequence_nr FROM page
   UNION ALL
   SELECT missing.* FROM entities CROSS JOIN LATERAL (
     SELECT ctid, persistence_id, sequence_nr FROM {outbox} AS copied
@@ -52,7 +52,7 @@ WITH page AS MATERIALIZED (
   ) AS missing WHERE entities.last_nr::numeric - entities.purged_nr <> entities.events
 ), gone AS (
   DELETE FROM {outbox} WHERE ctid = ANY (ARRAY(
-    SELECT place FROM released WHERE NOT EXISTS (
+    SELECT location FROM released WHERE NOT EXISTS (
       SELECT FROM unnest(%(pids)s::text[], %(firsts)s::bigint[], %(lasts)s::bigint[])
         AS parked (pid, first_nr, last_nr)
       WHERE parked.pid = released.persistence_id::text

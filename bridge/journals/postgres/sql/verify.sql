@@ -75,7 +75,7 @@ CASE WHEN placed.{txid} IS NULL THEN {backfill}
      WHEN pg_visible_in_snapshot(placed.{txid}, {old}::pg_snapshot) THEN 0
      WHEN pg_visible_in_snapshot(placed.{txid}, {new}::pg_snapshot)
           AND (placed.{ordering}, placed.persistence_id, placed.sequence_nr)
-              <= ({place_ordering}::bigint, {place_pid}::text, {place_seq}::bigint) THEN 0
+              <= ({after_ordering}::bigint, {after_pid}::text, {after_seq}::bigint) THEN 0
      ELSE 1 END
 
 -- name: id

@@ -33,13 +33,13 @@ class WalRow:
     """The columns of a logged row that are read.
 
     Attributes:
-        place: the sort key: LSN of its commit, and its index in the transaction.
+        sort_key: LSN of its commit, and its index in the transaction.
         values: as the server prints them, in the order of `read_columns`; None for NULL.
         left_out: sizes of the values that are over the limits, by column. They count as NULL.
         size: bytes of the other values, roughly as stored.
     """
 
-    place: tuple[int, int]
+    sort_key: tuple[int, int]
     types: Types
     values: list[bytes | None]
     left_out: Mapping[str, int]
@@ -78,13 +78,12 @@ class Decoder:
         self._names = names
         self._max_bytes = max(limits.payload_bytes, limits.metadata_bytes)
         self._columns = read_columns(table)
-        shape = table.shape
-        self._ids = shape.persistence_id if shape else ("persistence_id",)
-        self._optional = {shape.binary_payload} if shape else set()
+        layout = table.layout
+        self._ids = layout.persistence_id
+        self._optional = {layout.binary_payload}
         # Rows from before such a column was added have no value in it.
-        self._addable = (
-            {shape.metadata, shape.event_type, shape.id, *shape.headers} if shape else set()
-        )
+        addable = {layout.metadata, layout.event_type, layout.id, *layout.headers}
+        self._addable = set() if layout.is_own else addable
         self._relations: dict[int, RelationMessage] = {}
         self._plans: dict[int, _Plan] = {}
 
@@ -94,7 +93,7 @@ class Decoder:
             self._relations[relation.oid] = relation
             self._plans.pop(relation.oid, None)
 
-    def decode(self, place: tuple[int, int], row: Insert, *, keys_only: bool = False) -> WalRow:
+    def decode(self, sort_key: tuple[int, int], row: Insert, *, keys_only: bool = False) -> WalRow:
         """Return the columns that are read; a huge value is not even copied."""
         plan = self._plans.get(row.relation) or self._plan(self._relations[row.relation])
         max_bytes = _KEY_BYTES if keys_only else self._max_bytes
@@ -105,7 +104,7 @@ class Decoder:
             size = sum(map(len, filter(None, values)))
         for slot in plan.binary:
             size -= len(values[slot] or b"") // 2
-        return WalRow(place, plan.types, values, left_out, size)
+        return WalRow(sort_key, plan.types, values, left_out, size)
 
     def _copy_within(self, values: list[Any], plan: _Plan, max_bytes: int) -> dict[str, int]:
         """Replace each value by a copy, or drop it; return the sizes of the dropped ones."""
@@ -156,8 +155,7 @@ class Decoder:
         return exists and all_known and name in self._addable | self._optional
 
     def _payload_problem(self, types: Sequence[str]) -> str | None:
-        shape = self._table.shape
-        name, binary = (shape.payload, shape.binary) if shape else ("payload", True)
+        name, binary = self._table.layout.payload, self._table.layout.binary
         logged = types[self._columns.index(name)]
         if (logged == "bytea") == binary:
             return None

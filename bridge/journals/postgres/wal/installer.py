@@ -156,7 +156,7 @@ def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:
 
 def _require_no_events(conn: Connection[TupleRow], table: JournalTable) -> None:
     """Refuse while the slot still exists; the removal checks again under its lock."""
-    if table.shape is None and catalog.relation(conn, table.schema, table.table):
+    if table.layout.is_own and catalog.relation(conn, table.schema, table.table):
         relation = sql.Identifier(table.schema, table.table)
         if conn.execute(compose("state", "has_rows", relation=relation).encode()).fetchone() == (
             True,

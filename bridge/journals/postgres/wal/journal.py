@@ -239,7 +239,7 @@ class WalJournal:
                 raise
             if taken < len(found):
                 session.reader.put_back(found[taken:])
-                end, reached = WalPosition(*found[taken - 1].place), False
+                end, reached = WalPosition(*found[taken - 1].sort_key), False
         session.at = end
         return Page(rows, position, end, drained=reached, log=str(log))
 

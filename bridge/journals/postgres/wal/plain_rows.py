@@ -92,16 +92,15 @@ class PlainRows:
     """Converts the rows of one journal.
 
     Args:
-        shape: of a third-party table; None for `bridge_events`.
         names: of the columns in a `WalRow`.
         max_bytes: the size of the largest plain row.
         now_ms: returns the server's time, for a layout without a timestamp.
     """
 
     def __init__(
-        self, shape: Layout | None, names: Sequence[str], max_bytes: int, now_ms: Callable[[], int]
+        self, layout: Layout, names: Sequence[str], max_bytes: int, now_ms: Callable[[], int]
     ) -> None:
-        self._shape = shape
+        self._layout = layout
         self._names = names
         self._max_bytes = max_bytes
         self._now_ms = now_ms
@@ -113,7 +112,7 @@ class PlainRows:
             return None
         page = _Page(self._names, rows)
         try:
-            columns = _own(page) if self._shape is None else self._third_party(page, self._shape)
+            columns = _own(page) if self._layout.is_own else self._third_party(page, self._layout)
         except ValueError:
             return None
         ids, numbers, payloads, tags, times, *texts = columns
@@ -122,23 +121,25 @@ class PlainRows:
             sizes = list(map(add, sizes, _lengths(column)))
         if max(sizes) > limit:
             return None
-        places = zip(*[row.place for row in rows], strict=True)
-        return list(zip(ids, numbers, payloads, sizes, tags, times, *texts, *places, strict=True))
+        sort_keys = zip(*[row.sort_key for row in rows], strict=True)
+        return list(
+            zip(ids, numbers, payloads, sizes, tags, times, *texts, *sort_keys, strict=True)
+        )
 
-    def _third_party(self, page: _Page, shape: Layout) -> list[Sequence[Any]]:
+    def _third_party(self, page: _Page, layout: Layout) -> list[Sequence[Any]]:
         """Return the columns of raw rows, except for the size and the sort key."""
-        merges = len(shape.persistence_id) > 1 or (shape.headers and shape.metadata)
-        if merges or shape.skip or shape.binary_payload or shape.sequence_nr is None:
+        merges = len(layout.persistence_id) > 1 or (layout.headers and layout.metadata)
+        if merges or layout.skip or layout.binary_payload or layout.sequence_nr is None:
             raise _NotPlainError
         return [
-            page.ids(shape.persistence_id[0]),
-            page.integers(shape.sequence_nr),
-            page.payloads(shape.payload, binary=shape.binary),
-            _tags(page, shape),
-            _times(page, shape.timestamp, shape) if shape.timestamp else self._now(page),
-            page.texts(shape.event_type),
+            page.ids(layout.persistence_id[0]),
+            page.integers(layout.sequence_nr),
+            page.payloads(layout.payload, binary=layout.binary),
+            _tags(page, layout),
+            _times(page, layout.timestamp, layout) if layout.timestamp else self._now(page),
+            page.texts(layout.event_type),
             page.texts(None),
-            _headers(page, shape.headers) if shape.headers else page.texts(shape.metadata),
+            _headers(page, layout.headers) if layout.headers else page.texts(layout.metadata),
         ]
 
     def _now(self, page: _Page) -> list[int]:
@@ -158,8 +159,8 @@ def _own(page: _Page) -> list[Sequence[Any]]:
     ]
 
 
-def _tags(page: _Page, shape: Layout) -> _Texts:
-    match shape.tags:
+def _tags(page: _Page, layout: Layout) -> _Texts:
+    match layout.tags:
         case FixedTags(tags):
             return [json.dumps(tags, ensure_ascii=False)] * page.count
         case TagColumn(name, "commas" | "json", None):
@@ -178,10 +179,10 @@ def _json_array(printed: str) -> str:
     return f"[{','.join(map(json_string, tags))}]"
 
 
-def _times(page: _Page, name: str, shape: Layout) -> list[int]:
-    if shape.time_format == "ms":
+def _times(page: _Page, name: str, layout: Layout) -> list[int]:
+    if layout.time_format == "ms":
         return page.integers(name)
-    if shape.time_format != "time":
+    if layout.time_format != "time":
         raise _NotPlainError
     # Infinity, years before Christ and years after 9999 raise `ValueError`.
     times = map(datetime.fromisoformat, map(bytes.decode, page.required(name, _TIMES)))

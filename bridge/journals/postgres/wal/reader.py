@@ -93,10 +93,10 @@ class WalReader:
             message = self._next(self._stream)
             match message:
                 case Insert():
-                    place = self._commit, self._number + 1
-                    if position.took(place):
+                    sort_key = self._commit, self._number + 1
+                    if position.took(sort_key):
                         self._number += 1
-                        passed.append(self._decoder.decode(place, message, keys_only=True))
+                        passed.append(self._decoder.decode(sort_key, message, keys_only=True))
                     else:
                         self._add(message)
                         reached = True
@@ -117,7 +117,7 @@ class WalReader:
         count = max(1, bisect_right(sizes, self._limits.max_bytes))
         found, self._buffer = self._buffer[:count], self._buffer[count:]
         if self._buffer:
-            return WalPage(found, WalPosition(*found[-1].place), reached=False)
+            return WalPage(found, WalPosition(*found[-1].sort_key), reached=False)
         end = WalPosition(*self._end)
         return WalPage(found, end, reached=end.lsn >= until)
 
@@ -193,10 +193,10 @@ class WalReader:
     def _add(self, row: Insert) -> int:
         """Buffer the next row of the transaction, and return its size."""
         self._number += 1
-        place = self._commit, self._number
-        logged = self._decoder.decode(place, row, keys_only=self._keys_only)
+        sort_key = self._commit, self._number
+        logged = self._decoder.decode(sort_key, row, keys_only=self._keys_only)
         self._buffer.append(logged)
-        self._reach(place)
+        self._reach(sort_key)
         return logged.size
 
     def _reach(self, end: tuple[int, int]) -> None:

@@ -27,12 +27,11 @@ from bridge.journals.postgres.wal.decoding import Types, WalRow
 from bridge.journals.postgres.wal.plain_rows import PlainRows
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
 from bridge.journals.shared.page_builder import Content, take_page
-from bridge.journals.shared.row_mapper import RawRow
-from bridge.layouts import TagColumn
+from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
 
 __all__ = ["LoggedKey", "WalRowConverter"]
 
-_PAYLOAD, _SIZE, _PLACE = 2, 3, 9
+_PAYLOAD, _SIZE = 2, 3
 _STRINGS = (4, 6, 7, 8)
 _BYTEA = builtin_types["bytea"]
 _ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
@@ -47,7 +46,7 @@ class LoggedKey(NamedTuple):
         is_backfill: its key was in the table when the slot was created.
     """
 
-    place: tuple[int, int]
+    sort_key: tuple[int, int]
     persistence_id: str
     sequence_nr: int
     timestamp_ms: int | None
@@ -92,14 +91,12 @@ class WalRowConverter:
         self._queries = queries
         self._limits = limits
         self._statements: dict[tuple[str, Types], bytes] = {}
-        shape = table.shape
-        payloads = (shape.binary_payload, shape.payload) if shape else ("payload",)
-        self._payloads = [name for name in payloads if name is not None]
-        tags = shape.tags if shape else None
-        self._tags = tags.column if isinstance(tags, TagColumn) else None
+        layout = table.layout
+        self._payloads = [name for name in (layout.binary_payload, layout.payload) if name]
+        self._tags = layout.tag_column
         self._small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
-        self._plain = PlainRows(shape, read_columns(table), self._small, self._now_ms)
+        self._plain = PlainRows(layout, read_columns(table), self._small, self._now_ms)
         conn.adapters.register_dumper(_Column, _ColumnDumper)
 
     def rows(self, found: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
@@ -120,10 +117,10 @@ class WalRowConverter:
         elif self._has_backfill:
             raws = self._without_backfill(raws)
         make = self._queries.row_maker
-        rows, used = take_page(raws, make, lambda raw: contents[raw[_PLACE:]], self._limits)
+        rows, used = take_page(raws, make, lambda raw: contents[raw[SORT_KEY:]], self._limits)
         if used == len(raws):
             return rows, len(alike)
-        return rows, [row.place for row in alike].index(raws[used][_PLACE:])
+        return rows, [row.sort_key for row in alike].index(raws[used][SORT_KEY:])
 
     def keys(self, found: Sequence[WalRow], *, published: bool = False) -> list[LoggedKey]:
         """Return the keys of the rows' events.
@@ -140,7 +137,7 @@ class WalRowConverter:
                 if published:
                     continue
                 raise
-            keys += [LoggedKey(alike[number - 1].place, *key) for *key, number in selected]
+            keys += [LoggedKey(alike[number - 1].sort_key, *key) for *key, number in selected]
         return keys
 
     def _evaluated(
@@ -152,9 +149,9 @@ class WalRowConverter:
         for *raw, number in self._select("streamed", alike):
             row = alike[number - 1]
             if row.left_out or raw[_PAYLOAD] is None or raw[_SIZE] > self._small:
-                contents[row.place] = self._content(raw, row.left_out)
+                contents[row.sort_key] = self._content(raw, row.left_out)
                 raw[_PAYLOAD] = None
-            raws.append((*raw, *row.place))
+            raws.append((*raw, *row.sort_key))
         return raws, contents
 
     @cached_property
@@ -226,7 +223,7 @@ class WalRowConverter:
             name,
             logged=logged_source(self._table, raw),
             columns=self._queries.columns,
-            time=sql.Identifier("timestamp" if self._table.shape else "timestamp_ms"),
+            time=sql.Identifier(self._table.layout.time_alias),
             is_backfill=self._queries.is_backfill,
         ).encode()
         return statement

@@ -19,6 +19,7 @@ from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source
+from bridge.layouts import BRIDGE_COLUMNS
 
 __all__ = [
     "Slot",
@@ -39,18 +40,6 @@ _FILE = "wal"
 _RECREATE = (
     "run `bridge init`, which creates a new slot, and then `bridge cursors reanchor`, which "
     "publishes the events written meanwhile"
-)
-_OWN_COLUMNS = (
-    "persistence_id",
-    "sequence_nr",
-    "event_type",
-    "content_type",
-    "payload",
-    "tags",
-    "metadata",
-    "timestamp_ms",
-    "txid",
-    "ordering",
 )
 
 
@@ -161,9 +150,9 @@ class WalNames:
 
 def read_columns(table: JournalTable) -> tuple[str, ...]:
     """Return the columns of the journal that are taken from the log."""
-    if table.shape is None:
-        return _OWN_COLUMNS
-    return tuple(dict.fromkeys(filter(None, (*table.shape.names, table.shape.binary_payload))))
+    if table.layout.is_own:
+        return (*BRIDGE_COLUMNS, table.txid_column, table.ordering_column)
+    return tuple(dict.fromkeys(filter(None, (*table.layout.names, table.layout.binary_payload))))
 
 
 def reader_of(table: JournalTable) -> tuple[str, str]:

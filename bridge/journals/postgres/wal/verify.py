@@ -53,33 +53,33 @@ class PostgresWalSource(PostgresSource):
         self._conn.execute(compose(_FILE, "create_listed").encode())
         self._conn.execute("SET TRANSACTION READ ONLY")
 
-    def _list_after(self, place: WalPosition | None) -> None:
+    def _list_after(self, start: WalPosition | None) -> None:
         """List the keys committed after a position; None: after the backfill."""
         before = self._listed_from
-        if before is not None and place is not None and place >= before:
+        if before is not None and start is not None and start >= before:
             return
         statement = compose(_FILE, "list").encode()
-        for rows in pending_rows(self._url, "bridge verify", self._table, place):
+        for rows in pending_rows(self._url, "bridge verify", self._table, start):
             if rows:
-                keys = ((row.persistence_id, row.sequence_nr, *row.place) for row in rows)
+                keys = ((row.persistence_id, row.sequence_nr, *row.sort_key) for row in rows)
                 params = [list(column) for column in zip(*keys, strict=True)]
                 with self._errors():
                     self._conn.execute(statement, params)
-        self._listed_from = place or WalPosition(0)
+        self._listed_from = start or WalPosition(0)
 
     def _state(self, cursor: Cursor | None) -> sql.Composable:
         position = cursor.position if cursor else None
         origin = cursor.origin if cursor else None
         app, journal = reader_of(self._table)
-        place = position if isinstance(position, WalPosition) else WalPosition(0)
+        start = position if isinstance(position, WalPosition) else WalPosition(0)
         return self._part(
             "state_by_log",
             before=sql.Identifier(self._table.home, BEFORE_TABLE),
             app=sql.Literal(app),
             journal=sql.Literal(journal),
             backfill=self._backfill(position, origin),
-            lsn=sql.Literal(place.lsn),
-            number=sql.Literal(place.rows),
+            lsn=sql.Literal(start.lsn),
+            number=sql.Literal(start.rows),
             other=sql.Literal(int(_other(position))),
         )
 

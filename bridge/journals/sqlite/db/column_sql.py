@@ -8,7 +8,7 @@ from bridge.journals.shared.column_sql import ColumnSql
 from bridge.journals.shared.named_sql import named_statements
 from bridge.layouts import Layout
 
-__all__ = ["expressions", "key_columns", "literal", "quoted"]
+__all__ = ["expressions", "literal", "quoted"]
 
 
 def quoted(name: str) -> str:
@@ -24,12 +24,7 @@ def literal(value: str | bool | list[str]) -> str:
     return "'" + text.replace("'", "''") + "'"
 
 
-def key_columns(shape: Layout) -> tuple[str, ...]:
-    """Return the columns of the persistence id and the sequence number."""
-    return (*shape.persistence_id, *filter(None, [shape.sequence_nr]))
-
-
-def expressions(shape: Layout, row: str) -> dict[str, str]:
+def expressions(layout: Layout, row: str) -> dict[str, str]:
     """Return those of `ColumnSql.columns` for the row named `row`, and two more.
 
     `persistence_id` and `sequence_nr` are NULL if they are unusable. `stand_in` is then the id of
@@ -39,21 +34,21 @@ def expressions(shape: Layout, row: str) -> dict[str, str]:
     def column(name: str) -> str:
         return f"{row}.{quoted(name)}"
 
-    found = _DIALECT.columns(replace(shape, metadata=None), row)
-    if shape.metadata:
-        text = _fill("text", column=column(shape.metadata))
+    found = _DIALECT.columns(replace(layout, metadata=None), row)
+    if layout.metadata:
+        text = _fill("text", column=column(layout.metadata))
         both = _fill("headers_and_metadata", headers=found["metadata"], metadata=text)
-        found["metadata"] = both if shape.headers else text
-    if shape.timestamp and not shape.id:
-        found["moment"] = _fill(f"sort_time_{shape.time_format}", column=column(shape.timestamp))
-    names = (*key_columns(shape), *filter(None, [shape.timestamp]))
+        found["metadata"] = both if layout.headers else text
+    if layout.timestamp and not layout.id:
+        found["moment"] = _fill(f"sort_time_{layout.time_format}", column=column(layout.timestamp))
+    names = (*layout.key, *filter(None, [layout.timestamp]))
     found["stand_in"] = _fill(
         "stand_in",
         prefix=literal(STAND_IN_PREFIX),
         values=" || '/' || ".join(f"hex({column(name)})" for name in names),
-        payload=column(shape.payload),
+        payload=column(layout.payload),
     )
-    return {**found, "is_event": _DIALECT.wanted(shape, row)}
+    return {**found, "is_event": _DIALECT.wanted(layout, row)}
 
 
 def _fill(name: str, **values: str) -> str:

@@ -15,7 +15,6 @@ from bridge.journals.shared.row_mapper import RawRow
 from bridge.journals.sqlite.db.lookups import entity_lookup
 from bridge.journals.sqlite.db.required_columns import without_rowid
 from bridge.journals.sqlite.db.table import SqliteTable
-from bridge.layouts import TagColumn
 
 __all__ = ["LargeRows", "small_values_only"]
 
@@ -73,20 +72,20 @@ class LargeRows:
         return Content(payload_bytes, metadata_bytes, payload, *texts)
 
     def _find(self, raw: RawRow) -> _Row:
-        table, shape = self._table, self._table.shape
-        if shape is None or raw[_ORDERING] is not None:
+        table, layout = self._table, self._table.layout
+        if layout.is_own or raw[_ORDERING] is not None:
             names = ["payload", "tags", "event_type", "metadata"]
-            names += [] if shape else ["content_type"]
+            names += filter(None, [layout.content_type_column])
             sql, id_ = f"{table.read_table} WHERE ordering = :id", raw[_ORDERING]
             return _Row(sql, {"id": id_}, table.read_table, id_, {name: name for name in names})
         conditions, params = entity_lookup(table, raw[0], raw[1], raw[1])
         has_rowid = not without_rowid(self._conn, table.table)
         source = table.source_with_rowid if has_rowid else table.source
         stored_in = {
-            "payload": shape.payload,
-            "tags": shape.tags.column if isinstance(shape.tags, TagColumn) else None,
-            "event_type": shape.event_type,
-            "metadata": shape.metadata,
+            "payload": layout.payload,
+            "tags": layout.tag_column,
+            "event_type": layout.event_type,
+            "metadata": layout.metadata,
         }
         sql = f"{source} WHERE {conditions['rows_of_entity']}"
         row = _Row(sql, params, table.table, None, stored_in)

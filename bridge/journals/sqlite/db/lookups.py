@@ -5,7 +5,7 @@ from bridge.core.model.positions import SortKey
 from bridge.journals.shared.typed_ids import integer_id, uuid_bytes
 from bridge.journals.sqlite.db.table import SqliteTable
 
-__all__ = ["entity_lookup", "place_params"]
+__all__ = ["entity_lookup", "sort_key_params"]
 
 
 def entity_lookup(
@@ -17,7 +17,7 @@ def entity_lookup(
     """
     is_stand_in = persistence_id.startswith(STAND_IN_PREFIX)
     exact = table.sql("read", "of_stand_in" if is_stand_in else "of_entity")
-    indexed = not is_stand_in and table.shape is not None and len(table.shape.persistence_id) == 1
+    indexed = not is_stand_in and len(table.layout.persistence_id) == 1
     in_journal = f"{table.sql('read', 'by_index')} AND {exact}" if indexed else exact
     raw_id = uuid_bytes(persistence_id) or integer_id(persistence_id)
     if isinstance(raw_id, int) and raw_id >= 2**63:
@@ -26,9 +26,9 @@ def entity_lookup(
     return conditions, {"pid": persistence_id, "raw_id": raw_id, "first": first, "last": last}
 
 
-def place_params(place: SortKey) -> dict[str, object]:
+def sort_key_params(sort_key: SortKey) -> dict[str, object]:
     """Return a backfill sort key as parameters; ids compare as UTF-8 in any file encoding."""
     return {
         f"after_{i}": part.encode() if isinstance(part, str) else part
-        for i, part in enumerate(place)
+        for i, part in enumerate(sort_key)
     }

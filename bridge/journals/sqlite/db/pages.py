@@ -18,7 +18,7 @@ from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.page_builder import FetchContent, take_page
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow, RowMaker
 from bridge.journals.sqlite.db.large_rows import LargeRows, small_values_only
-from bridge.journals.sqlite.db.lookups import entity_lookup, place_params
+from bridge.journals.sqlite.db.lookups import entity_lookup, sort_key_params
 from bridge.journals.sqlite.db.table import SqliteTable
 
 __all__ = ["SqlitePageReader"]
@@ -61,8 +61,8 @@ class SqlitePageReader:
         def make(raw: RawRow, payload: bytes | None) -> JournalRow:
             nonlocal number
             _, number, time = raw[SORT_KEY:]
-            place = raw[:2] if position.by_entity else (time, *raw[:2])
-            return self._make((*raw[:SORT_KEY], *place), payload)
+            sort_key = raw[:2] if position.by_entity else (time, *raw[:2])
+            return self._make((*raw[:SORT_KEY], *sort_key), payload)
 
         rows, more = self._page("backfill_page", {"after": number}, make)
         self._backfill_number = number
@@ -104,7 +104,7 @@ class SqlitePageReader:
             self._conn.execute(self._sql("read", name, order=order))
         self._backfill_number = 0
         if position.after is not None:
-            params = place_params(position.after)
-            place = ", ".join(f":{name}" for name in params)
-            statement = self._sql("read", "backfill_count_before", order=order, place=place)
+            params = sort_key_params(position.after)
+            sort_key = ", ".join(f":{name}" for name in params)
+            statement = self._sql("read", "backfill_count_before", order=order, sort_key=sort_key)
             self._backfill_number = self._conn.execute(statement, params).fetchone()[0]

@@ -6,8 +6,8 @@ import sqlite3
 from collections.abc import Iterable
 
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.sqlite.db.column_sql import key_columns
 from bridge.journals.sqlite.db.table import SqliteTable, quoted
+from bridge.layouts import BRIDGE_COLUMNS
 
 __all__ = [
     "columns",
@@ -21,16 +21,7 @@ __all__ = [
     "wrong_copies",
 ]
 
-_EVENTS = (
-    "persistence_id",
-    "sequence_nr",
-    "event_type",
-    "content_type",
-    "payload",
-    "tags",
-    "metadata",
-    "timestamp_ms",
-)
+
 _COPIES = (
     "persistence_id",
     "sequence_nr",
@@ -60,11 +51,11 @@ def columns(conn: sqlite3.Connection, name: str) -> dict[str, int]:
 
 def has_unique_key(conn: sqlite3.Connection, table: SqliteTable) -> bool:
     """Return whether an index keeps two rows from having one id and sequence number."""
-    if table.shape is None:
+    if table.layout.is_own:
         return True
     statement = named_statements("bridge.journals.sqlite", "inspect")["unique_keys"]
     found = conn.execute(statement, {"table": table.table}).fetchall()
-    return any(set(json.loads(names)) <= set(key_columns(table.shape)) for (names,) in found)
+    return any(set(json.loads(names)) <= set(table.layout.key) for (names,) in found)
 
 
 def numeric_columns(conn: sqlite3.Connection, name: str) -> dict[str, str]:
@@ -75,25 +66,25 @@ def numeric_columns(conn: sqlite3.Connection, name: str) -> dict[str, str]:
 
 def has_text_ids(conn: sqlite3.Connection, table: SqliteTable) -> bool:
     """Return whether ids are one TEXT column that compares exactly, and numbers an INTEGER one."""
-    shape = table.shape
-    if shape is None or len(shape.persistence_id) > 1:
+    layout = table.layout
+    if len(layout.persistence_id) > 1:
         return False
     found = conn.execute(f"PRAGMA table_xinfo({quoted(table.table)})")
     declared = {row[1]: row[2].upper() for row in found}
     text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, table.table) or "")
     return (
-        re.search("CHAR|CLOB|TEXT", declared.get(shape.persistence_id[0], "")) is not None
-        and "INT" in declared.get(shape.sequence_nr, "")
+        re.search("CHAR|CLOB|TEXT", declared.get(layout.persistence_id[0], "")) is not None
+        and "INT" in declared.get(layout.sequence_nr, "")
         and re.search(r"\bCOLLATE\b", text, re.IGNORECASE) is None
     )
 
 
 def wrong_columns(conn: sqlite3.Connection, table: SqliteTable) -> list[str]:
     """Describe the columns that a journal lacks."""
-    shape = table.shape
-    if shape and shape.id and without_rowid(conn, table.table):
+    layout = table.layout
+    if layout.id and not layout.is_own and without_rowid(conn, table.table):
         return ["it is WITHOUT ROWID, so there is no rising id"]
-    return _missing(conn, table.table, _EVENTS if shape is None else shape.names)
+    return _missing(conn, table.table, BRIDGE_COLUMNS if layout.is_own else layout.names)
 
 
 def wrong_copies(conn: sqlite3.Connection, name: str) -> list[str]:

@@ -4,10 +4,11 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bridge.errors import ConfigError
+from bridge.journals.shared.messages import require_default_name
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.row_mapper import RowMaker, row_maker
-from bridge.journals.sqlite.db.column_sql import expressions, key_columns, quoted
-from bridge.layouts import THIRD_PARTY_LAYOUTS, Layout
+from bridge.journals.sqlite.db.column_sql import expressions, quoted
+from bridge.layouts import LAYOUTS, Layout
 
 __all__ = ["INSERT_TRIGGER", "OUTBOX", "PURGED_TABLE", "STATE_TABLE", "SqliteTable", "quoted"]
 
@@ -15,8 +16,6 @@ OUTBOX = "bridge_outbox"
 PURGED_TABLE = "bridge_purged"
 STATE_TABLE = "bridge_state"
 INSERT_TRIGGER = "bridge_outbox_copy"
-
-_EVENTS = "bridge_events"
 
 
 @dataclass(frozen=True)
@@ -32,7 +31,7 @@ class SqliteTable:
         ConfigError: `install` or `table` does not fit the layout.
     """
 
-    layout: str
+    layout_name: str
     install: str | None
     table: str
     columns: Layout | None = None
@@ -44,25 +43,19 @@ class SqliteTable:
                 "primary key",
                 "use install outbox",
             )
-        if (self.shape is None) != (self.install is None):
+        if self.layout.is_own != (self.install is None):
             raise ConfigError(
-                f"install {self.install!r} does not fit layout {self.layout!r}",
+                f"install {self.install!r} does not fit layout {self.layout_name!r}",
                 "a third-party table takes install outbox, layout bridge takes none",
             )
-        if self.shape is None and self.table != _EVENTS:
-            raise ConfigError(
-                f"layout bridge has its events in {_EVENTS}, not in {self.table!r}",
-                "leave the table name out",
-            )
+        require_default_name(self.layout, self.table)
 
-    @property
-    def shape(self) -> Layout | None:
-        """The columns of a third-party table; None for `bridge_events`."""
-        found = self.columns or (
-            None if self.layout == "bridge" else THIRD_PARTY_LAYOUTS[self.layout]
-        )
+    @cached_property
+    def layout(self) -> Layout:
+        """The table's columns."""
+        found = self.columns or LAYOUTS[self.layout_name]
         # The rowid serves as the rising id, for which other databases need a column.
-        return replace(found, id="rowid") if found and found.id else found
+        return replace(found, id="rowid") if found.id and not found.is_own else found
 
     @property
     def read_table(self) -> str:
@@ -72,7 +65,7 @@ class SqliteTable:
     @property
     def row_maker(self) -> RowMaker:
         """The converter for raw rows of the reading statements."""
-        return row_maker(self.shape)
+        return row_maker(self.layout)
 
     def sql(self, file: str, name: str, **values: str) -> str:
         """Return a statement of this package with the journal's names and `values` filled in."""
@@ -82,10 +75,8 @@ class SqliteTable:
     @property
     def trigger(self) -> str:
         """The statement that creates the trigger."""
-        if self.shape is None:
-            return ""
         template = named_statements("bridge.journals.sqlite", "install")["create_trigger"]
-        return template.format(journal_table=quoted(self.table), **expressions(self.shape, "NEW"))
+        return template.format(journal_table=quoted(self.table), **expressions(self.layout, "NEW"))
 
     @property
     def source(self) -> str:
@@ -102,7 +93,7 @@ class SqliteTable:
 
         It needs `has_text_ids`. A row with an unusable key does not match its copy here.
         """
-        pid, *_, number = key_columns(self.shape) if self.shape else ("", "")
+        pid, *_, number = self.layout.key
         native = {"persistence_id": pid, "sequence_nr": number}
         native |= {"row_id": "rowid"} if with_rowid else {}
         return self._source({name: f"raw.{quoted(column)}" for name, column in native.items()})
@@ -113,15 +104,15 @@ class SqliteTable:
         return self._names["key"]
 
     def _source(self, more: dict[str, str]) -> str:
-        if self.shape is None:
+        if self.layout.is_own:
             return quoted(self.table)
-        found = expressions(self.shape, "raw")
+        found = expressions(self.layout, "raw")
         is_event, stand_in = found.pop("is_event"), found.pop("stand_in")
         pid, number = found["persistence_id"], found["sequence_nr"]
         usable = f"CASE WHEN {number} IS NOT NULL THEN {pid} END"
         found["persistence_id"] = f"coalesce({usable}, CAST({stand_in} AS BLOB))"
         found["sequence_nr"] = f"coalesce({number}, 0)"
-        found |= {f"raw_{i}": f"raw.{quoted(n)}" for i, n in enumerate(key_columns(self.shape))}
+        found |= {f"raw_{i}": f"raw.{quoted(n)}" for i, n in enumerate(self.layout.key)}
         selected = ", ".join(f"{sql} AS {quoted(name)}" for name, sql in (found | more).items())
         return f"(SELECT {selected} FROM {quoted(self.table)} AS raw WHERE {is_event})"
 
@@ -130,7 +121,7 @@ class SqliteTable:
         fragments = named_statements("bridge.journals.sqlite", "read")
         utf8 = fragments["utf8"].format
         key = fragments["key"].format(id_bytes=utf8(value="persistence_id"))
-        raw_key = [f"raw_{i}" for i in range(len(key_columns(self.shape)) if self.shape else 0)]
+        raw_key = [f"raw_{i}" for i in range(len(self.layout.key))]
         return {
             "journal": self.source,
             "journal_with_rowid": self.source_with_rowid,
@@ -141,8 +132,8 @@ class SqliteTable:
             "key_bytes": utf8(value=key),
             "number": fragments["number"],
             "payload": utf8(value="payload"),
-            "time": '"timestamp"' if self.shape else "timestamp_ms",
-            "content_type": "NULL" if self.shape else "content_type",
+            "time": self.layout.time_alias,
+            "content_type": self.layout.content_type_column or "NULL",
             "raw_key": ", ".join(raw_key),
             "same_raw_key": " AND ".join(f"journal.{name} IS backfill.{name}" for name in raw_key),
         }

@@ -13,7 +13,7 @@ from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.row_mapper import distinct_tags
 from bridge.journals.shared.witness import Witness
 from bridge.journals.sqlite.db.connection import connect, database_errors
-from bridge.journals.sqlite.db.lookups import place_params
+from bridge.journals.sqlite.db.lookups import sort_key_params
 from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
 
@@ -70,7 +70,7 @@ class SqliteHealth(JournalHealth):
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         with self._session() as conn:
             lists = conn.execute(self._table.sql(_FILE, "tag_lists"), {"rows": row_limit})
-            return distinct_tags(self._table.shape, (text for (text,) in lists), tag_limit)
+            return distinct_tags(self._table.layout, (text for (text,) in lists), tag_limit)
 
     def close(self) -> None:
         if self._conn is not None:
@@ -88,7 +88,7 @@ class SqliteHealth(JournalHealth):
                 statement = self._table.sql(
                     _FILE, "lag_backfill", after=condition if after else "1"
                 )
-                return statement, place_params(after or ())
+                return statement, sort_key_params(after or ())
             case SequencePosition(number):
                 return self._table.sql(_FILE, "lag"), {"after": number}
             case _:

@@ -109,7 +109,7 @@ class SqliteSource:
         self._display_name = f"{file} {table.table}"
         self._table = table
         self._meta = f"{table.table}_meta"
-        self._read_tags = tag_reader(table.shape)
+        self._read_tags = tag_reader(table.layout)
         self._cursor = cursor
         for position in (cursor.position, cursor.origin) if cursor else ():
             _require_fitting(position, self._display_name)
@@ -156,7 +156,7 @@ class SqliteSource:
             found = self._db.execute(
                 "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?", [self._meta]
             ).fetchone()
-        with_meta = found is not None and self._table.layout == "actor-ts"
+        with_meta = found is not None and self._table.layout_name == "actor-ts"
         statement = _KEPT_WITH_META if with_meta else _KEPT
         for pid, first in self._stream(statement, _AMONG, entities=entities):
             if isinstance(first, int):
@@ -184,7 +184,7 @@ class SqliteSource:
             if not gone and kind != 0:
                 with self._errors():
                     digest = self._digests.of(payload)
-                content = row_content(self._table.shape, digest, kind, time)
+                content = row_content(self._table.layout, digest, kind, time)
             known = None if tags == 0 else self._read_tags(tags)
             state = _state(self._cursor, row)
             yield source_event((pid, seq), known, state, content, gone=bool(gone))
@@ -236,9 +236,9 @@ def _state(cursor: Cursor | None, row: _Raw) -> int:
             return RowState.BEFORE_START
         return RowState.PURGED if purged else RowState.EXPECTED
     if ordering is None and isinstance(position, BackfillPosition) and position.after is not None:
-        place = (pid, seq) if position.by_entity else (time, pid, seq)
+        sort_key = (pid, seq) if position.by_entity else (time, pid, seq)
         # Text compares by bytes in SQLite, and UTF-8 bytes sort as code points do in Python.
-        return RowState.EXPECTED if place <= position.after else RowState.PENDING
+        return RowState.EXPECTED if sort_key <= position.after else RowState.PENDING
     return RowState.PENDING
 
 

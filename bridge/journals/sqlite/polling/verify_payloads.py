@@ -31,7 +31,7 @@ class PayloadDigests:
 
     def __init__(self, db: sqlite3.Connection, table: SqliteTable, max_bytes: int | None) -> None:
         self._db = db
-        self._stored_in = (table.table, table.shape.payload if table.shape else "payload")
+        self._stored_in = (table.table, table.layout.payload)
         self._max_bytes = max_bytes or 0
         self.column = "NULL"
         if max_bytes is None:

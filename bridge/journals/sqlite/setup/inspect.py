@@ -8,7 +8,6 @@ from bridge.errors import shortened
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.sqlite.db.column_sql import key_columns
 from bridge.journals.sqlite.db.required_columns import (
     has_unique_key,
     is_autoincrement,
@@ -80,7 +79,7 @@ def _check_compaction(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[
 
 
 def _check_merged_ids(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
-    name, ids = table.table, table.shape.persistence_id if table.shape else ("persistence_id",)
+    name, ids = table.table, table.layout.persistence_id
     statement = named_statements("bridge.journals.sqlite", "inspect")["merging_collation"]
     row = conn.execute(statement, {"table": name, "ids": json.dumps(ids)}).fetchone()
     if row is not None:
@@ -102,15 +101,14 @@ def _check_outbox(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
     for wrong in wrong_copies(conn, table.read_table):
         yield error(f"{table.read_table}: {wrong}", "`bridge uninstall`, then `bridge init`")
     yield from check_trigger(conn, table)
-    if table.shape is not None:
-        if not has_unique_key(conn, table):
-            yield no_unique_key(table.table, key_columns(table.shape))
-        yield from _check_columns(conn, table.table, table.shape)
+    if not has_unique_key(conn, table):
+        yield no_unique_key(table.table, table.layout.key)
+    yield from _check_columns(conn, table.table, table.layout)
 
 
-def _check_columns(conn: sqlite3.Connection, name: str, shape: Layout) -> Iterator[Finding]:
+def _check_columns(conn: sqlite3.Connection, name: str, layout: Layout) -> Iterator[Finding]:
     for column, declared in numeric_columns(conn, name).items():
-        if column in (*shape.persistence_id, shape.payload):
+        if column in (*layout.persistence_id, layout.payload):
             yield warning(
                 f"{name}: column {column} is {declared}, in which SQLite stores a string such as "
                 "'1.10' or '007' as a number, and loses digits",

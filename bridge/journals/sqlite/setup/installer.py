@@ -127,7 +127,7 @@ class SqliteInstaller(Installer):
         problems = wrong_columns(conn, table)
         if problems:
             raise SetupError(
-                f"{table.table} is not a journal of layout {table.layout}: {problems[0]}",
+                f"{table.table} is not a journal of layout {table.layout_name}: {problems[0]}",
                 "correct layout and table in the configuration",
                 code="journal-unfit",
             )
@@ -161,7 +161,7 @@ class SqliteInstaller(Installer):
 
     def _record(self, conn: sqlite3.Connection) -> None:
         table = self._table
-        what = {"layout": table.layout, "install": table.install, "table": table.table}
+        what = {"layout": table.layout_name, "install": table.install, "table": table.table}
         values = {"install": json.dumps(what), "system": new_token()}
         if table.install is not None and not without_rowid(conn, table.table):
             last = conn.execute(self._sql("last_rowid")).fetchone()[0]

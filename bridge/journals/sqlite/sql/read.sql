@@ -108,7 +108,7 @@ FROM {journal} AS journal WHERE {has_no_copy} ORDER BY {order}
 
 -- name: backfill_count_before
 -- Counts the sorted backfill rows at or before a sort key.
-SELECT coalesce(max(number), 0) FROM temp.bridge_backfill WHERE ({order}) <= ({place})
+SELECT coalesce(max(number), 0) FROM temp.bridge_backfill WHERE ({order}) <= ({sort_key})
 
 -- name: backfill_page
 -- Skips rows that were deleted meanwhile. A reinserted row is read from the outbox instead.

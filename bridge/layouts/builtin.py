@@ -1,0 +1,185 @@
+"""The built-in layouts: bridge's own table, and those of other frameworks."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from bridge.layouts.model import FixedTags, Layout, TagColumn, TagTable
+
+__all__ = ["BRIDGE", "BRIDGE_COLUMNS", "LAYOUTS", "THIRD_PARTY_LAYOUTS"]
+
+BRIDGE: Final = Layout(
+    table="bridge_events",
+    persistence_id=("persistence_id",),
+    sequence_nr="sequence_nr",
+    payload="payload",
+    tags=TagColumn("tags"),
+    binary=True,
+    content_type=None,
+    timestamp="timestamp_ms",
+    time_format="ms",
+    event_type="event_type",
+    metadata="metadata",
+    id="ordering",
+    content_type_column="content_type",
+    is_own=True,
+)
+"""The table that `bridge.writer` appends to."""
+
+BRIDGE_COLUMNS: Final = (
+    "persistence_id",
+    "sequence_nr",
+    "event_type",
+    "content_type",
+    "payload",
+    "tags",
+    "metadata",
+    "timestamp_ms",
+)
+"""Its columns in their order, without those that carry the commit order."""
+
+ACTOR_TS = Layout(
+    table="events",
+    persistence_id=("persistence_id",),
+    sequence_nr="sequence_nr",
+    payload="payload",
+    typed_payload=True,
+    tags=TagColumn("tags", "commas"),
+    timestamp="timestamp",
+    time_format="ms",
+)
+"""actor-ts, a TypeScript actor framework: the same table on each database."""
+
+AKKA_JDBC = Layout(
+    table="event_journal",
+    persistence_id=("persistence_id",),
+    sequence_nr="sequence_number",
+    payload="event_payload",
+    binary=True,
+    content_type=None,
+    tags=TagTable(
+        "event_tag",
+        "tag",
+        {"persistence_id": "persistence_id", "sequence_number": "sequence_number"},
+    ),
+    timestamp="write_timestamp",
+    time_format="ms",
+    event_type="event_ser_manifest",
+    headers=("event_ser_id", "adapter_manifest"),
+    skip=("deleted", True),
+    id="ordering",
+)
+"""Akka and Apache Pekko: the JDBC, R2DBC and Cassandra plug-ins of their persistence modules.
+
+Payloads are serializer output, and `event_ser_id` identifies the serializer. When all events of an
+entity are deleted, a row marked as deleted keeps its highest sequence number.
+"""
+
+PEKKO_JDBC = replace(AKKA_JDBC, tags=TagTable("event_tag", "tag", {"event_id": "ordering"}))
+
+AKKA_R2DBC = Layout(
+    table="event_journal",
+    persistence_id=("persistence_id",),
+    sequence_nr="seq_nr",
+    payload="event_payload",
+    binary=True,
+    content_type=None,
+    tags=TagColumn("tags"),
+    timestamp="db_timestamp",
+    event_type="event_ser_manifest",
+    headers=("event_ser_id", "adapter_manifest"),
+    skip=("deleted", True),
+)
+
+AKKA_CASSANDRA = Layout(
+    table="messages",
+    persistence_id=("persistence_id",),
+    sequence_nr="sequence_nr",
+    payload="event",
+    tags=TagColumn("tags"),
+)
+"""Only the fields that the configuration needs; the backend defines how the table is read."""
+
+DEBEZIUM_OUTBOX = Layout(
+    table="outbox",
+    persistence_id=("aggregateid",),
+    sequence_nr=None,
+    payload="payload",
+    tags=TagColumn("aggregatetype"),
+    event_type="type",
+    headers=("id",),
+    event_id="id",
+)
+"""The outbox table of Debezium's outbox event router, with its default column names.
+
+It has no sequence numbers, so events are numbered on arrival. The aggregate type is their tag.
+"""
+
+EVENTSOURCING = Layout(
+    table="stored_events",
+    persistence_id=("originator_id",),
+    sequence_nr="originator_version",
+    payload="state",
+    binary=True,
+    content_type=None,
+    tags=FixedTags(("events",)),
+    event_type="topic",
+    id="notification_id",
+)
+"""The Python library `eventsourcing`. `topic` is the event's class; its time is inside `state`."""
+
+MARTEN = Layout(
+    table="mt_events",
+    persistence_id=("stream_id",),
+    sequence_nr="version",
+    payload="data",
+    binary_payload="bdata",
+    tags=FixedTags(("events",)),
+    timestamp="timestamp",
+    event_type="type",
+    headers=("id", "tenant_id", "mt_dotnet_type"),
+    skip=("type", "tombstone"),
+    id="seq_id",
+    id_at_insert=False,
+    updates_rows=True,
+)
+"""Marten, an event store for .NET on PostgreSQL.
+
+It may fetch an event's `seq_id` before the transaction that uses it begins, and fills ids that were
+not used with events of type `tombstone`. A binary serializer writes to `bdata` and leaves a
+placeholder in `data`. Archiving a stream updates its rows, or moves them to another partition.
+"""
+
+MESSAGE_DB = Layout(
+    table="messages",
+    persistence_id=("stream_name",),
+    sequence_nr="position",
+    payload="data",
+    tags=TagColumn("stream_name", "category"),
+    timestamp="time",
+    event_type="type",
+    headers=("id",),
+    metadata="metadata",
+    id="global_position",
+)
+"""Message DB, an event store in PostgreSQL.
+
+Positions start at 0. The tag is the stream's category: `order` for the stream `order-7`.
+"""
+
+THIRD_PARTY_LAYOUTS: Final[Mapping[str, Layout]] = {
+    "actor-ts": ACTOR_TS,
+    "akka-cassandra": AKKA_CASSANDRA,
+    "akka-jdbc": AKKA_JDBC,
+    "akka-r2dbc": AKKA_R2DBC,
+    "debezium-outbox": DEBEZIUM_OUTBOX,
+    "eventsourcing": EVENTSOURCING,
+    "marten": MARTEN,
+    "message-db": MESSAGE_DB,
+    "pekko-cassandra": AKKA_CASSANDRA,
+    "pekko-jdbc": PEKKO_JDBC,
+    "pekko-r2dbc": AKKA_R2DBC,
+}
+"""Every built-in layout except `bridge`."""
+
+LAYOUTS: Final[Mapping[str, Layout]] = {"bridge": BRIDGE, **THIRD_PARTY_LAYOUTS}
