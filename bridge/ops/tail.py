@@ -8,7 +8,8 @@ from bridge.config import Config
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.headers import FORMAT_HEADER
 from bridge.errors import ConfigError, SetupError
-from bridge.kafka.consume.tail import TailedRecord, tail
+from bridge.kafka.consume.ranges import LogRecord
+from bridge.kafka.consume.tail import tail
 from bridge.kafka.factory import kafka_settings, kafka_topics, topic_names
 from bridge.ops.text import printable
 
@@ -19,7 +20,7 @@ _PREVIEW_CHARACTERS = 120
 
 def tail_tag(
     config: Config, journal: str, tag: str, *, from_beginning: bool
-) -> Generator[TailedRecord, None, None]:
+) -> Generator[LogRecord, None, None]:
     """Yield the committed records of the tag's topic as they arrive, forever.
 
     Raises:
@@ -40,7 +41,7 @@ def tail_tag(
     yield from tail(kafka_settings(config), topic, facts.partitions, from_beginning=from_beginning)
 
 
-def payload_of(record: TailedRecord, decoder: PayloadDecoder) -> bytes | None:
+def payload_of(record: LogRecord, decoder: PayloadDecoder) -> bytes | None:
     """Return the payload inside a formatted record; the value of any other, or if malformed.
 
     Raises:
@@ -56,7 +57,7 @@ def payload_of(record: TailedRecord, decoder: PayloadDecoder) -> bytes | None:
         return record.value
 
 
-def record_text(record: TailedRecord, payload: bytes | None = None) -> str:
+def record_text(record: LogRecord, payload: bytes | None = None) -> str:
     """Format a line: partition, offset, key, id, type, time, size and start of the payload."""
     value = record.value
     parts = [
@@ -68,7 +69,7 @@ def record_text(record: TailedRecord, payload: bytes | None = None) -> str:
     return "  ".join(parts)
 
 
-def record_json(record: TailedRecord, payload: bytes | None = None) -> dict[str, Any]:
+def record_json(record: LogRecord, payload: bytes | None = None) -> dict[str, Any]:
     """Return the record as JSON. Bytes that are not UTF-8 go to ``*_base64``."""
     value = record.value
     return {
@@ -96,7 +97,7 @@ def _json(name: str, data: bytes | None) -> dict[str, str | None]:
         return {f"{name}_base64": base64.b64encode(data).decode()}
 
 
-def _header(record: TailedRecord, name: str) -> str | None:
+def _header(record: LogRecord, name: str) -> str | None:
     value = record.headers.get(name)
     return None if value is None else value.decode(errors="backslashreplace")
 

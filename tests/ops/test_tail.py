@@ -4,7 +4,7 @@ import json
 
 from confluent_kafka import Producer
 
-from bridge.kafka.consume.tail import TailedRecord
+from bridge.kafka.consume.ranges import LogRecord
 from bridge.ops.tail import record_json, record_text
 from tests.ops.shop import Shop
 
@@ -50,8 +50,8 @@ def test_an_unknown_topic_is_reported_at_once(shop: Shop) -> None:
     assert "topics.exclude" in answer.err
 
 
-def record(value: bytes | None, key: bytes = b"p") -> TailedRecord:
-    return TailedRecord("t", 1, 2, 3, key, value, {"ce_id": b"p/\x1b[2J"})
+def record(value: bytes | None, key: bytes = b"p") -> LogRecord:
+    return LogRecord("t", 1, 2, 3, key, value, {"ce_id": b"p/\x1b[2J"})
 
 
 def test_untrusted_text_cannot_inject_control_sequences() -> None:

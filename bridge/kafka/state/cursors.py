@@ -102,8 +102,9 @@ class KafkaCursorStore:
                 start = max(begin, end - reach)
                 values = (r for r in committed(start, end) if r.value is not None)
                 if last := deque(values, maxlen=1):
-                    offset, timestamp_ms, _, value = last[0]
-                    return CommittedCursor(decode_cursor(value or b""), offset, timestamp_ms)
+                    record = last[0]
+                    cursor = decode_cursor(record.value or b"")
+                    return CommittedCursor(cursor, record.offset, record.timestamp_ms or 0)
                 if start == begin:
                     if begin == 0:
                         # Nothing was ever committed. Compaction keeps a key's last record, so the

@@ -20,7 +20,8 @@ from bridge.kafka.admin.log_ranges import LogRangeReader
 from bridge.kafka.client.errors import to_bridge_error
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
-from bridge.kafka.state.state_partition import LogRecord, StatePartition
+from bridge.kafka.consume.ranges import LogRecord
+from bridge.kafka.state.state_partition import StatePartition
 
 __all__ = ["CachedOffset", "HeadsCache", "KafkaHeads"]
 

@@ -77,11 +77,11 @@ class KafkaPauses:
             self._found, self._next = {}, 0
         if (start := max(begin, self._next)) < end:
             with self._log.reader() as records:
-                for offset, _, key, value in records(start, end):
-                    if key is not None and key.startswith(PAUSE_KEY_PREFIX):
-                        self.last_offset = offset
-                        if value is None:
-                            self._found.pop(key, None)
+                for record in records(start, end):
+                    if record.key is not None and record.key.startswith(PAUSE_KEY_PREFIX):
+                        self.last_offset = record.offset
+                        if record.value is None:
+                            self._found.pop(record.key, None)
                         else:
-                            self._found[key] = value
+                            self._found[record.key] = record.value
         self._next = end

@@ -1,27 +1,14 @@
 """Reads one partition of a state topic up to its high watermark."""
 
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
-from typing import NamedTuple
-
-from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
+from contextlib import contextmanager
 
 from bridge.errors import OperatorError, UnavailableError
-from bridge.kafka.client.admin_calls import POLL_S, BrokerWait
-from bridge.kafka.client.lifecycle import create_client
-from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind
+from bridge.kafka.client.offsets import KafkaOffsets, OffsetKind, PartitionId
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.consume.ranges import LogRecord, RangeReader, SilenceLimit
 
-__all__ = ["LogRecord", "StatePartition"]
-
-
-class LogRecord(NamedTuple):
-    """A committed record; `value` is None for a tombstone."""
-
-    offset: int
-    timestamp_ms: int
-    key: bytes | None
-    value: bytes | None
+__all__ = ["StatePartition"]
 
 
 class StatePartition:
@@ -85,39 +72,14 @@ class StatePartition:
 
         That function raises UnavailableError if a transaction stays open for too long.
         """
-        isolation = {} if self.committed_only else {"isolation.level": "read_uncommitted"}
-        with closing(create_client(Consumer, self._settings.reader() | isolation)) as consumer:
-            yield lambda start, end: self._committed(consumer, start, end)
+        limit = SilenceLimit(self._wait_s, self._hidden)
+        with RangeReader(self._settings, limit, committed_only=self.committed_only) as reader:
+            yield lambda start, end: reader.records({self._tp: (start, end)})
 
-    def _committed(self, consumer: Consumer, start: int, end: int) -> Iterator[LogRecord]:
-        consumer.assign([TopicPartition(*self._tp, start)])
-        wait = BrokerWait(self._wait_s, self._settings)
-        reached = start
-        while reached < end:
-            message = consumer.poll(POLL_S)
-            if message is not None:
-                error = message.error()
-                # Partition EOF before `end` only marks the last stable offset.
-                reached = _next_offset(message.offset(), error)
-                if error is None and reached <= end:
-                    value, key = message.value(), message.key()
-                    yield LogRecord(reached - 1, message.timestamp()[1], key, value)
-                    wait.restart()  # the limit is for silence, not for a long log
-            if reached < end and wait.is_over():
-                raise self._hidden(reached, end)
-
-    def _hidden(self, reached: int, end: int) -> UnavailableError:
+    def _hidden(self, _tp: PartitionId, reached: int, end: int) -> UnavailableError:
         return UnavailableError(
             f"{self.display_name}: committed records end at offset {reached}, the partition at "
             f"{end}: an open transaction of another producer hides the rest",
             "`kafka-transactions.sh find-hanging` names it; it ends by its time-out or an abort",
             code="kafka-open-transaction",
         )
-
-
-def _next_offset(offset: int | None, error: KafkaError | None) -> int:
-    if error is not None and error.code() != KafkaError._PARTITION_EOF:
-        raise KafkaException(error)
-    if offset is None:
-        raise RuntimeError("a fetched message without an offset")
-    return offset if error is not None else offset + 1

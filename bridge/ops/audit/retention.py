@@ -22,8 +22,9 @@ from bridge.kafka.client.errors import to_bridge_error
 from bridge.kafka.client.lifecycle import create_client
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.ops.audit.placement import Placement
-from bridge.ops.audit.topics import OffsetRanges, read_records
+from bridge.ops.audit.topics import read_records
 
 __all__ = ["CLOCK_SKEW_MS", "Retention"]
 

@@ -1,10 +1,9 @@
 """Read the committed records of topics up to fixed offsets."""
 
-import time
 from collections.abc import Callable, Iterator, Mapping
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, Message
 
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
 from bridge.envelope.digest import content_digest
@@ -12,31 +11,19 @@ from bridge.envelope.headers import FORMAT_HEADER
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify_digests import RecordContent, record_content
 from bridge.kafka.admin.log_ranges import LogRangeReader
-from bridge.kafka.client.errors import to_bridge_error
-from bridge.kafka.client.lifecycle import create_client
+from bridge.kafka.client.errors import outage, to_bridge_error
+from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings
+from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
 from bridge.ops.audit.progress import ProgressCallback, no_progress
 
-__all__ = ["OffsetRanges", "TopicRecord", "read_offset_ranges", "read_records"]
+__all__ = ["TopicRecord", "read_offset_ranges", "read_records"]
 
 
 STALLED_S = 60.0
 """Time-out without any record. The broker aborts an open transaction after 15 to 25 s."""
 
 _FROM_CONNECTOR = "it has the header id and no ce_id, like a record of Debezium"
-_BLOCK = 256
-_MEMORY = {"queued.max.messages.kbytes": 8_192, "fetch.max.bytes": 8_388_608}
-
-_TRANSIENT = {
-    # The client retries these; `STALLED_S` bounds the wait.
-    KafkaError._ALL_BROKERS_DOWN,
-    KafkaError._TRANSPORT,
-    KafkaError._RESOLVE,
-    KafkaError._TIMED_OUT,
-}
-
-OffsetRanges = Mapping[tuple[str, int], tuple[int, int]]
-"""The log start offset and high watermark of each (topic, partition)."""
 
 
 class TopicRecord(NamedTuple):
@@ -96,79 +83,41 @@ def read_records(
     Raises:
         UnavailableError: the brokers are unreachable, or return nothing for a minute.
     """
-    unread = {at: end for at, (begin, end) in spans.items() if begin < end}
-    if not unread:
+    total, done = sum(max(0, end - start) for start, end in spans.values()), 0
+    if not total:
         return
-    total, done = sum(end - spans[at][0] for at, end in unread.items()), 0
-    consumer = create_client(Consumer, {**settings.reader(), **_MEMORY})
     try:
-        consumer.assign([TopicPartition(t, p, spans[t, p][0]) for t, p in unread])
-        for block in _blocks(consumer, unread):
-            progress("reading topics", done, total)
-            done += len(block)
-            for message, at_end in block:
-                topic, partition, offset = _location(message)
-                end = unread.get((topic, partition))
-                if end is None:
-                    continue
-                if not at_end and offset < end:
+        with RangeReader(settings, SilenceLimit(STALLED_S, _hidden), bulk=True) as reader:
+            for messages in reader.polls(spans):
+                progress("reading topics", done, total)
+                done += len(messages)
+                for (topic, partition), offset, message in messages:
                     key = message.key()
                     if wants is None or wants(topic, partition, key):
                         record = _record(message, (topic, partition, offset), key, parts)
                         yield _with_content(record, message) if contents else record
-                if offset >= end - (not at_end):
-                    del unread[topic, partition]
-                    consumer.incremental_unassign([TopicPartition(topic, partition)])
     except KafkaException as e:
+        error = e.args[0]
+        if isinstance(error, KafkaError) and error.code() == KafkaError._AUTO_OFFSET_RESET:
+            what = f"records were deleted while they were being read ({error.str()})"
+            raise outage(what, "retention has overtaken the command; run it again") from e
         raise to_bridge_error(e, "reading the topics") from e
-    finally:
-        consumer.close()
 
 
-def _blocks(
-    consumer: Consumer, unread: Mapping[tuple[str, int], int]
-) -> Iterator[list[tuple[Message, bool]]]:
-    """Yield batches of (message, is end of partition) until `unread` is empty."""
-    deadline = time.monotonic() + STALLED_S
-    while unread:
-        block = [(message, message.error()) for message in consumer.consume(_BLOCK, timeout=0.1)]
-        yield [(message, error is not None) for message, error in block if _is_record_or_eof(error)]
-        if any(error is None for _, error in block):
-            deadline = time.monotonic() + STALLED_S
-        elif time.monotonic() > deadline:
-            (topic, partition), end = next(iter(unread.items()))
-            raise UnavailableError(
-                f"Kafka: {topic}[{partition}] returns no committed records up to offset {end}",
-                "`kafka-transactions.sh find-hanging` names an open transaction that hides them; "
-                "wait for its time-out, or abort it",
-                code="kafka-open-transaction",
-            )
-
-
-def _is_record_or_eof(error: KafkaError | None) -> bool:
-    """Return whether a message is a record or an end of partition. Raise permanent errors."""
-    if error is None or error.code() == KafkaError._PARTITION_EOF:
-        return True
-    if error.code() in _TRANSIENT:
-        return False
-    if error.code() == KafkaError._AUTO_OFFSET_RESET:
-        raise UnavailableError(
-            f"Kafka: records were deleted while they were being read ({error.str()})",
-            "retention has overtaken the command; run it again",
-            code="kafka-unavailable",
-        )
-    raise KafkaException(error)
-
-
-def _location(message: Message) -> tuple[str, int, int]:
-    """Return the topic, partition and offset, which are never None here."""
-    return cast("tuple[str, int, int]", (message.topic(), message.partition(), message.offset()))
+def _hidden(tp: PartitionId, _reached: int, end: int) -> UnavailableError:
+    topic, partition = tp
+    return UnavailableError(
+        f"Kafka: {topic}[{partition}] returns no committed records up to offset {end}",
+        "`kafka-transactions.sh find-hanging` names an open transaction that hides them; "
+        "wait for its time-out, or abort it",
+        code="kafka-open-transaction",
+    )
 
 
 def _record(
     message: Message, at: tuple[str, int, int], key: bytes | None, parts: bool
 ) -> TopicRecord:
-    headers = dict(cast("list[tuple[str, bytes | None]]", message.headers() or ()))
+    headers = dict(headers_of(message))
     if is_connector_record(headers):
         event_id = event_id_digest(headers[ID_HEADER] or b"")
         return TopicRecord(*at, key, None, 0, _FROM_CONNECTOR, event_id=event_id)
@@ -180,7 +129,7 @@ def _record(
 
 
 def _with_content(record: TopicRecord, message: Message) -> TopicRecord:
-    headers = dict(cast("list[tuple[str, bytes | None]]", message.headers() or ()))
+    headers = dict(headers_of(message))
     return record._replace(content=content_digest(message.value(), headers))
 
 

@@ -12,7 +12,8 @@ from bridge.core.model.partition_history import PartitionHistory
 from bridge.envelope.dead_letters import PAYLOAD_HEADER, REASON_HEADER, SIZE_HEADER
 from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
 from bridge.kafka.admin.topics import dead_letter_topic_name
-from bridge.kafka.consume.tail import TailedRecord, read_partition
+from bridge.kafka.consume.ranges import LogRecord
+from bridge.kafka.consume.tail import read_partition
 from bridge.kafka.factory import kafka_settings, kafka_topics
 from bridge.ops.cursors.show import read_cursors
 from bridge.ops.text import age, printable
@@ -57,7 +58,7 @@ def summary_of(ledger: ParkedLedger) -> ParkedSummary:
 
 def dead_letters(
     config: Config, journal: str, entity: ParkedEntity
-) -> Iterator[tuple[int, TailedRecord]]:
+) -> Iterator[tuple[int, LogRecord]]:
     """Yield the sequence number and dead letter of each parked event of an entity.
 
     Events without a topic have no dead letter. This scans the entity's partition of the dead-letter
@@ -136,7 +137,7 @@ def parked_text(journal: str, ledger: ParkedLedger, now_ms: int) -> str:
     return "\n".join(lines)
 
 
-def dead_letter_text(number: int, record: TailedRecord, *, payload: bool) -> str:
+def dead_letter_text(number: int, record: LogRecord, *, payload: bool) -> str:
     """Format a dead letter: reason, headers and, if requested, payload."""
     shown = {name: printable(value) for name, value in _shown_headers(record)}
     lines = [f"{number}: {shown.pop(REASON_HEADER, '')}"]
@@ -146,7 +147,7 @@ def dead_letter_text(number: int, record: TailedRecord, *, payload: bool) -> str
     return "\n".join(lines)
 
 
-def dead_letter_json(number: int, record: TailedRecord, *, payload: bool) -> dict[str, Any]:
+def dead_letter_json(number: int, record: LogRecord, *, payload: bool) -> dict[str, Any]:
     """Return a dead letter as JSON with stable keys."""
     headers = dict(_shown_headers(record))
     found = {
@@ -170,12 +171,12 @@ def _oldest_first(ledger: ParkedLedger) -> list[ParkedEntity]:
     return sorted(ledger.entities.values(), key=lambda entity: entity.parked_at_ms)
 
 
-def _shown_headers(record: TailedRecord) -> Iterator[tuple[str, str]]:
+def _shown_headers(record: LogRecord) -> Iterator[tuple[str, str]]:
     for name, value in record.headers.items():
         if name not in ("ce_specversion", "ce_subject", "ce_partitionkey"):
             yield name, value.decode(errors="backslashreplace")
 
 
-def _number(record: TailedRecord) -> int | None:
+def _number(record: LogRecord) -> int | None:
     text = record.headers.get("ce_sequence", b"")
     return int(text) if text.isdigit() else None

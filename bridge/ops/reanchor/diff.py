@@ -16,11 +16,12 @@ from bridge.errors import OperatorError
 from bridge.journals.shared.verify_digests import payload_digest
 from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import read_parked, topic_names
 from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import OffsetRanges, read_offset_ranges, read_records
+from bridge.ops.audit.topics import read_offset_ranges, read_records
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
 from bridge.ops.reanchor.journal_rows import id_column, rows_from
 from bridge.ops.reanchor.report import DiffReport, IfUnknown

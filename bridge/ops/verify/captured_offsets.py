@@ -13,9 +13,10 @@ from bridge.envelope.records import TopicFacts
 from bridge.envelope.topic_names import TopicNames
 from bridge.kafka.admin.topics import KafkaTopics, cursor_topic_name
 from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import cursor_store, read_parked, topic_names
 from bridge.ops.audit.placement import grown_topics
-from bridge.ops.audit.topics import OffsetRanges, read_offset_ranges
+from bridge.ops.audit.topics import read_offset_ranges
 from bridge.ops.verify.report import FindingKind
 from bridge.retry import attempts
 

@@ -25,10 +25,11 @@ from bridge.core.model.rows import RowKey
 from bridge.envelope.topic_names import TopicNames
 from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import topic_names
 from bridge.ops.audit.progress import ProgressCallback
 from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import OffsetRanges, read_records
+from bridge.ops.audit.topics import read_records
 from bridge.ops.verify.absences import EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
