@@ -89,6 +89,7 @@ nav:
       - operations/topics.md
       - operations/projections.md
       - operations/monitor.md
+      - operations/verify.md
       - operations/runbooks.md
       - operations/failover.md
       - operations/recover.md
@@ -111,6 +112,8 @@ nav:
       - api/bridge.alembic.md
   - Development:
       - development/README.md
+      - development/internals.md
       - development/testing.md
       - development/simulation.md
+      - development/benchmarks.md
       - repository/CHANGELOG.md

@@ -18,6 +18,8 @@ _CLI, _JSON, _TABLES = (
     (_ROOT / "docs" / "reference" / name).read_text(encoding="utf-8")
     for name in ("cli.md", "json-output.md", "tables.md")
 )
+_INTERNALS = (_ROOT / "docs" / "development" / "internals.md").read_text(encoding="utf-8")
+_STATE_KEYS = sections(_INTERNALS, 2)["Keys of bridge_state"]
 _SOURCE = "\n".join(
     path.read_text() for path in (_ROOT / "bridge").rglob("*") if path.suffix in (".py", ".sql")
 )
@@ -53,7 +55,11 @@ def test_the_global_options_are_listed():
 
 @pytest.mark.parametrize("name", _COMMANDS)
 def test_a_commands_options_and_arguments_are_listed(name):
-    cells, parameters = _first_cells(sections(_CLI, 3)[name]), _COMMANDS[name].params
+    section, parameters = sections(_CLI, 3)[name], _COMMANDS[name].params
+    shared = "".join(re.findall(r"^Takes .*", section, re.MULTILINE))
+    explained = _first_cells(sections(_CLI, 2)["Shared options and arguments"])
+    assert [word for word in re.findall(r"`([\w:-]+)`", shared) if word not in explained] == []
+    cells = shared + _first_cells(section)
     options = {opt for one in parameters if isinstance(one, click.Option) for opt in one.opts}
     assert set(re.findall(r"`(-[\w-]+)", cells)) == options - _GLOBAL_OPTIONS
     arguments = [one for one in parameters if isinstance(one, click.Argument)]
@@ -77,7 +83,7 @@ def test_every_key_that_a_json_function_builds_is_documented():
     assert keys - _names(_JSON) == set()
 
 
-@pytest.mark.parametrize("page", [_JSON, _TABLES], ids=["json", "tables"])
+@pytest.mark.parametrize("page", [_JSON, _TABLES, _STATE_KEYS], ids=["json", "tables", "state"])
 def test_documented_names_occur_in_the_code(page):
     computed = {"binlog_began_0", "witness_previous"}
     assert _names(_first_cells(page)) - set(re.findall(r"\w+", _SOURCE)) - computed == set()
