@@ -1,4 +1,4 @@
-"""The header that marks a transaction's first record in each partition."""
+"""The headers that mark a transaction's first record in each partition, and its cursor."""
 
 import re
 from collections.abc import Iterable
@@ -11,6 +11,7 @@ from bridge.envelope.records import OutboundRecord
 __all__ = [
     "ABORT_ONLY_ID",
     "records_with_transaction_header",
+    "resumed_header",
     "transaction_header",
     "transaction_of",
     "with_transaction_header",
@@ -18,6 +19,7 @@ __all__ = [
 ]
 
 _VALUE = re.compile(r"(\d+)\.(\d+)", re.ASCII)
+_RESUMED_HEADER = "bridge_resumed"
 
 ABORT_ONLY_ID = TransactionId(0, 0)
 """Marks records that are written only to be aborted; no producer has this number."""
@@ -26,6 +28,11 @@ ABORT_ONLY_ID = TransactionId(0, 0)
 def transaction_header(id_: TransactionId) -> Header:
     """Return the header for a transaction's first record in a partition."""
     return TRANSACTION_HEADER, f"{id_.producer}.{id_.number}"
+
+
+def resumed_header(id_: TransactionId) -> Header:
+    """Return the header for the cursors of a producer that has resumed from this transaction."""
+    return _RESUMED_HEADER, transaction_header(id_)[1]
 
 
 def transaction_of(headers: Iterable[Header]) -> TransactionId | None:

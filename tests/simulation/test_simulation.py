@@ -68,6 +68,10 @@ _ONCE_FAILED = {
         Plan.of_seed(3930),
         {"lost_marks", "unmarked"},
     ),
+    "a successor renewed the witness twice after a switch-over, and its only cursor was lost": (
+        Plan.of_seed(7107),
+        {"switch_over", "lost_marks", "unmarked"},
+    ),
 }
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 

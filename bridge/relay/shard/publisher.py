@@ -25,6 +25,7 @@ from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import (
     records_with_transaction_header,
+    resumed_header,
     transaction_header,
     with_transaction_header,
 )
@@ -83,6 +84,7 @@ class ShardPublisher:
         self.publisher = publisher
         self._recovery = recovery
         self._transaction = TransactionId(0, 0)
+        self._resumed: TransactionId | None = None
         self._is_first = False
         self._cursors = cursors
         self._siblings = siblings
@@ -152,7 +154,7 @@ class ShardPublisher:
         if isinstance(recovered, Failed):
             return recovered
         cursor, self._transaction = recovered.cursor, recovered.transaction
-        self._is_first = cursor is None
+        self._resumed, self._is_first = recovered.resumed, cursor is None
         # Cursor and parked entities are consistent: only the producer just opened can change them.
         ledger = self._parked.read()
         self._recovery.guard.note(self._parked.read_ends, state=True)
@@ -219,7 +221,8 @@ class ShardPublisher:
         cursor = replace(cursor, last_events=last_events_after(effect.cursor, steps[:sent]))
         guard = self._recovery.guard
         guard.note(self._loaded_head_ends(), state=True)
-        if failure := self.publisher.commit(encode_cursor(cursor), [begins], guard.check):
+        headers = [begins] if self._resumed is None else [begins, resumed_header(self._resumed)]
+        if failure := self.publisher.commit(encode_cursor(cursor), headers, guard.check):
             return failure
         self._transaction = self._transaction.next
         if self._is_first:

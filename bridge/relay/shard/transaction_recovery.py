@@ -26,6 +26,7 @@ from bridge.envelope.parked_codec import is_request, request_key
 from bridge.envelope.records import OutboundRecord
 from bridge.envelope.transactions import (
     ABORT_ONLY_ID,
+    resumed_header,
     transaction_header,
     transaction_of,
     with_transaction_header,
@@ -60,11 +61,13 @@ class RecoveredState:
         cursor: the last committed cursor, if any.
         transaction: the id of the next transaction.
         later_witness: see `CursorRead`.
+        resumed: the transaction that has committed `cursor`, if that is known.
     """
 
     cursor: Cursor | None
     transaction: TransactionId
     later_witness: str | None = None
+    resumed: TransactionId | None = None
 
 
 class TransactionRecovery:
@@ -143,13 +146,9 @@ class TransactionRecovery:
         following = max([last, *used]).successor
         tails = self._tail(ends)
         lost = [r for _, tail in tails.values() for r in _committed(tail, last)]
-        # Only the same producer's are known to be later: another may have read a stale cursor.
-        later = [
-            entry.record.identity.witness
-            for entry in invisible_cursors
-            if entry.transaction is not None and last < entry.transaction < last.successor
-        ]
-        state = RecoveredState(cursor, following, later[-1] if later else None)
+        # `cursor` and `last` come from two reads, and a deposed leader may have answered either.
+        resumed = last if restored is not None or _holds(seen, cursor) else None
+        state = RecoveredState(cursor, following, _later_witness(unseen, last), resumed)
         if not lost and restored is None:
             return state
         return self._restore(cursor, lost, following) or replace(state, transaction=following.next)
@@ -282,6 +281,25 @@ class TransactionRecovery:
                     del left[tp]
             reach *= 16
         return found
+
+
+def _holds(record: OutboundRecord | None, cursor: Cursor) -> bool:
+    return record is not None and record.value is not None and decode_cursor(record.value) == cursor
+
+
+def _later_witness(unseen: Sequence[OutboundRecord], last: TransactionId) -> str | None:
+    """Return the witness of the last invisible cursor that is known to continue the committed one.
+
+    Its producer has written `last`, or has resumed from it. Another may have read a stale cursor,
+    and then accepted a restored database.
+    """
+    for record in reversed(unseen):
+        id_ = transaction_of(record.headers)
+        if record.value is None or id_ is None:
+            continue
+        if last < id_ < last.successor or resumed_header(last) in record.headers:
+            return decode_cursor(record.value).identity.witness
+    return None
 
 
 def _begins(written: WrittenRecord) -> TransactionId | None:
