@@ -25,12 +25,12 @@ class OutboxSubject(JournalSubject, ABC):
     app: str
 
     def outbox(self, *, kept: int = 0, retention_ms: int = 0) -> Outbox:
-        """Return the adapter for reader `app`, with no minimum purge size."""
+        """Return the adapter for reader `app`."""
         return self.close_later(self.make_outbox(kept, retention_ms))
 
     @abstractmethod
     def make_outbox(self, kept: int, retention_ms: int) -> Outbox:
-        """Create an adapter, without slack."""
+        """Create an adapter."""
 
     @abstractmethod
     def execute(self, statement: str) -> list[tuple[object, ...]]:

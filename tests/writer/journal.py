@@ -12,6 +12,7 @@ from sqlalchemy.pool import NullPool
 
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.installer import MysqlInstaller
+from bridge.journals.shared.factories import SqlTarget
 from bridge.writer.tables import bridge_events
 
 __all__ = ["POSTGRES_DDL", "WriterJournal", "mysql_journal", "postgres_journal", "sqlite_journal"]
@@ -79,7 +80,7 @@ def postgres_journal(database_url: str) -> Iterator[WriterJournal]:
 def mysql_journal(database_url: str, product: str) -> Iterator[WriterJournal]:
     """A journal in an empty database of ``mariadb`` or ``mysql``, created by `bridge init`."""
     MysqlInstaller(
-        "shop", "orders", database_url, MysqlTable("bridge", None, "bridge_events")
+        SqlTarget(("shop", "orders"), database_url, MysqlTable("bridge", None, "bridge_events"))
     ).install(None)
     url = make_url(database_url).set(drivername=f"{product}+pymysql")
     # As the guide advises: a conflict then sees the other writer's commit.

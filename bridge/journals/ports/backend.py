@@ -1,6 +1,6 @@
 """The factories that each backend exports, and their arguments."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from bridge.config import Journal
@@ -8,7 +8,7 @@ from bridge.config.backends.model import Backend
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.sharding import Shard
-from bridge.journals.ports.heads import HeadsView
+from bridge.journals.ports.heads import HeadsView, NoHeads
 from bridge.journals.ports.health import JournalHealth
 from bridge.journals.ports.journal import Installer, JournalReader
 from bridge.journals.ports.outbox import Outbox
@@ -44,9 +44,9 @@ class ReaderOptions:
     """The arguments of `bridge.journals.registry.open_journal`."""
 
     limits: PageLimits
-    shard: Shard
-    writes_checkpoint: bool
-    heads: HeadsView
+    shard: Shard = field(default_factory=lambda: Shard(0, 1))
+    writes_checkpoint: bool = True
+    heads: HeadsView = field(default_factory=NoHeads)
     only: Shard | None = None
 
 

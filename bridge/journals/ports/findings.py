@@ -1,10 +1,10 @@
 """The results of inspecting a journal's database."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from bridge.errors import SetupError, shortened
+from bridge.errors import ErrorCode, SetupError, shortened
 
 __all__ = [
     "Finding",
@@ -13,6 +13,7 @@ __all__ = [
     "duplicate_key",
     "error",
     "no_unique_key",
+    "refuse",
     "warning",
 ]
 
@@ -49,6 +50,20 @@ class Inspection:
     @property
     def warnings(self) -> tuple[Finding, ...]:
         return tuple(finding for finding in self.findings if finding.severity == "warning")
+
+    def require_fit(self) -> None:
+        """Raise `SetupError` with all errors, if there are any."""
+        if errors := self.errors:
+            raise SetupError(
+                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
+            )
+
+
+def refuse(findings: Iterable[Finding | None], code: ErrorCode = "journal-unfit") -> None:
+    """Raise the first error as `SetupError`, so that `init` can use the checks of an inspection."""
+    for found in findings:
+        if found is not None and found.severity == "error":
+            raise SetupError(found.what, found.hint, code=code)
 
 
 def error(what: str, hint: str) -> Finding:

@@ -1,16 +1,14 @@
-"""The ports to `bridge_state`, the table in which relays keep their witnesses and checkpoints.
+"""The ports to `bridge_state`, the table in which relays keep their witnesses.
 
 `Conn` is the backend's connection type. The caller owns the connection and passes it to each call.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Mapping
 from typing import Protocol, TypeVar, runtime_checkable
 
 from bridge.core.model.cursor import JournalIdentity
-from bridge.core.model.positions import Position
 
-__all__ = ["CheckpointTable", "Conn", "ReplicatedTable", "StateChange", "StateTable"]
+__all__ = ["Conn", "ReplicatedTable", "StateChange", "StateTable"]
 
 Conn = TypeVar("Conn", contravariant=True)  # noqa: PLC0105
 
@@ -51,36 +49,3 @@ class ReplicatedTable(Protocol[Conn]):
 
     def missing_log(self, conn: Conn, timeline: int, log: str, /) -> str | None:
         """Return why the server may lack part of `timeline` up to `log`; None if it has it all."""
-
-
-class CheckpointTable(Protocol[Conn]):
-    """The rows that `bridge.journals.shared.checkpoints` needs, and the backend's position format.
-
-    Checkpoints are passed as their stored strings.
-    """
-
-    @property
-    def display_name(self) -> str:
-        """The journal's name in messages."""
-
-    def locked(self, conn: Conn, /) -> AbstractContextManager[object]:
-        """Start a transaction that excludes purges and other readers' registration."""
-
-    def own_checkpoint(self, conn: Conn, /) -> str | None: ...
-
-    def all_checkpoints(self, conn: Conn, /) -> Sequence[str]:
-        """Return the checkpoints of all relays that read this outbox."""
-
-    def write_checkpoint(self, conn: Conn, checkpoint: str, /) -> None: ...
-
-    def replace_checkpoint(self, conn: Conn, before: str, after: str, /) -> None:
-        """Compare and set the relay's checkpoint."""
-
-    def was_purged(self, conn: Conn, /) -> bool:
-        """Return whether any row was ever purged from the outbox."""
-
-    def released_at(self, position: Position, /) -> str | None:
-        """Encode the rows that are published at a position; None during the backfill."""
-
-    def purged_past(self, released: str, position: Position, /) -> str | None:
-        """Describe `released` if it covers rows that `position` has not published; else None."""

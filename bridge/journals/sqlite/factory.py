@@ -2,13 +2,10 @@
 
 from pathlib import Path
 
-from bridge.journals.ports.backend import ReaderOptions, Target, VerifyOptions
-from bridge.journals.ports.heads import HeadsView
-from bridge.journals.ports.health import JournalHealth
-from bridge.journals.ports.journal import Installer, JournalReader
-from bridge.journals.ports.outbox import Outbox
+from bridge.core.model.cursor import Cursor
+from bridge.journals.ports.backend import Target
 from bridge.journals.ports.verify import VerifySource
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.shared.factories import SqlFactories
 from bridge.journals.sqlite.db.connection import path_of
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.health import SqliteHealth
@@ -17,7 +14,7 @@ from bridge.journals.sqlite.polling.outbox import SqliteOutbox
 from bridge.journals.sqlite.polling.verify import SqliteSource
 from bridge.journals.sqlite.setup.installer import SqliteInstaller
 
-__all__ = ["health", "installer", "outbox", "reader", "verify_source"]
+__all__ = ["FACTORIES"]
 
 
 def _table(target: Target) -> SqliteTable:
@@ -26,40 +23,17 @@ def _table(target: Target) -> SqliteTable:
     return SqliteTable(journal.layout, journal.install, journal.table, columns)
 
 
-def reader(target: Target, options: ReaderOptions) -> JournalReader:
-    return SqliteJournal(
-        app=target.app,
-        name=target.name,
-        url=target.url,
-        table=_table(target),
-        limits=options.limits,
-        start=target.journal.start,
-        shard=options.shard.number,
-        writes_checkpoint=options.writes_checkpoint,
-    )
+def _source(
+    url: str, table: SqliteTable, cursor: Cursor | None, max_bytes: int | None
+) -> VerifySource:
+    return SqliteSource(Path(path_of(url)), table, cursor, max_bytes)
 
 
-def installer(target: Target) -> Installer:
-    return SqliteInstaller(target.app, target.name, target.url, _table(target))
-
-
-def health(target: Target, _: HeadsView) -> JournalHealth:
-    return SqliteHealth(target.app, target.name, target.url, _table(target))
-
-
-def outbox(target: Target) -> Outbox | None:
-    if not target.purges_outbox:
-        return None
-    return SqliteOutbox(
-        app=target.app,
-        name=target.name,
-        url=target.url,
-        table=_table(target),
-        policy=PurgePolicy(target.journal.outbox_retention_ms),
-    )
-
-
-def verify_source(target: Target, options: VerifyOptions) -> VerifySource:
-    return SqliteSource(
-        Path(path_of(target.url)), _table(target), options.cursor, options.max_payload_bytes
-    )
+FACTORIES = SqlFactories(
+    table_of=_table,
+    new_reader=SqliteJournal,
+    new_installer=SqliteInstaller,
+    new_health=SqliteHealth,
+    new_outbox=SqliteOutbox,
+    new_source=_source,
+)

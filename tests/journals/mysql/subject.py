@@ -9,7 +9,9 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.gaps import MysqlDatabase
 from bridge.journals.mysql.polling.journal import open_mysql
 from bridge.journals.mysql.setup.installer import MysqlInstaller
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import JournalReader, PageLimits
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME, WIDE
 from tests.journals.sql_writing import SqlWriting, actor_ts_values, bridge_values
@@ -88,18 +90,18 @@ class MysqlSubject(ForeignSubject):
         return sum(int(rows) for _, rows in self.run("SHOW GLOBAL STATUS LIKE 'Handler_read%%'"))
 
     def installer(self) -> MysqlInstaller:
-        return MysqlInstaller(APP, NAME, self.url, self.table)
+        return MysqlInstaller(SqlTarget((APP, NAME), self.url, self.table))
 
     def database(self, limits: PageLimits = WIDE) -> MysqlDatabase:
-        return MysqlDatabase((APP, NAME), self.url, self.table, limits)
+        return MysqlDatabase(SqlTarget((APP, NAME), self.url, self.table), ReaderOptions(limits))
 
     def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         if self.table.reader is not None:
             return BinlogJournal(
-                reader=(self.app, NAME), url=self.url, table=self.table, limits=limits, start=start
+                SqlTarget((self.app, NAME), self.url, self.table, start), ReaderOptions(limits)
             )
         return open_mysql(
-            relay=(self.app, NAME), url=self.url, table=self.table, limits=limits, start=start
+            SqlTarget((self.app, NAME), self.url, self.table, start), ReaderOptions(limits)
         )
 
     def begin(self) -> SqlWriting:

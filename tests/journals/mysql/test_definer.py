@@ -9,6 +9,7 @@ import pytest
 from bridge.errors import SetupError
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.installer import MysqlInstaller
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.mysql.foreign import DEBEZIUM, PEKKO
 from tests.journals.mysql.subject import ON_MARIADB, MysqlSubject
@@ -33,7 +34,7 @@ def user(foreign: MysqlSubject, mysql: MysqlServer) -> Iterator[Users]:
             mysql.run(f"GRANT {privileges} ON `{database}`.* TO %s WITH GRANT OPTION", name)
             mysql.run("GRANT PROCESS ON *.* TO %s", name)
         url = foreign.url.replace("root@", f"{name}@")
-        return name, MysqlInstaller(APP, NAME, url, foreign.table)
+        return name, MysqlInstaller(SqlTarget((APP, NAME), url, foreign.table))
 
     yield create
     for name in created:

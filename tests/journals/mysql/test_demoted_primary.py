@@ -6,7 +6,7 @@ import pytest
 
 from bridge.errors import SetupError
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading
 from tests.journals.mysql.subject import ACTOR_TS, MysqlSubject
 
@@ -18,9 +18,7 @@ def test_neither_the_reader_nor_the_purge_continues_on_it(private_mysql):
         reading = Reading(journal)
         journal.commit(("p", 1))
         assert len(reading.poll()) == 1
-        outbox = journal.close_later(
-            MysqlOutbox(relay=(APP, NAME), url=journal.url, table=ACTOR_TS, policy=PurgePolicy())
-        )
+        outbox = journal.close_later(MysqlOutbox(SqlTarget((APP, NAME), journal.url, ACTOR_TS)))
         checkpoint = outbox.checkpoint()
         journal.commit(("p", 2))
         server.run("SET GLOBAL read_only = ON")

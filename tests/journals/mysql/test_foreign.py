@@ -15,7 +15,7 @@ from bridge.journals.mysql.polling.outbox import MysqlOutbox
 from bridge.journals.mysql.polling.verify import MysqlSource
 from bridge.journals.mysql.setup import unnumbered_events as unnumbered
 from bridge.journals.ports.verify import RowState
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.contracts.outbox import purge
 from tests.journals.dumps import schema_dump
@@ -92,7 +92,7 @@ def test_a_journal_is_delivered_intact(subject: _Subject) -> None:
         (row.persistence_id, row.sequence_nr, set(row.tags), RowState.EXPECTED, False)
         for row in found
     )
-    with closing(MysqlHealth(APP, NAME, subject.url, subject.table)) as health:
+    with closing(MysqlHealth(SqlTarget((APP, NAME), subject.url, subject.table))) as health:
         assert health.lag(reading.cursor.position, 100).rows == 0
         assert health.lag(None, 100).rows == len(written)
         assert set(health.tags(100, 10)) == set(layout.tags or TAGS)
@@ -142,12 +142,7 @@ def test_tags_outlast_their_event_until_its_copy_is_purged(mysql_url: str) -> No
         with closing(MysqlSource(subject.url, subject.table, reading.cursor)) as source:
             assert [(row.sequence_nr, set(row.tags)) for row in source.rows()] == found
             assert list(source.kept_from([b"a"])) == [(b"a", 4)]
-        outbox = MysqlOutbox(
-            relay=(APP, NAME),
-            url=subject.url,
-            table=subject.table,
-            policy=PurgePolicy(kept=1, slack=0),
-        )
+        outbox = MysqlOutbox(SqlTarget((APP, NAME), subject.url, subject.table), kept=1)
         with closing(outbox):
             purge(outbox, reading.cursor)
         left = subject.run("SELECT event, COUNT(*) FROM bridge_tags GROUP BY event")

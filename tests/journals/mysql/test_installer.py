@@ -13,6 +13,7 @@ from bridge.errors import ConfigError, SetupError
 from bridge.journals.mysql.db.server import check_server
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.installer import MysqlInstaller
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.dumps import schema_dump
 from tests.journals.mysql.subject import ACTOR_TS, Client, MysqlSubject
@@ -67,7 +68,9 @@ def test_a_table_may_have_any_name(foreign: MysqlSubject) -> None:
 def test_a_database_supports_only_one_foreign_journal(foreign: MysqlSubject) -> None:
     foreign.installer().install(None)
     foreign.run("CREATE TABLE others LIKE events")
-    others = MysqlInstaller(APP, "others", foreign.url, MysqlTable("actor-ts", "outbox", "others"))
+    others = MysqlInstaller(
+        SqlTarget((APP, "others"), foreign.url, MysqlTable("actor-ts", "outbox", "others"))
+    )
     with pytest.raises(SetupError, match="for table events"):
         others.install(None)
     with pytest.raises(SetupError, match="for table events"):
@@ -168,7 +171,7 @@ def test_the_privileges_that_init_grants_suffice_and_missing_process_is_reported
         foreign.installer().install(user)
         foreign.commit(("new", 1))
         foreign.url = foreign.url.replace("root@", f"{user}@")
-        relay = MysqlInstaller(APP, NAME, foreign.url, ACTOR_TS)
+        relay = MysqlInstaller(SqlTarget((APP, NAME), foreign.url, ACTOR_TS))
         assert all("may not see" not in finding.what for finding in relay.inspect().findings)
         assert relay.inspect().errors == ()
         reading = Reading(foreign)

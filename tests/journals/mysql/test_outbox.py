@@ -9,7 +9,7 @@ import pytest
 
 from bridge.journals.mysql.db import session
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import NAME, Reading, keys
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
 from tests.journals.mysql.subject import ACTOR_TS, ON_MYSQL, Client, MysqlSubject
@@ -26,10 +26,7 @@ class OutboxDatabase(MysqlSubject, OutboxSubject):
 
     def make_outbox(self, kept: int, retention_ms: int) -> MysqlOutbox:
         return MysqlOutbox(
-            relay=(self.app, NAME),
-            url=self.url,
-            table=ACTOR_TS,
-            policy=PurgePolicy(retention_ms=retention_ms, kept=kept, slack=0),
+            SqlTarget((self.app, NAME), self.url, ACTOR_TS, retention_ms=retention_ms), kept=kept
         )
 
     def execute(self, statement: str) -> list[tuple[object, ...]]:

@@ -20,7 +20,7 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling import verify
 from bridge.journals.mysql.polling.health import MysqlHealth
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.shared.factories import SqlTarget
 from bridge.layouts import THIRD_PARTY_LAYOUTS, TagColumn
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.contracts.outbox import purge
@@ -94,7 +94,7 @@ class LooseDatabase(OutboxDatabase, TriggerSubject):
         )
 
     def health(self) -> MysqlHealth:
-        return MysqlHealth(APP, NAME, self.url, self.table)
+        return MysqlHealth(SqlTarget((APP, NAME), self.url, self.table))
 
     def source(self, reading: Reading) -> verify.MysqlSource:
         return verify.MysqlSource(self.url, self.table, reading.cursor, MAX_PAYLOAD)
@@ -305,9 +305,7 @@ class _OutboxTable(MysqlSubject):
         """Return the payload and sequence number of new events, and purge their copies."""
         rows = reading.poll()
         reader = (self.app, NAME)
-        outbox = MysqlOutbox(
-            relay=reader, url=self.url, table=self.table, policy=PurgePolicy(kept=0, slack=0)
-        )
+        outbox = MysqlOutbox(SqlTarget(reader, self.url, self.table))
         with closing(outbox):
             if outbox.checkpoint() is not None:  # the outbox may be empty
                 purge(outbox, reading.cursor)

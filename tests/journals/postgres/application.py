@@ -12,7 +12,7 @@ from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.polling.health import PostgresHealth
 from bridge.journals.postgres.polling.outbox import PostgresOutbox
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading
 from tests.contracts.outbox import parked, purge
 from tests.journals.postgres.subject import PostgresSubject
@@ -77,14 +77,12 @@ class Application(PostgresSubject):
         return "\n".join(finding.what for finding in found if finding.severity == severity)
 
     def health(self) -> PostgresHealth:
-        return self.close_later(PostgresHealth(APP, NAME, self.url, self.table))
+        return self.close_later(PostgresHealth(SqlTarget((APP, NAME), self.url, self.table)))
 
     def purge(self, reading: Reading, waiting: Sequence[JournalRow] = ()) -> None:
         """Purge every published copy but those that are parked."""
         entities = [parked(row.persistence_id, row.sequence_nr, row.sequence_nr) for row in waiting]
-        outbox = PostgresOutbox(
-            app=APP, name=NAME, url=self.url, table=self.table, policy=PurgePolicy(kept=0, slack=0)
-        )
+        outbox = PostgresOutbox(SqlTarget((APP, NAME), self.url, self.table))
         with closing(outbox):
             purge(outbox, reading.cursor, entities)
 

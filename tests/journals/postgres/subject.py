@@ -5,6 +5,7 @@ from typing import Any
 import psycopg
 
 from bridge.journals.gaps.journal import GapsJournal
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import Installer, JournalReader, PageLimits
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.gaps import PostgresGaps
@@ -12,6 +13,7 @@ from bridge.journals.postgres.polling.journal import PostgresJournal
 from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.wal.installer import WalInstaller
 from bridge.journals.postgres.wal.journal import WalJournal
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_backfill import ForeignSubject
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.sql_writing import ACTOR_TS_TABLE, SqlWriting, actor_ts_values, bridge_values
@@ -48,21 +50,21 @@ class PostgresSubject(ForeignSubject):
 
     def installer(self) -> Installer:
         if self.table.reader is not None:
-            return WalInstaller(self.url, self.table)
-        return PostgresInstaller(APP, NAME, self.url, self.table)
+            return WalInstaller(SqlTarget((APP, NAME), self.url, self.table))
+        return PostgresInstaller(SqlTarget((APP, NAME), self.url, self.table))
 
     def make_journal(self, limits: PageLimits, start: str) -> JournalReader:
         if self.table.reader is not None:
             return WalJournal(
-                app=self.app, name=NAME, url=self.url, table=self.table, limits=limits, start=start
+                SqlTarget((self.app, NAME), self.url, self.table, start), ReaderOptions(limits)
             )
         if self.table.by_id:
             database = PostgresGaps(
-                app=self.app, name=NAME, url=self.url, table=self.table, limits=limits
+                SqlTarget((self.app, NAME), self.url, self.table), ReaderOptions(limits)
             )
             return GapsJournal(database, limits, start)
         return PostgresJournal(
-            app=self.app, name=NAME, url=self.url, table=self.table, limits=limits, start=start
+            SqlTarget((self.app, NAME), self.url, self.table, start), ReaderOptions(limits)
         )
 
     def begin(self) -> SqlWriting:

@@ -16,6 +16,7 @@ from bridge.journals.postgres.polling.health import PostgresHealth
 from bridge.journals.postgres.polling.verify import PostgresSource
 from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.wal.verify import PostgresWalSource
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, WIDE, Reading
 from tests.journals.dumps import schema_dump
 from tests.journals.foreign_layouts import (
@@ -104,7 +105,9 @@ def test_a_journal_is_delivered_intact(subject: _Subject) -> None:
     )
 
     if subject.table.reader is None:
-        health = subject.close_later(PostgresHealth(APP, NAME, subject.url, subject.table))
+        health = subject.close_later(
+            PostgresHealth(SqlTarget((APP, NAME), subject.url, subject.table))
+        )
         assert health.lag(reading.cursor.position, 100).rows == 0
         assert health.lag(None, 100).rows == len(written)
         assert set(health.tags(100, 10)) == set(layout.tags or TAGS)

@@ -4,7 +4,9 @@ import shutil
 import sqlite3
 from pathlib import Path
 
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.journal import SqliteJournal
 from bridge.journals.sqlite.setup.installer import SqliteInstaller
@@ -55,11 +57,11 @@ class SqliteSubject(ForeignSubject):
             conn.close()
 
     def installer(self) -> SqliteInstaller:
-        return SqliteInstaller(APP, NAME, self.url, self.table)
+        return SqliteInstaller(SqlTarget((APP, NAME), self.url, self.table))
 
     def make_journal(self, limits: PageLimits, start: str) -> SqliteJournal:
         return SqliteJournal(
-            app=self.app, name=NAME, url=self.url, table=self.table, limits=limits, start=start
+            SqlTarget((self.app, NAME), self.url, self.table, start), ReaderOptions(limits)
         )
 
     def begin(self) -> SqlWriting:

@@ -6,7 +6,9 @@ from pathlib import Path
 import pytest
 
 from bridge.errors import UnavailableError
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.sqlite.db.durability import flush_files
 from bridge.journals.sqlite.polling.journal import SqliteJournal
 from tests.contracts.journal_subject import APP, NAME, Reading
@@ -21,12 +23,8 @@ class FlushCountingSubject(SqliteSubject):
 
     def make_journal(self, limits: PageLimits, start: str) -> SqliteJournal:
         return SqliteJournal(
-            app=APP,
-            name=NAME,
-            url=self.url,
-            table=self.table,
-            limits=limits,
-            start=start,
+            SqlTarget((APP, NAME), self.url, self.table, start),
+            ReaderOptions(limits),
             flush=self._flush,
         )
 

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 import pytest
 
 from bridge.errors import SetupError
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.setup.installer import SqliteInstaller
 from tests.contracts.journal_subject import Reading
@@ -106,7 +107,7 @@ def test_a_file_supports_only_one_foreign_journal(foreign: SqliteSubject) -> Non
     foreign.installer().install(None)
     foreign.run("CREATE TABLE others AS SELECT * FROM events")
     table = SqliteTable("actor-ts", "outbox", "others")
-    others = SqliteInstaller("app", "others", foreign.url, table)
+    others = SqliteInstaller(SqlTarget(("app", "others"), foreign.url, table))
     with pytest.raises(SetupError, match="for table events"):
         others.install(None)
     with pytest.raises(SetupError, match="for table events"):

@@ -15,7 +15,9 @@ from eventsourcing.sqlite import SQLiteApplicationRecorder, SQLiteDatastore
 from bridge.config.columns import Columns, layout_of
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.rows import JournalRow
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.verify import RowState
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.journal import SqliteJournal
 from bridge.journals.sqlite.polling.verify import SqliteSource
@@ -35,11 +37,11 @@ class _Subject(JournalSubject):
 
     @property
     def installer(self) -> SqliteInstaller:
-        return SqliteInstaller(APP, NAME, self.url, self.table)
+        return SqliteInstaller(SqlTarget((APP, NAME), self.url, self.table))
 
     def make_journal(self, limits: Any, start: str) -> SqliteJournal:
         return SqliteJournal(
-            app=APP, name=NAME, url=self.url, table=self.table, limits=limits, start=start
+            SqlTarget((APP, NAME), self.url, self.table, start), ReaderOptions(limits)
         )
 
     def schema(self) -> list[Any]:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from bridge.errors import UnavailableError
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.sqlite.polling.outbox import SqliteOutbox
 from tests.contracts.journal_subject import NAME, Reading
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
@@ -15,11 +15,7 @@ from tests.journals.sqlite.subject import ACTOR_TS, SqliteSubject
 class OutboxFile(SqliteSubject, OutboxSubject):
     def make_outbox(self, kept: int, retention_ms: int) -> SqliteOutbox:
         return SqliteOutbox(
-            app=self.app,
-            name=NAME,
-            url=self.url,
-            table=ACTOR_TS,
-            policy=PurgePolicy(retention_ms=retention_ms, kept=kept, slack=0),
+            SqlTarget((self.app, NAME), self.url, ACTOR_TS, retention_ms=retention_ms), kept=kept
         )
 
     def execute(self, statement: str) -> list[tuple[object, ...]]:

@@ -7,6 +7,8 @@ import pytest
 from bridge.core.model.pg_snapshot import GENESIS
 from bridge.core.model.positions import WindowPosition
 from bridge.errors import ConfigError, OperatorError, SetupError, UnavailableError
+from bridge.journals.ports.backend import ReaderOptions
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.journal import SqliteJournal
 from tests.contracts.journal_subject import WIDE, Reading, keys
@@ -14,7 +16,7 @@ from tests.journals.sqlite.subject import BRIDGE, SqliteSubject
 
 
 def _journal(url: str) -> SqliteJournal:
-    return SqliteJournal(app="a", name="j", url=url, table=BRIDGE, limits=WIDE)
+    return SqliteJournal(SqlTarget(("a", "j"), url, BRIDGE), ReaderOptions(WIDE))
 
 
 def test_a_missing_file_is_named_and_not_created(tmp_path: Path) -> None:

@@ -12,6 +12,7 @@ import pytest
 
 from bridge.core.model.rows import JournalRow
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.sqlite.polling.health import SqliteHealth
 from bridge.journals.sqlite.polling.verify import SqliteSource
 from bridge.layouts import THIRD_PARTY_LAYOUTS
@@ -65,7 +66,7 @@ class _Subject(OutboxFile, TriggerSubject):
         )
 
     def health(self) -> SqliteHealth:
-        return SqliteHealth(APP, NAME, self.url, self.table)
+        return SqliteHealth(SqlTarget((APP, NAME), self.url, self.table))
 
     def source(self, reading: Reading) -> SqliteSource:
         return SqliteSource(self.path, self.table, reading.cursor, MAX_PAYLOAD)

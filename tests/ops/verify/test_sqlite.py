@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.verify_digests import payload_digest, row_content
 from bridge.journals.sqlite.db.table import SqliteTable
 from bridge.journals.sqlite.polling.verify import SqliteSource
@@ -31,7 +32,7 @@ def test_large_and_invalid_values_are_left_out(tmp_path: Path, encoding: str, op
     file = tmp_path / "journal.db"
     with closing(sqlite3.connect(file, isolation_level=None)) as db:
         db.executescript(f"PRAGMA encoding = '{encoding}'; {_EVENTS} {options}")
-        SqliteInstaller("app", "orders", f"sqlite:///{file}", _TABLE).install(None)
+        SqliteInstaller(SqlTarget(("app", "orders"), f"sqlite:///{file}", _TABLE)).install(None)
         db.execute(_ROWS)
     with closing(SqliteSource(file, _TABLE, None, 1_000)) as source:
         tracemalloc.start()

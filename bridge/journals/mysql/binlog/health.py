@@ -27,7 +27,7 @@ class BinlogHealth(MysqlHealth):
 
     def identity_problem(self, named: JournalIdentity) -> str | None:
         try:
-            require_same_log(self._connected(), self._relay, self._table.table)
+            require_same_log(self._connected(), self._state.relay, self._table.table)
         except OperatorError as e:
             return e.what
         return super().identity_problem(named)
@@ -70,7 +70,7 @@ class BinlogHealth(MysqlHealth):
             case BinlogPosition():
                 return position
             case None | BackfillPosition():
-                began = start_position(self._connected(), self._relay)
+                began = start_position(self._connected(), self._state.relay)
                 return None if began is None else BinlogPosition(began)
             case _:
                 raise wrong_ordering(self._table.table, position)

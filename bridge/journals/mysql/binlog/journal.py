@@ -5,7 +5,7 @@ After that the position is a GTID set in the cursor; the server does not track i
 """
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -35,9 +35,11 @@ from bridge.journals.mysql.db.state import MysqlState, require_primary
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.inspect import require_fit
-from bridge.journals.ports.journal import PageLimits
+from bridge.journals.ports.backend import ReaderOptions
+from bridge.journals.ports.findings import refuse
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.witness import Witness, mismatch, new_token
+from bridge.journals.shared.witness import Witness, mismatch
 
 __all__ = ["BinlogJournal"]
 
@@ -58,38 +60,18 @@ class _Open:
 
 
 class BinlogJournal:
-    """A `JournalReader` on the primary.
+    """A `JournalReader` of a table that names its reader; ``start: now`` means when `init` ran."""
 
-    Args:
-        reader: (app, journal).
-        table: must name its reader.
-        start: where to start without a cursor: ``beginning``, or ``now`` for when `init` ran.
-        token: creates witnesses; only tests replace it.
-        writes_checkpoint: whether to register its backfill as a relay does; see
-            `bridge.journals.registry.open_journal`.
-    """
-
-    def __init__(
-        self,
-        *,
-        reader: tuple[str, str],
-        url: str,
-        table: MysqlTable,
-        limits: PageLimits,
-        start: str = "beginning",
-        shard: int = 0,
-        token: Callable[[], str] = new_token,
-        writes_checkpoint: bool = True,
-    ) -> None:
-        self._reader = reader
-        self._url = url
-        self._table = table
-        self._limits = limits
-        self._start = start
-        self._shard = shard
-        self._writes_checkpoint = writes_checkpoint
-        self._state = MysqlState(reader, table.table, token)
-        self._witness = Witness(self._state, token, shard)
+    def __init__(self, target: SqlTarget[MysqlTable], options: ReaderOptions) -> None:
+        self._url = target.url
+        self._table = table = target.table
+        self._reader = target.relay
+        self._start = target.start
+        self._limits = options.limits
+        self._shard = options.shard.number
+        self._writes_checkpoint = options.writes_checkpoint
+        self._state = MysqlState(target.relay, table.table)
+        self._witness = Witness(self._state, shard=self._shard)
         self._open: _Open | None = None
         self._next_check_s = 0.0
         self._timeline: int | None = None
@@ -217,8 +199,7 @@ class BinlogJournal:
         """Periodically repeat the checks; a change that hides rows at once shows in the log."""
         if time.monotonic() >= self._next_check_s:
             require_primary(session, self._timeline)
-            for fault in check_log(session, self._table):
-                raise SetupError(fault.what, fault.hint, code="journal-unfit")
+            refuse(check_log(session, self._table))
             self._next_check_s = time.monotonic() + CHECK_PERIOD_S
 
     def _read_backfill(self, live: _Open, position: BackfillPosition) -> Page:

@@ -1,4 +1,4 @@
-"""`bridge_state` in MySQL and MariaDB: a `StateTable`, `ReplicatedTable` and `CheckpointTable`.
+"""`bridge_state` in MySQL and MariaDB.
 
 A database has no identifier of its own, so it gets a random one in `bridge_state`. Replicas share
 that, so the server's id serves as the timeline. A database that is restored on the same server
@@ -7,9 +7,9 @@ keeps both, and only the missing witness reveals it.
 
 import hashlib
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from typing import Any
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.id_ranges import IdRanges
@@ -20,8 +20,8 @@ from bridge.journals.mysql.db.gtid_proof import executed_gtids, missing_gtids
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.ports.state import StateChange
-from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 from bridge.journals.shared.interruptions import require_uninterrupted
+from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.witness import new_token
 
 __all__ = [
@@ -95,24 +95,17 @@ def parse_released(released: str) -> GapsPosition:
     return GapsPosition(highest, IdRanges(tuple((first, last) for first, last in ranges)))
 
 
-@dataclass(frozen=True)
-class MysqlState:
-    """The rows of one relay, (app, journal). Released positions are ids with their gaps.
+class MysqlState(SqlState[MysqlSession]):
+    """A `ReplicatedTable` whose released positions are ids with their gaps.
 
-    Attributes:
-        display_name: the journal's table, under whose name the database's identifier is stored.
-        token: creates that identifier.
+    The database's identifier is stored under the table's name.
     """
-
-    relay: tuple[str, str]
-    display_name: str
-    token: Callable[[], str] = new_token
 
     def identity(self, session: MysqlSession, expected: JournalIdentity | None) -> JournalIdentity:
         require_primary(session)  # a replica passes every other check, and must not be purged
         about = read_state(session, "", self.display_name)
         if _SYSTEM not in about:
-            write_state(session, ("", self.display_name), {_SYSTEM: self.token()}, once=True)
+            write_state(session, ("", self.display_name), {_SYSTEM: new_token()}, once=True)
             about = read_state(session, "", self.display_name)
         if expected is not None:
             require_uninterrupted(self.display_name, expected.system, about)
@@ -141,24 +134,6 @@ class MysqlState:
             write_state(session, ("", self.display_name), {_PURGING: ""}, once=True)
             yield
 
-    def own_checkpoint(self, session: MysqlSession) -> str | None:
-        return self.read(session).get(CHECKPOINT_KEY)
-
-    def all_checkpoints(self, session: MysqlSession) -> Sequence[str]:
-        found = session.rows(load("outbox", "checkpoints"), {"key": CHECKPOINT_KEY})
-        return [value for (value,) in found]
-
-    def write_checkpoint(self, session: MysqlSession, checkpoint: str) -> None:
-        write_state(session, self.relay, {CHECKPOINT_KEY: checkpoint})
-
-    def replace_checkpoint(self, session: MysqlSession, before: str, after: str) -> None:
-        row = {"app": self.relay[0], "journal": self.relay[1], "key": CHECKPOINT_KEY}
-        values = {**row, "before": before, "value": after}
-        session.rows(load("outbox", "replace_checkpoint"), values)
-
-    def was_purged(self, session: MysqlSession) -> bool:
-        return bool(session.value(load("outbox", "was_purged")))
-
     def released_at(self, position: Position) -> str | None:
         if not isinstance(position, GapsPosition):
             return None
@@ -174,3 +149,6 @@ class MysqlState:
             if not needed - purged.missing:
                 return None
         return str(purged)
+
+    def _execute(self, session: MysqlSession, name: str, params: dict[str, str]) -> Sequence[Any]:
+        return session.rows(load("state", name), params)

@@ -6,15 +6,10 @@ from bridge.journals.mysql.polling.journal import open_mysql
 from bridge.journals.mysql.polling.outbox import MysqlOutbox
 from bridge.journals.mysql.polling.verify import MysqlSource
 from bridge.journals.mysql.setup.installer import MysqlInstaller
-from bridge.journals.ports.backend import ReaderOptions, Target, VerifyOptions
-from bridge.journals.ports.heads import HeadsView
-from bridge.journals.ports.health import JournalHealth
-from bridge.journals.ports.journal import Installer, JournalReader
-from bridge.journals.ports.outbox import Outbox
-from bridge.journals.ports.verify import VerifySource
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.ports.backend import Target
+from bridge.journals.shared.factories import SqlFactories
 
-__all__ = ["health", "installer", "outbox", "reader", "table_of", "verify_source"]
+__all__ = ["FACTORIES", "table_of"]
 
 
 def table_of(target: Target) -> MysqlTable:
@@ -25,36 +20,11 @@ def table_of(target: Target) -> MysqlTable:
     return MysqlTable(journal.layout, journal.install, journal.table, reader, columns)
 
 
-def reader(target: Target, options: ReaderOptions) -> JournalReader:
-    return open_mysql(
-        relay=target.relay,
-        url=target.url,
-        table=table_of(target),
-        limits=options.limits,
-        start=target.journal.start,
-        shard=options.shard.number,
-        writes_checkpoint=options.writes_checkpoint,
-    )
-
-
-def installer(target: Target) -> Installer:
-    return MysqlInstaller(target.app, target.name, target.url, table_of(target))
-
-
-def health(target: Target, _: HeadsView) -> JournalHealth:
-    return MysqlHealth(target.app, target.name, target.url, table_of(target))
-
-
-def outbox(target: Target) -> Outbox | None:
-    if not target.purges_outbox:
-        return None
-    return MysqlOutbox(
-        relay=target.relay,
-        url=target.url,
-        table=table_of(target),
-        policy=PurgePolicy(target.journal.outbox_retention_ms),
-    )
-
-
-def verify_source(target: Target, options: VerifyOptions) -> VerifySource:
-    return MysqlSource(target.url, table_of(target), options.cursor, options.max_payload_bytes)
+FACTORIES = SqlFactories(
+    table_of=table_of,
+    new_reader=open_mysql,
+    new_installer=MysqlInstaller,
+    new_health=MysqlHealth,
+    new_outbox=MysqlOutbox,
+    new_source=MysqlSource,
+)

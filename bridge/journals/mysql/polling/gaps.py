@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -18,18 +18,19 @@ from bridge.journals.mysql.db.id_holders import MysqlHorizon
 from bridge.journals.mysql.db.open_transactions import TransactionList, can_list_transactions
 from bridge.journals.mysql.db.row_fetcher import RowFetcher, reading_statements
 from bridge.journals.mysql.db.session import MysqlSession, connect
-from bridge.journals.mysql.db.state import MysqlState, read_state, require_primary, write_state
+from bridge.journals.mysql.db.state import MysqlState, require_primary
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.catalog_watch import OutboxWatch
-from bridge.journals.mysql.polling.purged_events import MysqlPurgedEvents
+from bridge.journals.mysql.polling.outbox import MysqlPurgedEvents
 from bridge.journals.mysql.setup.inspect import require_fit
 from bridge.journals.mysql.setup.unnumbered_events import warn_of_lost_rows
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
-from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent, require_same_event
-from bridge.journals.shared.witness import Witness, new_token
+from bridge.journals.shared.witness import Witness
 
 __all__ = ["MAX_INLINE_GAPS", "MysqlDatabase"]
 
@@ -52,34 +53,16 @@ class _Open:
 
 
 class MysqlDatabase:
-    """A `GapsDatabase` on the primary.
+    """A `GapsDatabase` on the primary."""
 
-    Args:
-        relay: (app, journal).
-        limits: decide which payloads are fetched separately.
-        token: creates witnesses; only tests replace it.
-        writes_checkpoint: see `bridge.journals.registry.open_journal`.
-    """
-
-    def __init__(
-        self,
-        relay: tuple[str, str],
-        url: str,
-        table: MysqlTable,
-        limits: PageLimits,
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
-        writes_checkpoint: bool = True,
-    ) -> None:
+    def __init__(self, target: SqlTarget[MysqlTable], options: ReaderOptions) -> None:
+        self._url = target.url
+        self._table = table = target.table
         self.display_name = table.table
-        self._relay = relay
-        self._url = url
-        self._table = table
-        self._limits = limits
-        self._state = MysqlState(relay, table.table, token)
-        self._witness = Witness(self._state, token, shard)
-        writes_checkpoint = writes_checkpoint and table.install == "outbox"
-        self._checkpoints = Checkpoints(self._state, token) if writes_checkpoint else None
+        self._limits = options.limits
+        self._state = MysqlState(target.relay, table.table)
+        self._witness = Witness(self._state, shard=options.shard.number)
+        self._writes_checkpoint = options.writes_checkpoint and table.install == "outbox"
         self._open: _Open | None = None
         self._system = ""
         self._timeline: int | None = None
@@ -122,8 +105,8 @@ class MysqlDatabase:
         live = self._live()
         identity = self._witness.establish(live.session, cursor.identity if cursor else None)
         self._system, self._timeline = identity.system, identity.timeline
-        if self._checkpoints is not None:
-            self._checkpoints.register(live.session, identity.system, cursor)
+        if self._writes_checkpoint:
+            self._state.register(live.session, identity.system, cursor)
         return identity
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
@@ -132,11 +115,11 @@ class MysqlDatabase:
         return identity
 
     def note(self) -> str | None:
-        return read_state(self._live().session, *self._relay).get(SENTINEL_KEY)
+        return self._state.get(self._live().session, SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
         require_primary(self._live().session, self._timeline)  # `read_only` spares administrators
-        write_state(self._live().session, self._relay, {SENTINEL_KEY: note})
+        self._state.put(self._live().session, SENTINEL_KEY, note)
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
         live = self._live()
@@ -205,7 +188,7 @@ class MysqlDatabase:
     def make_durable(self) -> str | None:
         session = self._live().session
         require_primary(session, self._timeline)
-        make_durable(session, self._relay)
+        make_durable(session, self._state.relay)
         return self._state.log_position(session)
 
     def duplicate_filter(self) -> DuplicateFilter:

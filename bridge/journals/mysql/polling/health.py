@@ -4,7 +4,6 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
 from bridge.journals.mysql.db.blockers import blockers
 from bridge.journals.mysql.db.row_fetcher import decoded, reading_statements
@@ -13,11 +12,12 @@ from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import MysqlState, read_state
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize
-from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
+from bridge.journals.ports.health import Blocker, Lag, OutboxSize
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.health import SqlHealth
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.row_mapper import distinct_tags
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.state import CHECKPOINT_KEY
 
 __all__ = ["MysqlHealth"]
 
@@ -27,28 +27,16 @@ _AFTER_TIME = (
 _AFTER_ENTITY = "({exact_id}, journal.sequence_nr) > (%(after_0)s, %(after_1)s)"
 
 
-class MysqlHealth(JournalHealth):
+class MysqlHealth(SqlHealth[MysqlSession]):
     """A `JournalHealth` over its own connection to the primary."""
 
-    def __init__(self, app: str, name: str, url: str, table: MysqlTable) -> None:
-        self._url = url
-        self._table = table
-        self._relay = (app, name)
-        self._state = MysqlState(self._relay, table.table)
-        self._witness = Witness(self._state)
-        self._checkpoints = Checkpoints(self._state)
-        self._session: MysqlSession | None = None
+    def __init__(self, target: SqlTarget[MysqlTable]) -> None:
+        self._url = target.url
+        self._table = table = target.table
+        super().__init__(MysqlState(target.relay, table.table), has_outbox=bool(table.install))
 
     def ping(self) -> None:
         self._connected().value("SELECT 1")
-
-    def identity_problem(self, named: JournalIdentity) -> str | None:
-        return self._witness.problem(self._connected(), named)
-
-    def purge_problem(self, position: Position) -> str | None:
-        if self._table.install is None:
-            return None
-        return self._checkpoints.problem(self._connected(), position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         session = self._connected()
@@ -62,7 +50,7 @@ class MysqlHealth(JournalHealth):
 
     def outbox(self, limit: int) -> OutboxSize | None:
         """Report no bytes: the server's estimate of a table's size may be a day old."""
-        if self._table.install is None:
+        if not self._has_outbox:
             return None
         session = self._connected()
         sql = MysqlStatements(self._table, exact_collation(session))
@@ -82,15 +70,8 @@ class MysqlHealth(JournalHealth):
         lists = session.rows(statement, {"rows": row_limit})
         return distinct_tags(self._table.layout, (decoded(data) for (data,) in lists), tag_limit)
 
-    def close(self) -> None:
-        if self._session is not None:
-            self._session.close()
-            self._session = None
-
-    def _connected(self) -> MysqlSession:
-        if self._session is None:
-            self._session = connect(self._url, f"querying journal {self._table.table}")
-        return self._session
+    def _connect(self) -> MysqlSession:
+        return connect(self._url, f"querying journal {self._table.table}")
 
     def _rows_after(
         self, sql: MysqlStatements, position: Position | None

@@ -19,7 +19,7 @@ from bridge.journals.mysql.db.table import (
     MysqlTable,
     quoted,
 )
-from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
+from bridge.journals.shared.state import CHECKPOINT_KEY
 
 __all__ = ["Ddl", "MysqlStep", "quoted_account"]
 

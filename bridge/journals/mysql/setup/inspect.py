@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 
-from bridge.errors import SetupError, shortened
+from bridge.errors import shortened
 from bridge.journals.mysql.binlog.checks import check_log
 from bridge.journals.mysql.db.catalog import MysqlColumn, columns, engine_of
 from bridge.journals.mysql.db.durability import log_positions
@@ -45,8 +45,7 @@ def inspect(session: MysqlSession, table: MysqlTable) -> Inspection:
 
 def require_fit(session: MysqlSession, table: MysqlTable) -> None:
     """Raise `SetupError` if the inspection finds an error."""
-    if errors := inspect(session, table).errors:
-        raise SetupError("; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit")
+    inspect(session, table).require_fit()
 
 
 def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:

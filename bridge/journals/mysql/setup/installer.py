@@ -6,7 +6,6 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from bridge.errors import SetupError
 from bridge.journals.mysql.binlog.checks import check_log
 from bridge.journals.mysql.binlog.start import forget, renew_start
 from bridge.journals.mysql.db.catalog import columns, engine_of
@@ -22,10 +21,11 @@ from bridge.journals.mysql.setup.lock_retry import execute
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import record_keys
-from bridge.journals.ports.findings import Inspection, duplicate_key
+from bridge.journals.ports.findings import Inspection, duplicate_key, refuse
 from bridge.journals.ports.journal import Installer
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
-from bridge.journals.shared.messages import holds_events
+from bridge.journals.shared.messages import holds_events, require_journal
 from bridge.journals.shared.witness import new_token
 
 __all__ = ["MysqlInstaller"]
@@ -38,10 +38,10 @@ _UNLOCK = MysqlStep(load("install", "unlock"))
 
 
 class MysqlInstaller(Installer):
-    def __init__(self, app: str, name: str, url: str, table: MysqlTable) -> None:
-        self._relay = (app, name)
-        self._url = url
-        self._table = table
+    def __init__(self, target: SqlTarget[MysqlTable]) -> None:
+        self._relay = target.relay
+        self._url = target.url
+        self._table = target.table
         self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
@@ -121,25 +121,14 @@ class MysqlInstaller(Installer):
         """Refuse a table or server that cannot work."""
         table = self._table
         found = columns(session, table.table)
-        if not table.layout.is_own and not found:
-            raise SetupError(
-                f"table {table.table} does not exist",
-                "let the application create it first",
-                code="journal-unfit",
-            )
-        problems = wrong_columns(found, table) if found else []
-        if problems:
-            raise SetupError(
-                f"{table.table} is not a journal of layout {table.layout_name}: {problems[0]}",
-                "correct layout and table in the configuration",
-                code="journal-unfit",
-            )
+        if found or not table.layout.is_own:
+            problems = wrong_columns(found, table) if found else None
+            require_journal(table.table, table.layout_name, problems)
         if not has_unique_key(session, table) and "install" not in Triggers(session, table).state:
             for key in session.rows(ddl.statements.get("install", "duplicate_key")):
                 raise duplicate_key(table.table, *key)
-        faults = list(check_log(session, table)) if table.reader else []
-        if faults:
-            raise SetupError(faults[0].what, faults[0].hint, code="journal-unfit")
+        if table.reader:
+            refuse(check_log(session, table))
 
     def _execute(self, session: MysqlSession, steps: Sequence[MysqlStep]) -> None:
         for step in steps:

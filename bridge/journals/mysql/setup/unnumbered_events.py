@@ -51,7 +51,7 @@ def check_keys(session: MysqlSession, table: MysqlTable, triggers: Triggers) -> 
 
 def warn_of_lost_rows(session: MysqlSession, table: MysqlTable) -> None:
     """Log that a new reader may not get every row of the table."""
-    if not table.is_unnumbered or not session.value(load("outbox", "was_purged")):
+    if not table.is_unnumbered or not session.value(load("state", "was_purged")):
         return
     if not all_have_keys(session, table, read_state(session, "", table.table)):
         _log.warning("purged_rows_left_out", table=table.table)

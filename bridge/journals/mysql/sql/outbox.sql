@@ -1,15 +1,5 @@
 -- Outbox purging and purge checkpoints. {collation} compares byte by byte.
 
--- name: checkpoints
-SELECT value FROM bridge_state WHERE `key` = %(key)s
-
--- name: replace_checkpoint
-UPDATE bridge_state SET value = %(value)s
-WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s AND value = %(before)s
-
--- name: was_purged
-SELECT EXISTS (SELECT 1 FROM bridge_purged)
-
 -- name: row_after
 SELECT ordering FROM bridge_outbox FORCE INDEX (PRIMARY)
 WHERE ordering > 0 ORDER BY ordering DESC LIMIT %(rows)s, 1

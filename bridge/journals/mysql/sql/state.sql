@@ -17,6 +17,19 @@ INSERT INTO bridge_state (app, journal, `key`, value)
 VALUES (%(app)s, %(journal)s, %(key)s, %(value)s)
 ON DUPLICATE KEY UPDATE value = bridge_state.value
 
+-- name: get
+SELECT value FROM bridge_state WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s
+
+-- name: all_values
+SELECT value FROM bridge_state WHERE `key` = %(key)s
+
+-- name: compare_and_set
+UPDATE bridge_state SET value = %(value)s
+WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s AND value = %(before)s
+
+-- name: was_purged
+SELECT EXISTS (SELECT 1 FROM bridge_purged)
+
 -- name: forget
 DELETE FROM bridge_state WHERE app = %(app)s AND journal = %(journal)s AND `key` = %(key)s
 

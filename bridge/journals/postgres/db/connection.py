@@ -14,7 +14,7 @@ from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.postgres.db.local_settings import TEXT_FORMS, LocalConnection, LocalCursor
 from bridge.redact import redact
 
-__all__ = ["connect", "database_errors", "interrupt", "is_pooled"]
+__all__ = ["connect", "database_errors", "interrupt", "is_pooled", "is_standby"]
 
 CANCEL_TIMEOUT_S = 2.0
 
@@ -87,6 +87,11 @@ def _set_up_walsender(conn: Connection[TupleRow]) -> None:
 def is_pooled(conn: Connection[TupleRow]) -> bool:
     """Return whether a pooler is in between: it announces a process id of its own at login."""
     return conn.execute("SELECT pg_backend_pid()").fetchone() != (conn.info.backend_pid,)
+
+
+def is_standby(conn: Connection[TupleRow]) -> bool:
+    """Return whether the server is in recovery."""
+    return conn.execute("SELECT pg_is_in_recovery()").fetchone() == (True,)
 
 
 def interrupt(*connections: Connection[TupleRow] | None) -> None:

@@ -1,6 +1,6 @@
-"""`bridge_state` in PostgreSQL: a `StateTable`, `ReplicatedTable` and `CheckpointTable`."""
+"""`bridge_state` in PostgreSQL."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 from psycopg import Connection, sql
@@ -11,12 +11,13 @@ from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import Position, WindowPosition
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.state import StateChange
+from bridge.journals.postgres.db.connection import is_standby
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.timelines import missing_wal
-from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
+from bridge.journals.shared.state import SqlState
 
 __all__ = ["PostgresState"]
 
@@ -25,12 +26,11 @@ _Conn = Connection[TupleRow]
 _LOCAL_COMMIT = "SET LOCAL synchronous_commit = local"
 
 
-class PostgresState:
-    """The rows of one relay, (app, journal). Released positions are snapshots."""
+class PostgresState(SqlState[_Conn]):
+    """A `ReplicatedTable` whose released positions are snapshots."""
 
     def __init__(self, relay: tuple[str, str], table: JournalTable) -> None:
-        self.relay = relay
-        self.display_name = table.display_name
+        super().__init__(relay, table.display_name)
         self._table = table
 
     def locate(self, conn: _Conn) -> JournalTable:
@@ -39,7 +39,7 @@ class PostgresState:
         return self._table
 
     def identity(self, conn: _Conn, _: JournalIdentity | None) -> JournalIdentity:
-        if conn.execute("SELECT pg_is_in_recovery()").fetchone() == (True,):
+        if is_standby(conn):
             raise SetupError(
                 "the server is a standby, which does not know the open transactions",
                 "point the journal's url at the writable primary",
@@ -66,13 +66,6 @@ class PostgresState:
             for key, value in change(dict(self._rows(conn, "lock_witnesses"))).items():
                 self.put(conn, key, value)
 
-    def get(self, conn: _Conn, key: str) -> str | None:
-        found = self._rows(conn, "get", key=key)
-        return str(found[0][0]) if found else None
-
-    def put(self, conn: _Conn, key: str, value: str) -> None:
-        self._rows(conn, "put", key=key, value=value)
-
     @contextmanager
     def locked(self, conn: _Conn) -> Iterator[None]:
         with conn.transaction():
@@ -84,21 +77,6 @@ class PostgresState:
         """Take the lock of `locked` in the caller's transaction."""
         self._rows(conn, "lock_outbox")
 
-    def own_checkpoint(self, conn: _Conn) -> str | None:
-        return self.get(conn, CHECKPOINT_KEY)
-
-    def all_checkpoints(self, conn: _Conn) -> Sequence[str]:
-        return [value for (value,) in self._rows(conn, "all_values", key=CHECKPOINT_KEY)]
-
-    def write_checkpoint(self, conn: _Conn, checkpoint: str) -> None:
-        self.put(conn, CHECKPOINT_KEY, checkpoint)
-
-    def replace_checkpoint(self, conn: _Conn, before: str, after: str) -> None:
-        self._rows(conn, "compare_and_set", key=CHECKPOINT_KEY, before=before, value=after)
-
-    def was_purged(self, conn: _Conn) -> bool:
-        return bool(self._rows(conn, "was_purged")[0][0])
-
     def released_at(self, position: Position) -> str | None:
         return str(position.old) if isinstance(position, WindowPosition) else None
 
@@ -108,7 +86,7 @@ class PostgresState:
             return None
         return f"up to {snapshot}"
 
-    def _rows(self, conn: _Conn, name: str, **values: str) -> list[TupleRow]:
+    def _execute(self, conn: _Conn, name: str, params: dict[str, str]) -> list[TupleRow]:
         statement = compose(
             "relay_state",
             name,
@@ -116,6 +94,5 @@ class PostgresState:
             purged=parameter_safe(self._table.home, PURGED_TABLE),
             schema_text=sql.Literal(self._table.home.replace("%", "%%")),
         )
-        app, journal = self.relay
-        cursor = conn.execute(statement.encode(), {"app": app, "journal": journal, **values})
+        cursor = conn.execute(statement.encode(), params)
         return cursor.fetchall() if cursor.description else []

@@ -5,7 +5,7 @@ from typing import Any, TypeVar
 
 from psycopg import sql
 
-from bridge.errors import OperatorError, SetupError, UnavailableError
+from bridge.errors import OperatorError, UnavailableError
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
@@ -63,27 +63,20 @@ class CatalogWatch:
             oids = self._oids()
             self._statement = _version_statement(self._table, oids)
             before = self._current()
-            problem = self._problem()
+            found = inspect(self._conn, self._table)
             if (self._current(), self._oids()) == (before, oids):
-                if problem is not None:
-                    raise problem
+                found.require_fit()
                 self._version = before
                 return
         raise self._unsettled()
-
-    def _problem(self) -> SetupError | None:
-        errors = inspect(self._conn, self._table).errors
-        if not errors:
-            return None
-        return SetupError("; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit")
 
     def _require_fit(self) -> None:
         """Report the cause if the catalog version cannot even be queried."""
         state = catalog.relation(self._conn, self._table.home, STATE_TABLE)
         schema = catalog.schema(self._conn, self._table.home)
         readable = state and not catalog.missing_privileges(self._conn, state.oid, ["SELECT"])
-        if not (readable and schema and schema.may_use) and (problem := self._problem()):
-            raise problem
+        if not (readable and schema and schema.may_use):
+            inspect(self._conn, self._table).require_fit()
 
     def _read_origin(self) -> tuple[object, ...]:
         _, oid, reanchor = self._version

@@ -1,12 +1,8 @@
 """The adapters of a PostgreSQL journal with the `snapshot` or `gaps` ordering."""
 
 from bridge.journals.gaps.journal import GapsJournal
-from bridge.journals.ports.backend import ReaderOptions, Target, VerifyOptions
-from bridge.journals.ports.heads import HeadsView
-from bridge.journals.ports.health import JournalHealth
-from bridge.journals.ports.journal import Installer, JournalReader
-from bridge.journals.ports.outbox import Outbox
-from bridge.journals.ports.verify import VerifySource
+from bridge.journals.ports.backend import ReaderOptions, Target
+from bridge.journals.ports.journal import JournalReader
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.gaps import PostgresGaps
 from bridge.journals.postgres.polling.health import PostgresHealth
@@ -14,9 +10,9 @@ from bridge.journals.postgres.polling.journal import PostgresJournal
 from bridge.journals.postgres.polling.outbox import PostgresOutbox
 from bridge.journals.postgres.polling.verify import PostgresSource
 from bridge.journals.postgres.setup.installer import PostgresInstaller
-from bridge.journals.shared.checkpoints import PurgePolicy
+from bridge.journals.shared.factories import SqlFactories, SqlTarget
 
-__all__ = ["health", "installer", "outbox", "reader", "table_of", "verify_source"]
+__all__ = ["FACTORIES", "table_of"]
 
 
 def table_of(target: Target) -> JournalTable:
@@ -33,51 +29,17 @@ def table_of(target: Target) -> JournalTable:
     )
 
 
-def reader(target: Target, options: ReaderOptions) -> JournalReader:
-    if target.journal.effective_ordering == "gaps":
-        database = PostgresGaps(
-            app=target.app,
-            name=target.name,
-            url=target.url,
-            table=table_of(target),
-            limits=options.limits,
-            standbys=target.journal.standbys,
-            shard=options.shard.number,
-        )
-        return GapsJournal(database, options.limits, target.journal.start)
-    return PostgresJournal(
-        app=target.app,
-        name=target.name,
-        url=target.url,
-        table=table_of(target),
-        limits=options.limits,
-        start=target.journal.start,
-        shard=options.shard.number,
-        standbys=target.journal.standbys,
-        writes_checkpoint=options.writes_checkpoint,
-        only=options.only,
-    )
+def _reader(target: SqlTarget[JournalTable], options: ReaderOptions) -> JournalReader:
+    if target.table.by_id:
+        return GapsJournal(PostgresGaps(target, options), options.limits, target.start)
+    return PostgresJournal(target, options)
 
 
-def installer(target: Target) -> Installer:
-    return PostgresInstaller(target.app, target.name, target.url, table_of(target))
-
-
-def health(target: Target, _: HeadsView) -> JournalHealth:
-    return PostgresHealth(target.app, target.name, target.url, table_of(target))
-
-
-def outbox(target: Target) -> Outbox | None:
-    if not target.purges_outbox:
-        return None
-    return PostgresOutbox(
-        app=target.app,
-        name=target.name,
-        url=target.url,
-        table=table_of(target),
-        policy=PurgePolicy(target.journal.outbox_retention_ms),
-    )
-
-
-def verify_source(target: Target, options: VerifyOptions) -> VerifySource:
-    return PostgresSource(target.url, table_of(target), options.cursor, options.max_payload_bytes)
+FACTORIES = SqlFactories(
+    table_of=table_of,
+    new_reader=_reader,
+    new_installer=PostgresInstaller,
+    new_health=PostgresHealth,
+    new_outbox=PostgresOutbox,
+    new_source=PostgresSource,
+)

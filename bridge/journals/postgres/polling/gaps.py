@@ -1,73 +1,47 @@
 """The PostgreSQL queries for the `gaps` ordering."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
-from bridge.config.values import StandbyCount
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.id_ranges import IdRange, IdRanges
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.drivers.failures import not_connected
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.catalog import relation
-from bridge.journals.postgres.db.connection import connect, database_errors, interrupt
-from bridge.journals.postgres.db.durability import DurabilityBarrier
 from bridge.journals.postgres.db.id_holders import Allocation, SequenceHorizon, allocation
 from bridge.journals.postgres.db.read_queries import Query, ReadQueries
+from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.row_fetcher import read_rows
-from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import read_source, with_parameters
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.id_reuse import SENTINEL_KEY, SentinelEvent
-from bridge.journals.shared.witness import Witness, new_token
 
 __all__ = ["PostgresGaps"]
 
 _FILE = "gaps"
 
 
-class PostgresGaps:
-    """A `GapsDatabase` on the writable primary.
+class PostgresGaps(PostgresReader):
+    """A `GapsDatabase`."""
 
-    Args:
-        standbys: how many standbys must have flushed a row before it is returned.
-        token: creates witnesses; only tests replace it.
-    """
-
-    def __init__(
-        self,
-        *,
-        app: str,
-        name: str,
-        url: str,
-        table: JournalTable,
-        limits: PageLimits,
-        standbys: StandbyCount = 0,
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
-    ) -> None:
-        self.display_name = table.display_name
-        self._url = url
-        self._table = table
-        self._limits = limits
-        self._label = f"bridge relay {app}/{name}"
-        self._state = PostgresState((app, name), table)
-        self._witness = Witness(self._state, token, shard)
-        self._barrier = DurabilityBarrier(standbys)
-        self._queries = ReadQueries(table, limits)
+    def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
+        super().__init__(target, options)
         self._conn: Connection[TupleRow] | None = None
         self._watch: CatalogWatch | None = None
         self._sequence = 0
         self._full_page = 0
 
     def connect(self) -> None:
-        self._conn = conn = connect(self._url, self._label)
-        with database_errors(f"opening journal {self.display_name}"):
+        self._conn = conn = self._connect()
+        with self._errors("opening"):
             self._table = self._state.locate(conn)
             self._queries = ReadQueries(self._table, self._limits).on(conn)
             self._watch = CatalogWatch(conn, self._table)
@@ -75,23 +49,20 @@ class PostgresGaps:
             self._sequence = sequence.oid if sequence else 0
 
     def establish(self, cursor: Cursor | None) -> JournalIdentity:
-        with database_errors(f"opening journal {self.display_name}"):
+        with self._errors("opening"):
             identity = self._witness.establish(self._live(), cursor.identity if cursor else None)
         self._barrier.reset(identity.timeline)
         return identity
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        with database_errors("writing the witness"):
-            identity = self._witness.renew(self._live(), committed)
-            self._barrier.wait_for_witness(self._live())
-            return identity
+        return self._renew(self._live(), committed)
 
     def note(self) -> str | None:
-        with database_errors(f"reading journal {self.display_name}"):
+        with self._errors():
             return self._state.get(self._live(), SENTINEL_KEY)
 
     def write_note(self, note: str) -> None:
-        with database_errors(f"reading journal {self.display_name}"):
+        with self._errors():
             self._state.put(self._live(), SENTINEL_KEY, note)
 
     def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
@@ -142,7 +113,7 @@ class PostgresGaps:
         return [RowKey(pid, seq) for id_, pid, seq in reversed(found) if id_ not in left_out]
 
     def make_durable(self) -> str | None:
-        with database_errors(f"reading journal {self.display_name}"):
+        with self._errors():
             return str(self._barrier.wait_for_current(self._live()))
 
     def take_fence(self) -> SequenceHorizon | None:
@@ -151,23 +122,19 @@ class PostgresGaps:
             return None
         return SequenceHorizon(self._live(), self._sequence)
 
-    def interrupt(self) -> None:
-        interrupt(self._conn)
-
     def close(self) -> None:
-        if self._conn is not None:
-            self._conn.close()
+        super().close()
         self._conn = None
 
     def _rows(self, query: Query, limits: PageLimits) -> tuple[list[JournalRow], bool]:
         conn = self._live()
         if self._watch is None:
             raise not_connected(self.display_name)
-        with database_errors(f"reading journal {self.display_name}"):
+        with self._errors():
             return self._watch.guarded(lambda: read_rows(conn, self._queries, limits, query))
 
     def _allocation(self) -> Allocation:
-        with database_errors(f"reading journal {self.display_name}"):
+        with self._errors():
             return allocation(self._live(), self._table, self._sequence)
 
     def _query(self, name: str, **params: object) -> list[TupleRow]:
@@ -178,7 +145,7 @@ class PostgresGaps:
             table=with_parameters(read_source(table)),
             ordering=sql.Identifier(table.ordering_column),
         )
-        with database_errors(f"reading journal {self.display_name}"):
+        with self._errors():
             return (
                 self._live()
                 .execute(statement.encode(), {**params, "sequence": self._sequence})

@@ -7,9 +7,8 @@ from typing import Any
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
-from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position, WindowPosition
-from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize
+from bridge.journals.ports.health import Blocker, Lag, OutboxSize
 from bridge.journals.postgres.db.catalog import relation_oids
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.read_queries import backfill_condition
@@ -22,10 +21,11 @@ from bridge.journals.postgres.db.table_expressions import (
     read_source,
     with_parameters,
 )
-from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.health import SqlHealth
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.row_mapper import distinct_tags
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.state import CHECKPOINT_KEY
 
 __all__ = ["PostgresHealth"]
 
@@ -34,16 +34,15 @@ _MAX_TAG_BYTES = 32_768  # longer lists are left out of the sample, which bounds
 _Fragment = tuple[str, dict[str, Any]]
 
 
-class PostgresHealth(JournalHealth):
+class PostgresHealth(SqlHealth[Connection[TupleRow]]):
     """A `JournalHealth` over its own read-only session on the writable primary."""
 
-    def __init__(self, app: str, name: str, url: str, table: JournalTable) -> None:
-        self._url = url
-        self._table = table
-        self._state = PostgresState((app, name), table)
-        self._witness = Witness(self._state)
-        self._checkpoints = Checkpoints(self._state)
-        self._conn: Connection[TupleRow] | None = None
+    _state: PostgresState
+
+    def __init__(self, target: SqlTarget[JournalTable]) -> None:
+        self._url = target.url
+        self._table = table = target.table
+        super().__init__(PostgresState(target.relay, table), has_outbox=table.install == "outbox")
         # A transaction that has only allocated an id keeps a gap open too.
         self._ids = [table.sequence] if table.by_id else []
 
@@ -63,16 +62,6 @@ class PostgresHealth(JournalHealth):
         with self._session() as conn:
             conn.execute("SELECT 1")
 
-    def identity_problem(self, named: JournalIdentity) -> str | None:
-        with self._session() as conn:
-            return self._witness.problem(conn, named)
-
-    def purge_problem(self, position: Position) -> str | None:
-        if self._table.install != "outbox":
-            return None
-        with self._session() as conn:
-            return self._checkpoints.problem(conn, position)
-
     def lag(self, position: Position | None, limit: int) -> Lag:
         with self._session() as conn:
             text, params = self._rows_after(position)
@@ -90,7 +79,7 @@ class PostgresHealth(JournalHealth):
         return [Blocker(*row) for row in rows]
 
     def outbox(self, limit: int) -> OutboxSize | None:
-        if self._table.install != "outbox":
+        if not self._has_outbox:
             return None
         with self._session() as conn:
             statement = compose(
@@ -133,11 +122,6 @@ class PostgresHealth(JournalHealth):
             params = {"rows": row_limit, "max_bytes": _MAX_TAG_BYTES}
             lists = conn.execute(statement.encode(), params).fetchall()
         return distinct_tags(self._table.layout, (text for (text,) in lists), tag_limit)
-
-    def close(self) -> None:
-        if self._conn is not None:
-            self._conn.close()
-            self._conn = None
 
     def _named(self, table: str) -> sql.Literal:
         """Return a table's quoted name as a string literal, for ``::regclass``."""
@@ -199,19 +183,19 @@ class PostgresHealth(JournalHealth):
         params = {"above": position.highest, "firsts": list(firsts), "lasts": list(lasts)}
         return compose(_FILE, "rows_not_taken", **self._names), params
 
+    def _connect(self) -> Connection[TupleRow]:
+        conn = connect(self._url, "bridge status")
+        # For each transaction, not for the session: a pooler shares that with the application.
+        conn.read_only = True
+        return conn
+
     @contextmanager
     def _session(self) -> Iterator[Connection[TupleRow]]:
-        if self._conn is None:
-            self._conn = connect(self._url, "bridge status")
-            # For each transaction, not for the session: a pooler shares that with the application.
-            self._conn.read_only = True
-        with (
-            database_errors(f"querying journal {self._table.display_name}"),
-            self._conn.transaction(),
-        ):
+        conn = self._connected()
+        with database_errors(f"querying journal {self._table.display_name}"), conn.transaction():
             # Each time: this connection outlives `bridge init` and `bridge uninstall`.
-            self._table = self._state.locate(self._conn)
-            yield self._conn
+            self._table = self._state.locate(conn)
+            yield conn
 
 
 def _sort_key(after: tuple[int | str, ...] | None) -> dict[str, Any]:

@@ -5,7 +5,6 @@ is allocated at insert. Each row is in exactly one window, an open transaction d
 causality holds: a row written after A's commit was inserted later, or became visible later.
 """
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -13,31 +12,28 @@ import structlog
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
-from bridge.config.values import StandbyCount
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.pg_snapshot import GENESIS
 from bridge.core.model.positions import BackfillPosition, Position, WindowPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
-from bridge.core.model.sharding import Shard
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
 from bridge.errors import OperatorError
-from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
-from bridge.journals.postgres.db.connection import connect, database_errors, interrupt
-from bridge.journals.postgres.db.durability import DurabilityBarrier
+from bridge.journals.ports.backend import ReaderOptions
+from bridge.journals.ports.journal import RECENT_EVENTS
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
+from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.row_fetcher import read_rows
-from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
-from bridge.journals.postgres.polling.purged_events import PostgresPurgedEvents
+from bridge.journals.postgres.polling.outbox import PostgresPurgedEvents
 from bridge.journals.postgres.polling.windows import WindowReader
 from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
-from bridge.journals.shared.checkpoints import Checkpoints
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.witness import REANCHOR, Witness, new_token
+from bridge.journals.shared.witness import REANCHOR
 
 __all__ = ["PostgresJournal"]
 
@@ -49,44 +45,13 @@ class _Readers(NamedTuple):
     windows: WindowReader
 
 
-class PostgresJournal:
-    """A `JournalReader` on the writable primary.
+class PostgresJournal(PostgresReader):
+    """A `JournalReader`."""
 
-    Args:
-        start: ``beginning`` or ``now``: where to start without a cursor.
-        standbys: how many standbys must have flushed a row before it is returned.
-        token: creates witnesses; only tests replace it.
-        writes_checkpoint, only: see `bridge.journals.registry.open_journal`.
-    """
-
-    def __init__(
-        self,
-        *,
-        app: str,
-        name: str,
-        url: str,
-        table: JournalTable,
-        limits: PageLimits,
-        start: str = "beginning",
-        standbys: StandbyCount = 0,
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
-        writes_checkpoint: bool = True,
-        only: Shard | None = None,
-    ) -> None:
-        self._only = only
-        self._url = url
-        self._table = table
-        self._limits = limits
-        self._start = start
-        self._label = f"bridge relay {app}/{name}"
-        self._state = PostgresState((app, name), table)
-        self._witness = Witness(self._state, token, shard)
-        self._checkpoints = Checkpoints(self._state, token) if writes_checkpoint else None
-        self._barrier = DurabilityBarrier(standbys)
-        self._queries = ReadQueries(table, limits)
+    def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
+        super().__init__(target, options)
         self._conn: Connection[TupleRow] | None = None
-        self._catch_up: Connection[TupleRow] | None = None
+
         self._readers: _Readers | None = None
         self._watch: CatalogWatch | None = None
         self._duplicates: DuplicateFilter | None = None
@@ -95,16 +60,16 @@ class PostgresJournal:
 
     def attach(self, cursor: Cursor | None) -> Attached:
         self.close()
-        self._conn = conn = connect(self._url, self._label)
-        self._catch_up = catch_up = connect(self._url, f"{self._label} catch-up")
-        with database_errors(f"opening journal {self._table.display_name}"):
+        self._conn = conn = self._connect()
+        catch_up = self._connect(" catch-up")
+        with self._errors("opening"):
             self._table = self._state.locate(conn)
             identity = self._witness.establish(conn, cursor.identity if cursor else None)
             self._watch = CatalogWatch(conn, self._table)
             self._queries = ReadQueries(self._table, self._limits).on(conn)
             if self._table.install == "outbox":
-                if self._checkpoints is not None:
-                    self._checkpoints.register(conn, identity.system, cursor)
+                if self._options.writes_checkpoint:
+                    self._state.register(conn, identity.system, cursor)
                 # A number that the trigger assigns is always new: SQL drops such second copies.
                 if self._table.layout.sequence_nr:
                     purged = PostgresPurgedEvents(conn, self._table.home)
@@ -114,7 +79,7 @@ class PostgresJournal:
             self._own_window = None
             self._readers = _Readers(
                 PostgresPageReader(conn, catch_up, self._queries, self._limits),
-                WindowReader(conn, catch_up, self._queries, self._limits, self._only),
+                WindowReader(conn, catch_up, self._queries, self._limits, self._options.only),
             )
             position = self._first_position(conn) if cursor is None else cursor.position
             if cursor is None:
@@ -123,7 +88,7 @@ class PostgresJournal:
 
     def read(self, position: Position, *, settle: bool) -> Page:
         conn, readers, watch = self._live()
-        with database_errors(f"reading journal {self._table.display_name}"):
+        with self._errors():
             match position:
                 case BackfillPosition():
                     then = WindowPosition(GENESIS)
@@ -133,35 +98,27 @@ class PostgresJournal:
                 case WindowPosition():
                     return self._read_window(position, settle)
                 case _:
-                    raise wrong_ordering(self._table.display_name, position)
+                    raise wrong_ordering(self.display_name, position)
 
     def read_entity(
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
         conn, _, watch = self._live()
-        with database_errors(f"reading journal {self._table.display_name}"):
+        with self._errors():
             query = self._queries.entity(persistence_id, first, last)
             return watch.guarded(lambda: read_rows(conn, self._queries, self._limits, query))
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         conn, *_ = self._live()
-        with database_errors("writing the witness"):
-            identity = self._witness.renew(conn, committed)
-            self._barrier.wait_for_witness(conn)
-            return identity
-
-    def interrupt(self) -> None:
-        interrupt(self._conn, self._catch_up)
+        return self._renew(conn, committed)
 
     def close(self) -> None:
-        for conn in (self._conn, self._catch_up):
-            if conn is not None:
-                conn.close()
-        self._conn = self._catch_up = self._readers = None
+        super().close()
+        self._conn = self._readers = None
 
     def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
         if not self._table.layout.sequence_nr and (rows := rows_without_number(conn, self._table)):
-            _log.warning("purged_rows_left_out", table=self._table.display_name, rows=rows)
+            _log.warning("purged_rows_left_out", table=self.display_name, rows=rows)
 
     def _first_position(self, conn: Connection[TupleRow]) -> Position:
         if self._start == "now":
@@ -171,9 +128,7 @@ class PostgresJournal:
         if not self._queries.has_backfill:
             return WindowPosition(GENESIS)
         self._warn_of_lost_numbers(conn)
-        query = self._queries.times_go_back()
-        row = conn.execute(query.text, query.params).fetchone()
-        return BackfillPosition(by_entity=bool(row and row[0]))
+        return self._backfill_beginning(conn)
 
     def _recent(self, conn: Connection[TupleRow], position: Position) -> list[RowKey]:
         if not isinstance(position, WindowPosition):
@@ -210,7 +165,7 @@ class PostgresJournal:
             return None
         if not snapshot.follows(position.old):
             raise OperatorError(
-                f"journal {self._table.display_name}: the server's snapshot {snapshot} is older "
+                f"journal {self.display_name}: the server's snapshot {snapshot} is older "
                 f"than the cursor's {position.old}",
                 f"the database was restored or replaced; {REANCHOR}",
                 code="database-changed",
@@ -220,5 +175,5 @@ class PostgresJournal:
 
     def _live(self) -> tuple[Connection[TupleRow], _Readers, CatalogWatch]:
         if self._conn is None or self._readers is None or self._watch is None or self._conn.closed:
-            raise not_connected(self._table.display_name)
+            raise not_connected(self.display_name)
         return self._conn, self._readers, self._watch

@@ -1,10 +1,10 @@
-"""Purge the outbox in PostgreSQL.
+"""Purge the outbox in PostgreSQL, and query which events were purged.
 
 A purge is a transaction of some tens of milliseconds on its own connection. It locks no row that a
 writer needs, and does not wait for a flush: if a crash rolls it back, it is simply repeated.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from psycopg import Connection, sql
@@ -13,41 +13,30 @@ from psycopg.rows import TupleRow
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import WindowPosition, progress_key
 from bridge.core.model.rows import RowKey
-from bridge.journals.ports.outbox import ParkedRange
 from bridge.journals.postgres.db.connection import connect, database_errors
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import PURGED_TABLE, STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import usable_id, with_parameters
-from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy, SqlOutbox
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgeScan, ScanningOutbox
+from bridge.journals.shared.factories import SqlTarget
 
-__all__ = ["PostgresOutbox"]
+__all__ = ["PostgresOutbox", "PostgresPurgedEvents"]
 
 _SortKey = tuple[int, int]
-_BEGINNING: _SortKey = (0, 0)
+"""Transaction id and `ordering`."""
 
 
-class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
-    """The `Outbox` of the reader (app, name), on the writable primary."""
+class PostgresOutbox(ScanningOutbox[Connection[TupleRow], PgSnapshot, _SortKey]):
+    """The `Outbox` of one reader, on the writable primary."""
 
-    def __init__(
-        self,
-        *,
-        app: str,
-        name: str,
-        url: str,
-        table: JournalTable,
-        policy: PurgePolicy,
-    ) -> None:
-        self._url = url
-        self._table = table
-        # `status` recognizes this name, and does not list it as a writer
-        self._label = f"bridge purge {app}/{name}"
-        self._rows = PostgresState((app, name), table)
-        super().__init__(Witness(self._rows), self._rows, policy)
-        self._conn: Connection[TupleRow] | None = None
-        self._scan: _PurgeScan | None = None
+    _state: PostgresState
+    _beginning = (0, 0)
+
+    def __init__(self, target: SqlTarget[JournalTable], kept: int = 0) -> None:
+        self._url = target.url
+        self._table = table = target.table
+        super().__init__(PostgresState(target.relay, table), target.retention_ms, kept)
 
     def _run(
         self, conn: Connection[TupleRow], statement: str, /, **params: object
@@ -58,11 +47,11 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
     def purge(self) -> bool:
         with self._session() as conn, conn.transaction():
             conn.execute(self._sql("settings").encode())
-            self._rows.lock(conn)
+            self._state.lock(conn)
             scan = self._next_scan(conn)
             if scan is None:
                 return False
-            waiting = list(zip(*scan.waiting, strict=True)) or [(), (), ()]
+            waiting = list(zip(*sorted(scan.waiting), strict=True)) or [(), (), ()]
             params = {
                 "released": str(scan.released),
                 **_named("after", scan.after),
@@ -76,32 +65,20 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
         scan.after = (txid, ordering)
         return bool(rows == PURGE_ROWS)
 
-    def close(self) -> None:
-        if self._conn is not None:
-            self._conn.close()
-            self._conn = None
-
-    def _next_scan(self, conn: Connection[TupleRow]) -> "_PurgeScan | None":
-        """Return the scan to continue; None if no row can be deleted."""
-        positions, parked = self._released(conn)
+    def _released_by_all(self, positions: Sequence[str]) -> PgSnapshot:
         snapshots = map(PgSnapshot.parse, positions)
-        released = min(snapshots, key=lambda key: progress_key(WindowPosition(key)), default=None)
-        if released is None:
-            return None
-        waiting = tuple(sorted(parked))
-        before = self._scan
-        if before is None or (before.released, before.waiting) != (released, waiting):
-            params = {
-                "released": str(released),
-                "xmax": str(released.xmax),
-                "kept": self._policy.kept,
-            }
-            last = conn.execute(self._sql("newest_to_go"), params).fetchone()
-            if last is None:
-                return None
-            after = before.resume_from(waiting) if before is not None else _BEGINNING
-            self._scan = _PurgeScan(released, waiting, (last[0], last[1]), after)
-        return self._scan
+        return min(snapshots, key=lambda snapshot: progress_key(WindowPosition(snapshot)))
+
+    def _newest_to_go(self, conn: Connection[TupleRow], released: PgSnapshot) -> _SortKey | None:
+        params = {"released": str(released), "xmax": str(released.xmax), "kept": self._kept}
+        return conn.execute(self._sql("newest_to_go"), params).fetchone()
+
+    def _resume_from(self, scan: PurgeScan[PgSnapshot, _SortKey]) -> _SortKey:
+        """Skip the dead tuples that vacuum has not removed yet.
+
+        Rows of transactions that were open appear later, below ids that the scan has passed.
+        """
+        return min(scan.after, (scan.released.xmin, 0))
 
     def _purge_statement(self, conn: Connection[TupleRow]) -> str:
         if self._records_keys(conn):
@@ -135,43 +112,33 @@ class PostgresOutbox(SqlOutbox[Connection[TupleRow]]):
     @contextmanager
     def _session(self) -> Iterator[Connection[TupleRow]]:
         with database_errors(f"purging the outbox of journal {self._table.display_name}"):
-            if self._conn is None:
-                self._conn = connect(self._url, self._label)
-                self._table = self._rows.locate(self._conn)
-            yield self._conn
+            yield self._connected()
 
+    def _connect(self) -> Connection[TupleRow]:
+        # `status` recognizes this name, and does not list it as a writer
+        return connect(self._url, f"bridge purge {'/'.join(self._state.relay)}")
 
-class _PurgeScan:
-    """A scan of the outbox, from its oldest row to the newest one that can be deleted.
-
-    Attributes:
-        released, waiting: the position that all readers have released, and the parked events.
-        last: sort key of the newest row that can be deleted.
-        after: sort key up to which rows have been scanned.
-    """
-
-    def __init__(
-        self,
-        released: PgSnapshot,
-        waiting: tuple[ParkedRange, ...],
-        last: _SortKey,
-        after: _SortKey,
-    ) -> None:
-        self.released = released
-        self.waiting = waiting
-        self.last = last
-        self.after = after
-
-    def resume_from(self, waiting: tuple[ParkedRange, ...]) -> _SortKey:
-        """Return where the next scan starts; only parked rows are left before that.
-
-        Otherwise each scan would read all dead tuples that vacuum has not removed yet. Rows of
-        transactions that were open appear later, below ids that the scan has passed.
-        """
-        if waiting != self.waiting:
-            return _BEGINNING
-        return min(self.after, (self.released.xmin, 0))
+    def _prepare(self, conn: Connection[TupleRow]) -> None:
+        self._table = self._state.locate(conn)
 
 
 def _named(name: str, key: _SortKey) -> dict[str, str | int]:
     return {f"{name}_txid": str(key[0]), f"{name}_ordering": key[1]}
+
+
+class PostgresPurgedEvents:
+    """Implements :class:`bridge.journals.shared.duplicate_filter.PurgedEvents`."""
+
+    def __init__(self, conn: Connection[TupleRow], schema: str) -> None:
+        self._conn = conn
+        purged = parameter_safe(schema, PURGED_TABLE)
+        self._up_to = compose("read", "purged_up_to", purged=purged)
+        self._among = compose("read", "purged_before", purged=purged)
+
+    def up_to(self, persistence_ids: Collection[str]) -> Mapping[str, int]:
+        return dict(self._conn.execute(self._up_to, {"pids": list(persistence_ids)}).fetchall())
+
+    def among(self, events: Collection[tuple[str, int]]) -> Collection[tuple[str, int]]:
+        pids, numbers = zip(*events, strict=True)
+        params = {"pids": list(pids), "numbers": list(numbers)}
+        return [(pid, number) for pid, number in self._conn.execute(self._among, params)]

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from psycopg import sql
 
 from bridge.journals.postgres.db.table import (
+    COLUMNS_INDEX,
     FUNCTIONS,
     INSERT_TRIGGER,
     PURGED_TABLE,
@@ -29,7 +30,6 @@ from bridge.journals.postgres.setup.install_step import (
 )
 from bridge.journals.postgres.setup.repair import begin_repair, copy_waiting, repairs
 from bridge.journals.postgres.setup.triggers import TableTraits, columns_function, outbox_function
-from bridge.journals.postgres.setup.txid_index import index_steps
 from bridge.layouts import Layout
 
 __all__ = [
@@ -97,7 +97,7 @@ def installation(
     if table.reader is None:
         body += [record_statement(table), *begin_repair(names, damage)]
     grants = [] if relay_role is None else _grants(names, relay_role)
-    indexes = index_steps(names, members) if table.install == "columns" else []
+    indexes = _index_steps(names, members) if table.install == "columns" else []
     partitioned = any(not member.leaf for member in members)
     last = [names.install("renumbering"), names.install("renumber")] if table.is_changed else []
     last += repairs(names, traits, damage, partitioned=partitioned)
@@ -305,3 +305,40 @@ def _drops(names: Names, drop_events: bool) -> list[str]:
                 function("bridge_columns_keep"),
                 names.remove("drop_columns"),
             ]
+
+
+def _index_steps(names: Names, members: Sequence[Relation]) -> list[InstallStep]:
+    """Return steps that block no writer: index each leaf concurrently, then attach the indexes."""
+    if not members:
+        index = sql.Identifier(COLUMNS_INDEX)
+        return [
+            InstallStep((names.install("columns_index", index_name=index),), transactional=False)
+        ]
+    steps: list[InstallStep] = []
+    for leaf in (member for member in members if member.leaf and not member.attached):
+        if leaf.invalid:
+            drop = names.install(
+                "drop_invalid_index", index=sql.Identifier(leaf.schema, leaf.index)
+            )
+            steps.append(InstallStep((drop,), transactional=False))
+        build = on_member(names, "columns_index", leaf)
+        steps.append(InstallStep((build,), transactional=False))
+    attach = _attach(names, members)
+    return [*steps, transaction(attach)] if attach else steps
+
+
+def _attach(names: Names, members: Sequence[Relation]) -> list[str]:
+    by_oid = {member.oid: member for member in members}
+    pairs = [
+        (member, by_oid[member.parent])
+        for member in members
+        if member.parent is not None and not member.attached
+    ]
+    return [
+        names.install(
+            "attach_index",
+            index=sql.Identifier(member.schema, member.index),
+            parent_index=sql.Identifier(parent.schema, parent.index),
+        )
+        for member, parent in pairs
+    ]

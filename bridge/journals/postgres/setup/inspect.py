@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import CatalogRelation, Connection
+from bridge.journals.postgres.db.connection import is_standby
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable, Relation
 from bridge.journals.postgres.db.timelines import check_switch_over
@@ -19,6 +20,8 @@ from bridge.journals.postgres.setup.checks import (
     check_purge,
     check_relation,
     check_sequence,
+    check_table_kind,
+    check_version,
 )
 from bridge.journals.postgres.setup.entity_checks import (
     check_compaction,
@@ -28,7 +31,6 @@ from bridge.journals.postgres.setup.entity_checks import (
 )
 from bridge.journals.postgres.setup.install_record import drift
 from bridge.journals.postgres.setup.placement import installed
-from bridge.journals.postgres.setup.plan_and_apply import MIN_SERVER_VERSION
 from bridge.journals.postgres.setup.required_columns import wrong_columns, wrong_read_columns
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.wal.checks import check_log
@@ -47,11 +49,16 @@ def inspect(conn: Connection, table: JournalTable) -> Inspection:
 
 
 def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    server = list(_check_server(conn))
-    yield from server
-    if server and conn.info.server_version < MIN_SERVER_VERSION:
+    too_old, standby = list(check_version(conn)), is_standby(conn)
+    yield from too_old
+    if standby:
+        yield error(
+            "the server is a standby: it does not know which transactions are open",
+            "connect to the writable primary",
+        )
+    if too_old:
         return
-    if not server:
+    if not standby:
         yield from check_switch_over(conn)
     for name in (table.schema, table.home):
         schema = catalog.schema(conn, name)
@@ -85,20 +92,6 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     yield from check_copy(table)
 
 
-def _check_server(conn: Connection) -> Iterator[Finding]:
-    if conn.info.server_version < MIN_SERVER_VERSION:
-        yield error(
-            f"PostgreSQL {conn.info.server_version // 10000} is too old, 13 is needed",
-            "upgrade the server",
-        )
-    row = conn.execute("SELECT pg_is_in_recovery()").fetchone()
-    if row is not None and row[0]:
-        yield error(
-            "the server is a standby: it does not know which transactions are open",
-            "connect to the writable primary",
-        )
-
-
 def _check_state(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     state = catalog.relation(conn, table.home, STATE_TABLE)
     if state is None:
@@ -130,8 +123,8 @@ def _check_record(conn: Connection, table: JournalTable) -> Iterator[Finding]:
 def _check_journal(
     conn: Connection, table: JournalTable, journal: CatalogRelation
 ) -> Iterator[Finding]:
-    if journal.kind not in {"r", "p"}:
-        yield error(f"{table.display_name} is not a table", "name the table that is written to")
+    if not_a_table := list(check_table_kind(table, journal)):
+        yield from not_a_table
         return
     yield from check_relation(conn, table.display_name, journal, ["SELECT"])
     for problem in wrong_columns(table, catalog.columns(conn, journal.oid)):

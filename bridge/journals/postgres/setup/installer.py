@@ -18,6 +18,7 @@ from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.setup.bypassed_rows import bypassed_rows
 from bridge.journals.postgres.setup.inspect import inspect
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import random_pause
 
 __all__ = ["PostgresInstaller"]
@@ -30,10 +31,10 @@ _INDEX_BUILD_TIMEOUT_S = 24 * 3600
 
 
 class PostgresInstaller(Installer):
-    def __init__(self, app: str, name: str, url: str, table: JournalTable) -> None:
-        self._relay = (app, name)
-        self._url = url
-        self._table = table
+    def __init__(self, target: SqlTarget[JournalTable]) -> None:
+        self._relay = target.relay
+        self._url = target.url
+        self._table = target.table
         self._pause = random_pause(time.sleep, random.Random())
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
@@ -42,9 +43,7 @@ class PostgresInstaller(Installer):
 
     def install(self, relay_role: str | None) -> None:
         with self._connection(_INDEX_BUILD_TIMEOUT_S) as conn:
-            install.install(
-                conn, self._table, pause=self._pause, limit_s=LOCK_LIMIT_S, relay_role=relay_role
-            )
+            self._install(conn, relay_role)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         with self._connection() as conn:
@@ -53,15 +52,7 @@ class PostgresInstaller(Installer):
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         with self._connection() as conn:
-            install.uninstall(
-                conn,
-                self._table,
-                pause=self._pause,
-                limit_s=LOCK_LIMIT_S,
-                relay_role=relay_role,
-                drop_events=drop_events,
-                relay=self._relay,
-            )
+            self._uninstall(conn, relay_role, drop_events=drop_events)
 
     def inspect(self) -> Inspection:
         with self._connection() as conn:
@@ -78,6 +69,24 @@ class PostgresInstaller(Installer):
     def bypassed(self, limit: int) -> int:
         with self._connection() as conn:
             return bypassed_rows(conn, self._table, limit)
+
+    def _install(self, conn: Connection[TupleRow], relay_role: str | None) -> None:
+        install.install(
+            conn, self._table, pause=self._pause, limit_s=LOCK_LIMIT_S, relay_role=relay_role
+        )
+
+    def _uninstall(
+        self, conn: Connection[TupleRow], relay_role: str | None, *, drop_events: bool
+    ) -> None:
+        install.uninstall(
+            conn,
+            self._table,
+            pause=self._pause,
+            limit_s=LOCK_LIMIT_S,
+            relay_role=relay_role,
+            drop_events=drop_events,
+            relay=self._relay,
+        )
 
     @contextmanager
     def _connection(self, timeout_s: float | None = None) -> Iterator[Connection[TupleRow]]:

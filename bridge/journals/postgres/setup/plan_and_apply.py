@@ -8,16 +8,23 @@ import structlog
 from psycopg import errors, sql
 
 from bridge.errors import SetupError, shortened
-from bridge.journals.ports.findings import Finding, warning
+from bridge.journals.ports.findings import Finding, refuse, warning
 from bridge.journals.ports.outbox import MAX_UNNUMBERED
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
+from bridge.journals.postgres.db.connection import is_standby
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import INSERT_TRIGGER, JournalTable, Relation
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup import ddl
-from bridge.journals.postgres.setup.checks import check_copy, check_our_triggers
+from bridge.journals.postgres.setup.checks import (
+    check_copy,
+    check_our_triggers,
+    check_table_kind,
+    check_version,
+    later_triggers,
+)
 from bridge.journals.postgres.setup.entity_checks import KEY_HINT, check_key, has_unique_key
 from bridge.journals.postgres.setup.install_record import Damage, drift
 from bridge.journals.postgres.setup.install_step import InstallStep
@@ -34,10 +41,8 @@ from bridge.journals.postgres.setup.triggers import TableTraits
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events
 
-__all__ = ["MIN_SERVER_VERSION", "install", "plan_for", "uninstall"]
+__all__ = ["install", "plan_for", "uninstall"]
 
-MIN_SERVER_VERSION = 130000
-"""BEFORE row triggers on partitioned tables and the 64-bit xid8 came with PostgreSQL 13."""
 
 _HOLDS_ROWS = "BRG01"
 
@@ -90,9 +95,7 @@ def install(
     found = _precheck(conn, table)
     steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
     _execute(conn, table, steps, LockRetry(pause, limit_s))
-    for problem in check_trigger_runs(conn, table):
-        if problem.severity == "error":
-            raise SetupError(problem.what, problem.hint, code="journal-unfit")
+    refuse(check_trigger_runs(conn, table))
 
 
 def uninstall(
@@ -250,14 +253,8 @@ def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]
 
 
 def _require_server(conn: Connection) -> None:
-    if conn.info.server_version < MIN_SERVER_VERSION:
-        raise SetupError(
-            f"PostgreSQL {conn.info.server_version // 10000} is too old, 13 is needed",
-            "upgrade the server",
-            code="database-settings",
-        )
-    row = conn.execute("SELECT pg_is_in_recovery()").fetchone()
-    if row is not None and row[0]:
+    refuse(check_version(conn), code="database-settings")
+    if is_standby(conn):
         raise SetupError(
             f"{conn.info.host}:{conn.info.port} is a standby",
             "connect to the writable primary",
@@ -280,12 +277,7 @@ def _require_schema(conn: Connection, table: JournalTable) -> None:
 
 
 def _require_usable(table: JournalTable, journal: catalog.CatalogRelation) -> None:
-    if journal.kind not in {"r", "p"}:
-        raise SetupError(
-            f"{table.display_name} is not a table",
-            "name the table that is written to",
-            code="journal-unfit",
-        )
+    refuse(check_table_kind(table, journal))
     if table.install is not None and not journal.owned:
         raise SetupError(
             f"{table.display_name} belongs to role {journal.owner}, and only its owner can prepare "
@@ -329,10 +321,10 @@ def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
 
 def _require_last_trigger(conn: Connection, table: JournalTable, members: list[Relation]) -> None:
     ours = INSERT_TRIGGER["columns"]
-    for trigger in catalog.triggers(conn, [member.oid for member in members]):
-        if trigger.before_insert_row and trigger.name.encode() > ours.encode():
-            raise SetupError(
-                f"BEFORE trigger {trigger.name} on {table.display_name} would fire after {ours}",
-                "rename it, or use install outbox",
-                code="install-conflict",
-            )
+    triggers = catalog.triggers(conn, [member.oid for member in members])
+    for trigger in later_triggers(table, triggers):
+        raise SetupError(
+            f"BEFORE trigger {trigger.name} on {table.display_name} would fire after {ours}",
+            "rename it, or use install outbox",
+            code="install-conflict",
+        )

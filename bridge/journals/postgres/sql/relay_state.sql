@@ -17,7 +17,7 @@ ORDER BY key FOR UPDATE
 -- name: get
 SELECT value FROM {state} WHERE app = %(app)s AND journal = %(journal)s AND key = %(key)s
 
--- name: put
+-- name: write
 INSERT INTO {state} (app, journal, key, value) VALUES (%(app)s, %(journal)s, %(key)s, %(value)s)
 ON CONFLICT (app, journal, key) DO UPDATE SET value = excluded.value
 

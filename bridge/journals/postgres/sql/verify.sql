@@ -163,9 +163,6 @@ FROM (SELECT persistence_id, min(sequence_nr) AS first FROM {journal} AS source 
 FULL JOIN (SELECT * FROM {meta} WHERE {entities}) AS meta
   ON meta.persistence_id = kept.persistence_id
 
--- name: is_standby
-SELECT pg_is_in_recovery()
-
 -- name: create_listed
 CREATE TEMPORARY TABLE bridge_listed (
   persistence_id text COLLATE "C" NOT NULL, sequence_nr bigint NOT NULL,

@@ -3,20 +3,16 @@
 It adds nothing to a third-party table: it creates a publication, a slot and bridge's own tables.
 """
 
-import random
-import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 
 from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.positions import Position, WalPosition
-from bridge.errors import SetupError
-from bridge.journals.ports.findings import Inspection
-from bridge.journals.ports.journal import Installer
+from bridge.journals.ports.findings import Inspection, refuse
 from bridge.journals.postgres.db import catalog
-from bridge.journals.postgres.db.connection import connect, database_errors, is_pooled
+from bridge.journals.postgres.db.connection import connect, is_pooled
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
@@ -24,7 +20,7 @@ from bridge.journals.postgres.db.table_expressions import journal_source, with_p
 from bridge.journals.postgres.setup import ddl
 from bridge.journals.postgres.setup import plan_and_apply as install
 from bridge.journals.postgres.setup.inspect import inspect
-from bridge.journals.postgres.setup.installer import LOCK_LIMIT_S
+from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.setup.placement import placed
 from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.checks import check_server
@@ -39,22 +35,16 @@ from bridge.journals.postgres.wal.slot_creation import (
     removal_statements,
     slot_statements,
 )
-from bridge.journals.shared.lock_retry import random_pause
 from bridge.journals.shared.messages import holds_events
 
 __all__ = ["WalInstaller"]
 
 
-class WalInstaller(Installer):
-    """Installs for the reader that `table` names."""
-
-    def __init__(self, url: str, table: JournalTable) -> None:
-        self._url = url
-        self._table = table
-        self._pause = random_pause(time.sleep, random.Random())
+class WalInstaller(PostgresInstaller):
+    """Installs for the reader that the table names."""
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
-        with self._connection(placed) as (conn, names):
+        with self._with_slot(placed) as (conn, names):
             base = install.plan_for(conn, self._table, relay_role=relay_role)
             if _is_intact(conn, self._table, names):
                 slot = failover_statements(conn, names)
@@ -64,19 +54,11 @@ class WalInstaller(Installer):
 
     def install(self, relay_role: str | None) -> None:
         """Keep an intact slot, and recreate any other."""
-        with self._connection(placed) as (conn, names):
+        with self._with_slot(placed) as (conn, names):
             self._require_replication(conn)
             unfit = tables_of(conn, names).problem(self._table.display_name)
-            for found in (*check_server(conn, names), unfit):
-                if found is not None and found.severity == "error":
-                    raise SetupError(found.what, found.hint, code="journal-unfit")
-            install.install(
-                conn,
-                self._table,
-                pause=self._pause,
-                limit_s=LOCK_LIMIT_S,
-                relay_role=relay_role,
-            )
+            refuse([*check_server(conn, names), unfit])
+            self._install(conn, relay_role)
             for statement in _tables(names, relay_role):
                 conn.execute(statement.encode())
             if _is_intact(conn, self._table, names):
@@ -87,42 +69,34 @@ class WalInstaller(Installer):
                 conn.execute(names.statement("forget_witnesses").encode())
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
-        with self._connection() as (_, names):
+        with self._with_slot() as (_, names):
             rest = ddl.removal_plan(self._table, relay_role, drop_events, self._table.reader)
             return (*removal_statements(names), *rest)
 
     def uninstall(self, relay_role: str | None, *, drop_events: bool) -> None:
         """Drop the slot first, because it retains WAL."""
-        with self._connection() as (conn, names):
+        with self._with_slot() as (conn, names):
             if not drop_events:
                 _require_no_events(conn, self._table)
             for statement in removal_statements(names):
                 conn.execute(statement.encode())
-            install.uninstall(
-                conn,
-                self._table,
-                pause=self._pause,
-                limit_s=LOCK_LIMIT_S,
-                relay_role=relay_role,
-                drop_events=drop_events,
-                relay=self._table.reader,
-            )
+            self._uninstall(conn, relay_role, drop_events=drop_events)
 
     def inspect(self) -> Inspection:
-        with self._connection() as (conn, _):
+        with self._with_slot() as (conn, _):
             self._require_replication(conn)
             return inspect(conn, self._table)
 
-    def own_schema(self) -> str | None:
-        with self._connection():
-            return self._table.own_schema
+    def bypassed(self, limit: int) -> int:  # noqa: ARG002
+        """Return 0: there is no trigger."""
+        return 0
 
     def objects(self) -> Sequence[str]:
-        with self._connection() as (conn, names):
+        with self._with_slot() as (conn, names):
             return catalog.objects(conn, self._table, self._table.own_schema_name, slot=names.slot)
 
     def only_in_log(self, position: Position | None) -> int:
-        with self._connection() as (conn, names):
+        with self._with_slot() as (conn, names):
             if not _is_intact(conn, self._table, names):
                 return 0
             retained = WalPosition(slot_status(conn, names).confirmed or 0)
@@ -136,13 +110,10 @@ class WalInstaller(Installer):
             connect(self._url, "bridge install", replication=True).close()
 
     @contextmanager
-    def _connection(
+    def _with_slot(
         self, locate: Callable[[Connection[TupleRow], JournalTable], JournalTable] = located
     ) -> Iterator[tuple[Connection[TupleRow], WalNames]]:
-        with (
-            closing(connect(self._url, "bridge install")) as conn,
-            database_errors(f"journal {self._table.display_name}"),
-        ):
+        with self._connection() as conn:
             self._table = locate(conn, self._table)
             yield conn, WalNames(self._table, slot_name(conn, self._table))
 
@@ -158,9 +129,8 @@ def _require_no_events(conn: Connection[TupleRow], table: JournalTable) -> None:
     """Refuse while the slot still exists; the removal checks again under its lock."""
     if table.layout.is_own and catalog.relation(conn, table.schema, table.table):
         relation = sql.Identifier(table.schema, table.table)
-        if conn.execute(compose("state", "has_rows", relation=relation).encode()).fetchone() == (
-            True,
-        ):
+        statement = compose("state", "has_rows", relation=relation)
+        if conn.execute(statement.encode()).fetchone() == (True,):
             raise holds_events(table.display_name)
 
 

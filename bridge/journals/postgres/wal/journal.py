@@ -5,26 +5,22 @@ the cursor, and is never ahead of it.
 """
 
 import time
-from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
-from bridge.config.values import StandbyCount
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
-from bridge.errors import OperatorError, SetupError
-from bridge.journals.ports.journal import PageLimits
-from bridge.journals.postgres.db.connection import connect, database_errors, interrupt
-from bridge.journals.postgres.db.durability import DurabilityBarrier
+from bridge.errors import OperatorError
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
+from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.row_fetcher import read_rows
-from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.decoding import Decoder
@@ -43,8 +39,8 @@ from bridge.journals.postgres.wal.slot import (
 )
 from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.witness import Witness, new_token
 
 __all__ = ["WalJournal"]
 
@@ -52,49 +48,23 @@ _KEEP_ALIVE_SHARE = 0.25
 """The share of `idle_replication_slot_timeout` after which the slot is used again."""
 
 
-class WalJournal:
-    """A `JournalReader` on the writable primary; the role needs REPLICATION.
+class WalJournal(PostgresReader):
+    """A `JournalReader` of a table that names its reader; the role needs REPLICATION.
 
-    Args:
-        table: must name its reader.
-        start: where to start without a cursor: ``beginning``, or ``now`` for the slot's start.
-        standbys: how many standbys must have flushed a row before it is returned.
-        token: creates witnesses; only tests replace it.
-        renews: whether to recreate a slot that has advanced past the backfill's snapshot. A caller
-            that only inspects the journal passes False, and reads the whole table instead.
+    ``start: now`` means the slot's start. A slot that has advanced past the backfill's snapshot is
+    recreated. Without `writes_checkpoint` it is left alone, and the whole table is read instead.
     """
 
-    def __init__(
-        self,
-        *,
-        app: str,
-        name: str,
-        url: str,
-        table: JournalTable,
-        limits: PageLimits,
-        start: str = "beginning",
-        standbys: StandbyCount = 0,
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
-        renews: bool = True,
-    ) -> None:
-        self._url = url
-        self._table = table
-        self._limits = limits
-        self._start = start
-        self._renews = renews
-        self._label = f"bridge relay {app}/{name}"
-        self._state = PostgresState((app, name), table)
-        self._witness = Witness(self._state, token, shard)
-        self._barrier = DurabilityBarrier(standbys)
-        self._queries = ReadQueries(table, limits)
-        self._connections: list[Connection[TupleRow]] = []
+    def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
+        super().__init__(target, options)
+        self._renews = options.writes_checkpoint
         self._session: _Session | None = None
 
     def attach(self, cursor: Cursor | None) -> Attached:
         self.close()
-        conn, catch_up = self._connect(""), self._connect(" catch-up")
-        with database_errors(f"opening journal {self._table.display_name}"):
+        conn = self._connect(unfiltered=True)
+        catch_up = self._connect(" catch-up", unfiltered=True)
+        with self._errors("opening"):
             self._table = self._state.locate(conn)
             self._queries = ReadQueries(self._table, self._limits)
             try:
@@ -109,11 +79,7 @@ class WalJournal:
             if watch is not None:
                 watch.check()
             self._require_intact_slot(conn)
-            errors = inspect(conn, self._table).errors
-            if errors:
-                raise SetupError(
-                    "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
-                )
+            inspect(conn, self._table).require_fit()
             self._barrier.reset(identity.timeline)
             self._barrier.wait_for_current(conn)
             self._session = session = self._open(conn, catch_up, names, slot, cursor)
@@ -126,7 +92,7 @@ class WalJournal:
 
     def read(self, position: Position, *, settle: bool) -> Page:
         session = self._live()
-        with database_errors(f"reading journal {self._table.display_name}"):
+        with self._errors():
             match position:
                 case BackfillPosition():
                     then = WalPosition(session.slot.began)
@@ -134,7 +100,7 @@ class WalJournal:
                 case WalPosition():
                     page = self._read_log(session, position, settle=settle)
                 case _:
-                    raise wrong_ordering(self._table.display_name, position)
+                    raise wrong_ordering(self.display_name, position)
             self._require_complete(session, position, moves=page.end != position)
             return page
 
@@ -142,37 +108,27 @@ class WalJournal:
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
         session = self._live()
-        with database_errors(f"reading journal {self._table.display_name}"):
+        with self._errors():
             query = self._queries.entity(persistence_id, first, last)
             return read_rows(session.conn, self._queries, self._limits, query)
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
-        session = self._live()
-        with database_errors("writing the witness"):
-            identity = self._witness.renew(session.conn, committed)
-            self._barrier.wait_for_witness(session.conn)
-            return identity
+        return self._renew(self._live().conn, committed)
 
     def interrupt(self) -> None:
         if self._session is not None:
             self._session.reader.stop()
-        interrupt(*self._connections)
+        super().interrupt()
 
     def close(self) -> None:
         if self._session is not None:
             self._session.reader.close()
         self._session = None
-        while self._connections:
-            self._connections.pop().close()
+        super().close()
 
     def _require_intact_slot(self, conn: Connection[TupleRow]) -> None:
         names, slot = require_slot(conn, self._table)
-        require_undamaged(self._table.display_name, slot, slot_status(conn, names))
-
-    def _connect(self, purpose: str) -> Connection[TupleRow]:
-        conn = connect(self._url, self._label + purpose, unfiltered=True)
-        self._connections.append(conn)
-        return conn
+        require_undamaged(self.display_name, slot, slot_status(conn, names))
 
     def _open(
         self,
@@ -206,13 +162,11 @@ class WalJournal:
     def _first_position(self, session: "_Session") -> Position:
         if self._start == "now":
             return WalPosition(session.slot.began)
-        query = self._queries.times_go_back()
-        row = session.conn.execute(query.text, query.params).fetchone()
-        return BackfillPosition(by_entity=bool(row and row[0]))
+        return self._backfill_beginning(session.conn)
 
     def _begin(self, session: "_Session", position: Position) -> list[RowKey]:
         now = slot_status(session.conn, session.names)
-        require_retained(self._table.display_name, session.slot, now, position)
+        require_retained(self.display_name, session.slot, now, position)
         if not isinstance(position, WalPosition):
             return []
         session.at = position
@@ -249,7 +203,7 @@ class WalJournal:
             session.watch.check()
         now = slot_status(session.conn, session.names)
         if self._renews or isinstance(position, WalPosition):
-            require_retained(self._table.display_name, session.slot, now, position)
+            require_retained(self.display_name, session.slot, now, position)
         due = session.kept_alive + now.idle_limit_s * _KEEP_ALIVE_SHARE
         if now.idle_limit_s and self._renews and time.monotonic() > due:
             keep_alive(session.conn, session.names)
@@ -257,7 +211,7 @@ class WalJournal:
 
     def _live(self) -> "_Session":
         if self._session is None or self._session.conn.closed:
-            raise not_connected(self._table.display_name)
+            raise not_connected(self.display_name)
         return self._session
 
 

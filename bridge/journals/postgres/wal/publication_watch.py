@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 from psycopg import Connection, sql
 
 from bridge.errors import SetupError
-from bridge.journals.ports.findings import Finding, error
+from bridge.journals.ports.findings import Finding, error, refuse
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.slot import WalNames
 
@@ -90,8 +90,8 @@ class TableWatch:
         if not tables.exists:
             what = f"table {self._display_name} does not exist"
             raise SetupError(what, "rename it back", code="journal-unfit")
-        if tables.generated and (found := tables.problem(self._display_name)):
-            raise SetupError(found.what, found.hint, code="journal-unfit")
+        if tables.generated:
+            refuse([tables.problem(self._display_name)])
         if tables.unlogged:
             self._note(
                 "lost", f"{tables.unlogged} was not logged, and needs ALTER TABLE SET LOGGED"

@@ -26,6 +26,8 @@ from bridge.journals.postgres.wal.slot import (
     slot_status,
 )
 from bridge.journals.postgres.wal.slot_holder import SlotHolder
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.lazy_connection import LazyConnection
 from bridge.journals.shared.witness import Witness
 
 __all__ = ["KEPT_BYTES", "WalRetention"]
@@ -44,34 +46,27 @@ steps, and the server would decode the backlog twice.
 """
 
 
-class WalRetention:
+class WalRetention(LazyConnection[Connection[TupleRow]]):
     """An `Outbox` that advances the journal's slot after the committed cursors.
 
-    A parked event is read from the journal's table, so it retains no WAL.
+    A parked event is read from the journal's table, so it retains no WAL. The role needs
+    REPLICATION.
 
     Args:
-        url: the writable primary's; the role needs REPLICATION.
         kept: bytes of WAL before the cursors that are retained.
         kept_s: see `KEPT_S`.
     """
 
     def __init__(
-        self,
-        *,
-        app: str,
-        name: str,
-        url: str,
-        table: JournalTable,
-        kept: int = KEPT_BYTES,
-        kept_s: float = KEPT_S,
+        self, target: SqlTarget[JournalTable], kept: int = KEPT_BYTES, kept_s: float = KEPT_S
     ) -> None:
-        self._url = url
-        self._table = table
-        self._label = f"bridge purge {app}/{name}"
-        self._state = PostgresState((app, name), table)
+        self._url = target.url
+        self._table = target.table
+        self._label = f"bridge purge {'/'.join(target.relay)}"
+        self._state = PostgresState(target.relay, target.table)
         self._witness = Witness(self._state)
         self._kept = kept
-        self._conn: Connection[TupleRow] | None = None
+
         self._kept_s = kept_s
         self._published = self._published_long_ago = 0
         self._published_at: deque[tuple[float, int]] = deque()
@@ -91,7 +86,7 @@ class WalRetention:
         names, now = self._query_slot()
         if now.idle_limit_s:  # this thread keeps running while Kafka is down and nothing is read
             with self._errors():
-                keep_alive(self._live(), names)
+                keep_alive(self._connected(), names)
         kept = 0 if self._is_synchronized(now) else self._kept
         return PurgeCheckpoint("", "") if now.flushed - (now.confirmed or 0) > kept else None
 
@@ -100,7 +95,7 @@ class WalRetention:
     ) -> None:
         if isinstance(cursor.position, WalPosition):
             with self._errors():
-                self._witness.establish(self._live(), cursor.identity)
+                self._witness.establish(self._connected(), cursor.identity)
             self._published = cursor.position.lsn
             self._published_at.append((time.monotonic(), self._published))
             while (
@@ -123,14 +118,12 @@ class WalRetention:
             advance = names.statement("advance", lsn=sql.Literal(lsn_text(lsn)))
             # Another relay may be holding or advancing it right now.
             with self._errors(), suppress(errors.ObjectInUse):
-                self._live().execute(advance.encode())
+                self._connected().execute(advance.encode())
         return False
 
     def close(self) -> None:
         self._let_go()
-        if self._conn is not None:
-            self._conn.close()
-            self._conn = None
+        super().close()
 
     def _let_go(self) -> None:
         if self._holder is not None:
@@ -139,21 +132,21 @@ class WalRetention:
 
     def _is_synchronized(self, now: SlotStatus) -> bool:
         with self._errors():
-            return bool(now.failover) and has_standbys(self._live())
+            return bool(now.failover) and has_standbys(self._connected())
 
     def _query_slot(self) -> tuple[WalNames, SlotStatus]:
         with self._errors():
-            conn = self._live()
+            conn = self._connected()
             names, slot = require_slot(conn, self._table)
             now = slot_status(conn, names)
         require_retained(self._table.display_name, slot, now, WalPosition(now.confirmed or 0))
         return names, now
 
-    def _live(self) -> Connection[TupleRow]:
-        if self._conn is None:
-            self._conn = connect(self._url, self._label)
-            self._table = self._state.locate(self._conn)
-        return self._conn
+    def _connect(self) -> Connection[TupleRow]:
+        return connect(self._url, self._label)
+
+    def _prepare(self, conn: Connection[TupleRow]) -> None:
+        self._table = self._state.locate(conn)
 
     def _errors(self) -> AbstractContextManager[None]:
         return database_errors(f"moving the replication slot of journal {self._table.display_name}")

@@ -1,20 +1,20 @@
-"""`bridge_state` in SQLite: a `StateTable` and a `CheckpointTable`.
+"""`bridge_state` in SQLite.
 
 A file has no identifier of its own, so it gets a random one in `bridge_state`. An older copy of the
 file has the same one, and only the missing witness reveals it.
 """
 
 import sqlite3
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from typing import Any
 
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import Position, SequencePosition
 from bridge.journals.ports.state import StateChange
-from bridge.journals.shared.checkpoints import CHECKPOINT_KEY
 from bridge.journals.shared.interruptions import require_uninterrupted
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.state import SqlState
 from bridge.journals.shared.witness import new_token
 from bridge.journals.sqlite.db.connection import immediate
 
@@ -25,38 +25,28 @@ _SYSTEM = "system"
 
 def read_state(conn: sqlite3.Connection, app: str, journal: str) -> dict[str, str]:
     """Return the keys and values stored for (app, journal)."""
-    return dict(conn.execute(_sql("state", "read"), {"app": app, "journal": journal}))
+    return dict(conn.execute(_sql("read"), {"app": app, "journal": journal}))
 
 
 def write_state(
     conn: sqlite3.Connection, relay: tuple[str, str], values: Mapping[str, str], *, once: bool
 ) -> None:
     """Store values for (app, journal); with `once`, existing keys keep their values."""
-    statement = _sql("state", "write_once" if once else "write")
+    statement = _sql("write_once" if once else "write")
     app, journal = relay
     for key, value in values.items():
         conn.execute(statement, {"app": app, "journal": journal, "key": key, "value": value})
 
 
-@dataclass(frozen=True)
-class SqliteState:
-    """The rows of one relay, (app, journal). Released positions are row ids.
-
-    Attributes:
-        display_name: the journal's table, under whose name the file's identifier is stored.
-        token: creates that identifier.
-    """
-
-    relay: tuple[str, str]
-    display_name: str
-    token: Callable[[], str] = new_token
+class SqliteState(SqlState[sqlite3.Connection]):
+    """Released positions are row ids. The file's identifier is stored under the table's name."""
 
     def identity(
         self, conn: sqlite3.Connection, expected: JournalIdentity | None
     ) -> JournalIdentity:
         if _SYSTEM not in read_state(conn, "", self.display_name):
             with immediate(conn):
-                write_state(conn, ("", self.display_name), {_SYSTEM: self.token()}, once=True)
+                write_state(conn, ("", self.display_name), {_SYSTEM: new_token()}, once=True)
         if expected is not None:
             self.require_uninterrupted(conn, expected.system)
         return JournalIdentity(read_state(conn, "", self.display_name)[_SYSTEM], 0, None)
@@ -75,25 +65,6 @@ class SqliteState:
     def locked(self, conn: sqlite3.Connection) -> AbstractContextManager[object]:
         return immediate(conn)
 
-    def own_checkpoint(self, conn: sqlite3.Connection) -> str | None:
-        return self.read(conn).get(CHECKPOINT_KEY)
-
-    def all_checkpoints(self, conn: sqlite3.Connection) -> Sequence[str]:
-        found = conn.execute(_sql("outbox", "checkpoints"), {"key": CHECKPOINT_KEY})
-        return [value for (value,) in found]
-
-    def write_checkpoint(self, conn: sqlite3.Connection, checkpoint: str) -> None:
-        write_state(conn, self.relay, {CHECKPOINT_KEY: checkpoint}, once=False)
-
-    def replace_checkpoint(self, conn: sqlite3.Connection, before: str, after: str) -> None:
-        row = {"app": self.relay[0], "journal": self.relay[1], "key": CHECKPOINT_KEY}
-        conn.execute(
-            _sql("outbox", "replace_checkpoint"), {**row, "before": before, "value": after}
-        )
-
-    def was_purged(self, conn: sqlite3.Connection) -> bool:
-        return bool(conn.execute(_sql("outbox", "was_purged")).fetchone()[0])
-
     def released_at(self, position: Position) -> str | None:
         return str(position.after) if isinstance(position, SequencePosition) else None
 
@@ -102,6 +73,9 @@ class SqliteState:
             return None
         return f"up to id {released}"
 
+    def _execute(self, conn: sqlite3.Connection, name: str, params: dict[str, str]) -> list[Any]:
+        return conn.execute(_sql(name), params).fetchall()
 
-def _sql(file: str, name: str) -> str:
-    return named_statements("bridge.journals.sqlite", file)[name]
+
+def _sql(name: str) -> str:
+    return named_statements("bridge.journals.sqlite", "state")[name]

@@ -5,13 +5,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.positions import BackfillPosition, Position, SequencePosition
-from bridge.journals.ports.health import Blocker, JournalHealth, Lag, OutboxSize
-from bridge.journals.shared.checkpoints import CHECKPOINT_KEY, Checkpoints
+from bridge.journals.ports.health import Blocker, Lag, OutboxSize
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.health import SqlHealth
 from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.row_mapper import distinct_tags
-from bridge.journals.shared.witness import Witness
+from bridge.journals.shared.state import CHECKPOINT_KEY
 from bridge.journals.sqlite.db.connection import connect, database_errors
 from bridge.journals.sqlite.db.lookups import sort_key_params
 from bridge.journals.sqlite.db.state import SqliteState
@@ -22,30 +22,17 @@ __all__ = ["SqliteHealth"]
 _FILE = "health"
 
 
-class SqliteHealth(JournalHealth):
+class SqliteHealth(SqlHealth[sqlite3.Connection]):
     """A `JournalHealth` over its own read-only connection."""
 
-    def __init__(self, app: str, name: str, url: str, table: SqliteTable) -> None:
-        self._url = url
-        self._table = table
-        self._state = SqliteState((app, name), table.table)
-        self._witness = Witness(self._state)
-        self._checkpoints = Checkpoints(self._state)
-        self._conn: sqlite3.Connection | None = None
+    def __init__(self, target: SqlTarget[SqliteTable]) -> None:
+        self._url = target.url
+        self._table = table = target.table
+        super().__init__(SqliteState(target.relay, table.table), has_outbox=bool(table.install))
 
     def ping(self) -> None:
         with self._session() as conn:
             conn.execute("PRAGMA schema_version")
-
-    def identity_problem(self, named: JournalIdentity) -> str | None:
-        with self._session() as conn:
-            return self._witness.problem(conn, named)
-
-    def purge_problem(self, position: Position) -> str | None:
-        if self._table.install != "outbox":
-            return None
-        with self._session() as conn:
-            return self._checkpoints.problem(conn, position)
 
     def lag(self, position: Position | None, limit: int) -> Lag:
         statement, params = self._rows_after(position)
@@ -60,7 +47,7 @@ class SqliteHealth(JournalHealth):
 
     def outbox(self, limit: int) -> OutboxSize | None:
         """Report no bytes: SQLite does not show a single table's size."""
-        if self._table.install != "outbox":
+        if not self._has_outbox:
             return None
         with self._session() as conn:
             rows = conn.execute(self._table.sql(_FILE, "outbox_rows"), {"limit": limit}).fetchone()
@@ -71,11 +58,6 @@ class SqliteHealth(JournalHealth):
         with self._session() as conn:
             lists = conn.execute(self._table.sql(_FILE, "tag_lists"), {"rows": row_limit})
             return distinct_tags(self._table.layout, (text for (text,) in lists), tag_limit)
-
-    def close(self) -> None:
-        if self._conn is not None:
-            self._conn.close()
-            self._conn = None
 
     def _rows_after(self, position: Position | None) -> tuple[str, dict[str, Any]]:
         match position:
@@ -94,10 +76,14 @@ class SqliteHealth(JournalHealth):
             case _:
                 raise wrong_ordering(self._table.table, position)
 
+    def _connect(self) -> sqlite3.Connection:
+        return connect(self._url)
+
+    def _prepare(self, conn: sqlite3.Connection) -> None:
+        conn.execute("PRAGMA query_only = ON")
+
     @contextmanager
     def _session(self) -> Iterator[sqlite3.Connection]:
-        if self._conn is None:
-            self._conn = connect(self._url)
-            self._conn.execute("PRAGMA query_only = ON")
+        conn = self._connected()
         with database_errors(f"querying journal {self._table.table}"):
-            yield self._conn
+            yield conn

@@ -4,20 +4,22 @@ SQLite has one writer at a time, so ids are allocated in commit order, and AUTOI
 reuses the id of a committed row.
 """
 
+import json
 import sqlite3
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import BackfillPosition, Position, SequencePosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
-from bridge.errors import OperatorError, SetupError, UnavailableError
-from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
-from bridge.journals.shared.checkpoints import Checkpoints
-from bridge.journals.shared.id_reuse import IdReuseDetector
+from bridge.errors import OperatorError, UnavailableError
+from bridge.journals.ports.backend import ReaderOptions
+from bridge.journals.ports.journal import RECENT_EVENTS
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.id_reuse import SENTINEL_KEY, IdReuseDetector, SentinelEvent
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.witness import REANCHOR, Witness, new_token
+from bridge.journals.shared.witness import REANCHOR, Witness
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,
@@ -29,7 +31,6 @@ from bridge.journals.sqlite.db.durability import flush_files
 from bridge.journals.sqlite.db.pages import SqlitePageReader
 from bridge.journals.sqlite.db.state import SqliteState
 from bridge.journals.sqlite.db.table import SqliteTable
-from bridge.journals.sqlite.polling.id_reuse import SqliteSentinels
 from bridge.journals.sqlite.setup.inspect import inspect
 from bridge.journals.sqlite.setup.trigger_check import audit, is_audited, schema_version
 
@@ -40,35 +41,22 @@ class SqliteJournal:
     """A `JournalReader` for one table of an existing file.
 
     Args:
-        start: ``beginning`` or ``now``: where to start without a cursor.
-        token: creates witnesses and the file's id; only tests replace it.
         flush: makes the files at a path durable; only tests replace it.
-        writes_checkpoint: see `bridge.journals.registry.open_journal`.
     """
 
     def __init__(
         self,
-        *,
-        app: str,
-        name: str,
-        url: str,
-        table: SqliteTable,
-        limits: PageLimits,
-        start: str = "beginning",
-        token: Callable[[], str] = new_token,
-        shard: int = 0,
+        target: SqlTarget[SqliteTable],
+        options: ReaderOptions,
         flush: Callable[[str], None] = flush_files,
-        writes_checkpoint: bool = True,
     ) -> None:
-        self._relay = (app, name)
-        self._url = url
-        self._table = table
-        self._limits = limits
-        self._start = start
-        self._state = SqliteState((app, name), table.table, token)
-        self._witness = Witness(self._state, token, shard)
-        writes_checkpoint = writes_checkpoint and table.install == "outbox"
-        self._checkpoints = Checkpoints(self._state, token) if writes_checkpoint else None
+        self._url = target.url
+        self._table = table = target.table
+        self._limits = options.limits
+        self._start = target.start
+        self._state = SqliteState(target.relay, table.table)
+        self._witness = Witness(self._state, shard=options.shard.number)
+        self._writes_checkpoint = options.writes_checkpoint and table.install == "outbox"
         self._flush = flush
         self._conn: sqlite3.Connection | None = None
         self._pages: SqlitePageReader | None = None
@@ -86,15 +74,15 @@ class SqliteJournal:
             self._schema_version = self._check_schema(conn)
             identity = self._witness.establish(conn, cursor.identity if cursor else None)
             self._system = identity.system
-            if self._checkpoints is not None:
-                self._checkpoints.register(conn, identity.system, cursor)
+            if self._writes_checkpoint:
+                self._state.register(conn, identity.system, cursor)
             self._pages = SqlitePageReader(conn, self._table, self._limits)
             position = self._first_position(conn) if cursor is None else cursor.position
             if isinstance(position, SequencePosition):
                 self._require_not_reset(conn, position)
             begun = isinstance(position, SequencePosition) and cursor is not None
             begun = begun and position != SequencePosition(0)
-            sentinels = SqliteSentinels(conn, self._table, self._relay)
+            sentinels = _Sentinels(conn, self._table, self._state)
             self._id_reuse = IdReuseDetector(
                 f"{self._table.table} in {self._path}", sentinels, begun=begun
             )
@@ -152,11 +140,7 @@ class SqliteJournal:
     def _check_schema(self, conn: sqlite3.Connection) -> int:
         """Inspect the file, and return the schema version that passed."""
         version = schema_version(conn)
-        errors = inspect(conn, self._table).errors
-        if errors:
-            raise SetupError(
-                "; ".join(e.what for e in errors), errors[0].hint, code="journal-unfit"
-            )
+        inspect(conn, self._table).require_fit()
         if self._table.install is not None and not is_audited(conn, self._table):
             with immediate(conn):
                 audit(conn, self._table)
@@ -236,3 +220,29 @@ class SqliteJournal:
                 code="database-unavailable",
             )
         return self._conn, self._pages, self._id_reuse
+
+
+class _Sentinels:
+    """The `SentinelStore` with which `IdReuseDetector` checks the journal."""
+
+    def __init__(self, conn: sqlite3.Connection, table: SqliteTable, state: SqliteState) -> None:
+        self._conn = conn
+        self._table = table
+        self._state = state
+
+    def note(self) -> str | None:
+        return self._state.get(self._conn, SENTINEL_KEY)
+
+    def write_note(self, note: str) -> None:
+        self._state.put(self._conn, SENTINEL_KEY, note)
+
+    def newest_events(self, limit: int) -> Sequence[SentinelEvent]:
+        return self._conn.execute(self._table.sql("read", "newest"), {"limit": limit}).fetchall()
+
+    def handed_out(self) -> int | None:
+        """Return None: a lowered `sqlite_sequence` has no effect below the highest row."""
+        return None
+
+    def events_with(self, ids: Sequence[int]) -> Sequence[SentinelEvent]:
+        statement = self._table.sql("read", "with_ids")
+        return self._conn.execute(statement, {"ids": json.dumps(ids)}).fetchall()

@@ -12,9 +12,9 @@ from typing import Any
 from bridge.core.model.rows import RowKey
 from bridge.errors import UnavailableError
 from bridge.journals.ports.outbox import ParkedRange
-from bridge.journals.shared.checkpoints import PURGE_ROWS, PurgePolicy, SqlOutbox
+from bridge.journals.shared.checkpoints import PURGE_ROWS, SqlOutbox
+from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.named_sql import named_statements
-from bridge.journals.shared.witness import Witness
 from bridge.journals.sqlite.db.connection import (
     connect,
     database_errors,
@@ -29,24 +29,14 @@ __all__ = ["SqliteOutbox"]
 
 
 class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
-    """The `Outbox` of the reader (app, name)."""
+    """The `Outbox` of one reader."""
 
-    def __init__(
-        self,
-        *,
-        app: str,
-        name: str,
-        url: str,
-        table: SqliteTable,
-        policy: PurgePolicy,
-    ) -> None:
-        self._url = url
-        self._display_name = table.table
+    def __init__(self, target: SqlTarget[SqliteTable], kept: int = 0) -> None:
+        table = target.table
+        super().__init__(SqliteState(target.relay, table.table), target.retention_ms, kept)
+        self._url = target.url
         self._page = table.sql("outbox", "page")
-        state = SqliteState((app, name), table.table)
-        super().__init__(Witness(state), state, policy)
-        self._conn: sqlite3.Connection | None = None
-        self._path = path_of(url)
+        self._path = path_of(target.url)
         self._file: tuple[int, int] | None = None
         self._after = 0
         self._waiting: frozenset[ParkedRange] = frozenset()
@@ -60,7 +50,7 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
             if not released:
                 return False
             self._set_parked(parked, conn)
-            last = min(map(int, released)) - self._policy.kept
+            last = min(map(int, released)) - self._kept
             params = {"after": self._after, "last": last, "limit": PURGE_ROWS}
             conn.execute(_sql("forget_page"))
             conn.execute(self._page, params)
@@ -70,11 +60,6 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
             self._keep_keys(conn, [RowKey(*key) for key in self._run(conn, "page_keys")])
         self._after = end or self._after
         return bool(rows == PURGE_ROWS)
-
-    def close(self) -> None:
-        if self._conn is not None:
-            self._conn.close()
-            self._conn = None
 
     def _set_parked(self, waiting: frozenset[ParkedRange], conn: sqlite3.Connection) -> None:
         """Load the parked events; if they have changed, scan the older rows again."""
@@ -86,19 +71,19 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
 
     @contextmanager
     def _session(self) -> Iterator[sqlite3.Connection]:
-        with database_errors(f"purging the outbox of journal {self._display_name}"):
-            if self._conn is None:
-                self._file = file_id(self._path)
-                self._conn = self._connected()
-            elif file_id(self._path) != self._file:
+        with database_errors(f"purging the outbox of journal {self._state.display_name}"):
+            if self._conn is not None and file_id(self._path) != self._file:
                 # Side files are found by name, so further writes could damage the new file.
                 raise UnavailableError(
                     f"file {self._path} was replaced or removed", code="database-unavailable"
                 )
-            yield self._conn
+            yield self._connected()
 
-    def _connected(self) -> sqlite3.Connection:
-        conn = connect(self._url)
+    def _connect(self) -> sqlite3.Connection:
+        self._file = file_id(self._path)
+        return connect(self._url)
+
+    def _prepare(self, conn: sqlite3.Connection) -> None:
         if conn.execute("PRAGMA journal_mode").fetchone()[0] == "wal":
             # Do not make writers wait for our flush: a purge that a power failure rolls back is
             # repeated. In other modes, less flushing could damage the file.
@@ -106,7 +91,6 @@ class SqliteOutbox(SqlOutbox[sqlite3.Connection]):
         conn.execute(_sql("page_table"))
         conn.execute(_sql("waiting_table"))
         self._waiting, self._after = frozenset(), 0
-        return conn
 
 
 def _sql(name: str) -> str:

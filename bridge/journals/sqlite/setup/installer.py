@@ -7,9 +7,10 @@ from contextlib import closing, contextmanager
 from functools import partial
 
 from bridge.errors import SetupError
-from bridge.journals.ports.findings import Inspection, duplicate_key
+from bridge.journals.ports.findings import Inspection, duplicate_key, refuse
 from bridge.journals.ports.journal import Installer
-from bridge.journals.shared.messages import holds_events, refuse_role
+from bridge.journals.shared.factories import SqlTarget
+from bridge.journals.shared.messages import holds_events, refuse_role, require_journal
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.witness import new_token
 from bridge.journals.sqlite.db.column_sql import literal
@@ -46,10 +47,10 @@ _refuse_role = partial(
 class SqliteInstaller(Installer):
     """Refuses a `relay_role`, because SQLite has no roles."""
 
-    def __init__(self, app: str, name: str, url: str, table: SqliteTable) -> None:
-        self._relay = (app, name)
-        self._url = url
-        self._table = table
+    def __init__(self, target: SqlTarget[SqliteTable]) -> None:
+        self._relay = target.relay
+        self._url = target.url
+        self._table = target.table
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         _refuse_role(relay_role)
@@ -116,28 +117,16 @@ class SqliteInstaller(Installer):
         """Raise for unfixable problems before anything is changed."""
         table = self._table
         self._require_alone(conn)
-        if not table_exists(conn, table.table):
-            if table.install is None:
-                return
-            raise SetupError(
-                f"table {table.table} does not exist",
-                "let the application create it first",
-                code="journal-unfit",
-            )
-        problems = wrong_columns(conn, table)
-        if problems:
-            raise SetupError(
-                f"{table.table} is not a journal of layout {table.layout_name}: {problems[0]}",
-                "correct layout and table in the configuration",
-                code="journal-unfit",
-            )
+        exists = table_exists(conn, table.table)
+        if not exists and table.layout.is_own:
+            return
+        problems = wrong_columns(conn, table) if exists else None
+        require_journal(table.table, table.layout_name, problems)
         may_repeat = table.table not in installed(conn) and not has_unique_key(conn, table)
         if may_repeat and (key := conn.execute(self._sql("duplicate_key")).fetchone()):
             raise duplicate_key(table.table, *key)
-        if table_exists(conn, table.read_table) and (
-            problem := order_problem(conn, table.read_table)
-        ):
-            raise SetupError(problem.what, problem.hint, code="journal-unfit")
+        if table_exists(conn, table.read_table):
+            refuse([order_problem(conn, table.read_table)])
 
     def _require_alone(self, conn: sqlite3.Connection) -> None:
         """Allow one third-party journal for each file, because bridge's object names are fixed."""

@@ -1,15 +1,5 @@
 -- Outbox purging. Rows to delete are collected in temporary tables; Python sees only their keys.
 
--- name: checkpoints
-SELECT value FROM bridge_state WHERE key = :key
-
--- name: replace_checkpoint
-UPDATE bridge_state SET value = :value
-WHERE app = :app AND journal = :journal AND key = :key AND value = :before
-
--- name: was_purged
-SELECT EXISTS (SELECT 1 FROM bridge_purged)
-
 -- name: row_after
 SELECT 1 FROM bridge_outbox ORDER BY ordering DESC LIMIT 1 OFFSET :rows
 

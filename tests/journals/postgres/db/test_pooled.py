@@ -10,6 +10,7 @@ from bridge.errors import SetupError
 from bridge.journals.postgres.db.connection import connect, is_pooled
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.wal.installer import WalInstaller
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME
 from tests.journals.postgres import test_contract as direct
 from tests.journals.sql_writing import ACTOR_TS_TABLE
@@ -118,7 +119,7 @@ def test_ordering_wal_is_refused_before_anything_is_installed(
         closing(PgBouncer(postgres, ignore_startup_parameters=ignored)) as pooler,
     ):
         conn.execute(ACTOR_TS_TABLE)
-        installer = WalInstaller(pooler.url(database_url), table)
+        installer = WalInstaller(SqlTarget((APP, NAME), pooler.url(database_url), table))
         if pooler.version >= (1, 23):  # it passes replication connections on
             installer.install(None)
             assert not installer.inspect().errors

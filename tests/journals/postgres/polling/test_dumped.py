@@ -4,10 +4,12 @@ import psycopg
 import pytest
 
 from bridge.errors import SetupError
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.polling.journal import PostgresJournal
 from bridge.journals.postgres.setup.installer import PostgresInstaller
+from bridge.journals.shared.factories import SqlTarget
 from tests.journals.sql_writing import ACTOR_TS_TABLE
 
 _LIMITS = PageLimits(max_rows=100, max_bytes=1_000_000)
@@ -31,7 +33,7 @@ def test_rows_of_a_dump_are_published_once_and_not_when_their_ids_come_up(
     table = JournalTable("bridge", None, "public", "bridge_events")
     if install:
         table = JournalTable("actor-ts", install, "public", "events")
-    installer = PostgresInstaller("shop", "orders", database_url, table)
+    installer = PostgresInstaller(SqlTarget(("shop", "orders"), database_url, table))
     with psycopg.connect(database_url, autocommit=True) as conn:
         if install:
             conn.execute(ACTOR_TS_TABLE.encode())
@@ -39,7 +41,7 @@ def test_rows_of_a_dump_are_published_once_and_not_when_their_ids_come_up(
         for number in (1, 2, 3):
             conn.execute(_INSERT["actor-ts" if install else None].encode(), [number])
         journal = PostgresJournal(
-            app="shop", name="orders", url=database_url, table=table, limits=_LIMITS
+            SqlTarget(("shop", "orders"), database_url, table), ReaderOptions(_LIMITS)
         )
         journal.attach(None)
         _set_ids(conn, table, "(pg_current_xact_id()::text::bigint + 50)::text::xid8")

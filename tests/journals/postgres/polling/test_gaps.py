@@ -12,11 +12,13 @@ from bridge.core.model.positions import GapsPosition
 from bridge.core.model.rows import Page, RowKey
 from bridge.errors import OperatorError, SetupError
 from bridge.journals.gaps.journal import GapsJournal
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.gaps import PostgresGaps
 from bridge.journals.postgres.setup.installer import PostgresInstaller
+from bridge.journals.shared.factories import SqlTarget
 
 TABLE = JournalTable("bridge", None, "public", "bridge_events", by_id=True)
 LIMITS = PageLimits(1_000, 8_388_608)
@@ -31,12 +33,14 @@ class Shop:
     def __init__(self, url: str) -> None:
         self.url = url
         self._open: list[Writer] = []
-        PostgresInstaller("shop", "orders", url, TABLE).install(None)
+        PostgresInstaller(SqlTarget(("shop", "orders"), url, TABLE)).install(None)
         self.journal = self.reader()
         self.position = GapsPosition(0)
 
     def reader(self, start: str = "beginning") -> GapsJournal:
-        database = PostgresGaps(app="shop", name="orders", url=self.url, table=TABLE, limits=LIMITS)
+        database = PostgresGaps(
+            SqlTarget(("shop", "orders"), self.url, TABLE), ReaderOptions(LIMITS)
+        )
         return GapsJournal(database, LIMITS, start, clock_ms=count(0.0, 1_000.0).__next__)
 
     def writer(self) -> Writer:
@@ -176,7 +180,7 @@ def test_ids_are_kept_when_applications_assign_them(shop: Shop) -> None:
     assert shop.position.missing.ranges == ((3, 50),)
     insert(writer, 6, ordering=3)
     assert shop.numbers() == [6]
-    [found] = PostgresInstaller("shop", "orders", shop.url, TABLE).inspect().warnings
+    [found] = PostgresInstaller(SqlTarget(("shop", "orders"), shop.url, TABLE)).inspect().warnings
     assert "hi/lo" in found.hint
 
 

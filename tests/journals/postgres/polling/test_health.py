@@ -8,6 +8,7 @@ from bridge.errors import OperatorError
 from bridge.journals.ports.health import Lag
 from bridge.journals.postgres.db.table import Install
 from bridge.journals.postgres.polling.health import PostgresHealth
+from bridge.journals.shared.factories import SqlTarget
 from tests.journals.postgres.foreign import ForeignJournal
 
 
@@ -35,7 +36,7 @@ def test_rows_after_a_position(foreign: ForeignJournal, how: Install) -> None:
         (WindowPosition(GENESIS, end, (first, "new", 1)), 2),
         (WindowPosition(end), 1),
     ]
-    health = PostgresHealth("shop", "orders", foreign.url, foreign.table(how))
+    health = PostgresHealth(SqlTarget(("shop", "orders"), foreign.url, foreign.table(how)))
     try:
         for position, rows in expected:
             assert health.lag(position, 100) == Lag(rows, False, 1000, 1000), position
@@ -54,7 +55,9 @@ def test_without_privileges_a_blocker_is_still_found(foreign: ForeignJournal) ->
     blocker = foreign.connect(foreign.writer, application="checkout")
     with blocker.transaction():
         foreign.append(blocker, "p", 1)
-        health = PostgresHealth("shop", "orders", foreign.relay_url(), foreign.table("outbox"))
+        health = PostgresHealth(
+            SqlTarget(("shop", "orders"), foreign.relay_url(), foreign.table("outbox"))
+        )
         try:
             [found] = health.blockers()
         finally:
@@ -66,7 +69,9 @@ def test_without_privileges_a_blocker_is_still_found(foreign: ForeignJournal) ->
 
 def test_only_its_transactions_are_read_only_and_not_the_session(foreign):
     foreign.install("outbox", relay_role=foreign.relay)
-    health = PostgresHealth("shop", "orders", foreign.relay_url(), foreign.table("outbox"))
+    health = PostgresHealth(
+        SqlTarget(("shop", "orders"), foreign.relay_url(), foreign.table("outbox"))
+    )
     try:
         with health._session() as conn:
             assert conn.execute("SHOW transaction_read_only").fetchone() == ("on",)

@@ -8,12 +8,13 @@ import pytest
 from psycopg import sql
 
 from bridge.core.model.cursor import Cursor
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.polling.health import PostgresHealth
 from bridge.journals.postgres.polling.journal import PostgresJournal
 from bridge.journals.postgres.polling.outbox import PostgresOutbox
-from bridge.journals.shared.checkpoints import Checkpoints, PurgePolicy
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import NAME, WIDE, Reading, keys
 from tests.contracts.outbox import OutboxContract, OutboxSubject, purge, sizes
 from tests.journals.postgres.foreign import ForeignJournal
@@ -28,11 +29,7 @@ class OutboxTables(PostgresSubject, OutboxSubject):
 
     def make_outbox(self, kept: int, retention_ms: int) -> PostgresOutbox:
         return PostgresOutbox(
-            app=self.app,
-            name=NAME,
-            url=self.url,
-            table=OUTBOX,
-            policy=PurgePolicy(retention_ms=retention_ms, kept=kept, slack=0),
+            SqlTarget((self.app, NAME), self.url, OUTBOX, retention_ms=retention_ms), kept=kept
         )
 
     def execute(self, statement: str) -> list[tuple[object, ...]]:
@@ -129,7 +126,7 @@ def test_a_purge_that_waited_for_a_new_reader_respects_it_at_any_default_isolati
         pool = stack.enter_context(ThreadPoolExecutor())
         purged = pool.submit(purge, subject.outbox(), reading.cursor)
         wait_until(lambda: _waiting(subject) == 1, 30, "the purge waits")
-        Checkpoints(state).register(beginner, reading.cursor.identity.system, None)
+        state.register(beginner, reading.cursor.identity.system, None)
         beginner.commit()
         purged.result(30)
         assert subject.copies() == [("a", 1), ("a", 2)]
@@ -161,7 +158,7 @@ def test_the_relays_role_may_purge_whatever_the_schema_is_called(foreign: Foreig
         foreign.append(writer, "p", number)
     app, name, url, table = "shop", "orders", foreign.relay_url(), foreign.table("outbox")
     with ExitStack() as stack:
-        journal = PostgresJournal(app=app, name=name, url=url, table=table, limits=WIDE)
+        journal = PostgresJournal(SqlTarget((app, name), url, table), ReaderOptions(WIDE))
         stack.callback(journal.close)
         attached = journal.attach(None)
         page = journal.read(attached.position, settle=True)
@@ -169,11 +166,9 @@ def test_the_relays_role_may_purge_whatever_the_schema_is_called(foreign: Foreig
             page = journal.read(page.end, settle=True)
         place = attached.position
         cursor = Cursor("shop", "orders", 0, 1, "me", attached.identity, place, page.end, (), 3, 1)
-        outbox = PostgresOutbox(
-            app=app, name=name, url=url, table=table, policy=PurgePolicy(kept=0, slack=0)
-        )
+        outbox = PostgresOutbox(SqlTarget((app, name), url, table))
         purge(stack.enter_context(closing(outbox)), cursor)
-        health = stack.enter_context(closing(PostgresHealth(app, name, url, table)))
+        health = stack.enter_context(closing(PostgresHealth(SqlTarget((app, name), url, table))))
         size = health.outbox(10)
         assert health.purge_problem(cursor.position) is None
         assert "up to" in str(health.purge_problem(place))

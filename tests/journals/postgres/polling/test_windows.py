@@ -4,8 +4,10 @@ import pytest
 
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.sharding import Shard
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.postgres.polling import windows
 from bridge.journals.postgres.polling.journal import PostgresJournal
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME
 
 # Rows of both partitions have the same locations.
@@ -23,7 +25,7 @@ class _Reader:
         limits = PageLimits(10, 1_000_000)
         self.journal = app.close_later(
             PostgresJournal(
-                app=APP, name=NAME, url=app.url, table=app.table, limits=limits, only=only
+                SqlTarget((APP, NAME), app.url, app.table), ReaderOptions(limits, only=only)
             )
         )
         self.position = self.journal.attach(None).position

@@ -12,6 +12,7 @@ import pytest
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import WalPosition
 from bridge.errors import OperatorError, SetupError
+from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.db.table import JournalTable
@@ -20,6 +21,7 @@ from bridge.journals.postgres.wal import slot_creation as creation
 from bridge.journals.postgres.wal.installer import WalInstaller
 from bridge.journals.postgres.wal.journal import WalJournal
 from bridge.journals.postgres.wal.retention import WalRetention
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, Reading, keys
 from tests.journals.postgres.subject import PostgresSubject
 from tests.services import PostgresFactory
@@ -59,7 +61,7 @@ class Shop(PostgresSubject):
 
     def retention(self, kept: int = 0) -> WalRetention:
         """Return the object that advances the slot."""
-        made = WalRetention(app=APP, name=NAME, url=self.url, table=TABLE, kept=kept)
+        made = WalRetention(SqlTarget((APP, NAME), self.url, TABLE), kept=kept)
         return self.close_later(made)
 
     def release(self, cursor: Cursor) -> None:
@@ -222,7 +224,9 @@ def test_a_reset_reader_on_an_advanced_slot_gets_everything_once(shop: Shop) -> 
     shop.fill("p", 2, 3)
     reading.poll()
     shop.release(reading.cursor)
-    looking = WalJournal(app=APP, name=NAME, url=shop.url, table=TABLE, limits=NARROW, renews=False)
+    looking = WalJournal(
+        SqlTarget((APP, NAME), shop.url, TABLE), ReaderOptions(NARROW, writes_checkpoint=False)
+    )
     shop.close_later(looking)
     page = looking.read(looking.attach(None).position, settle=False)
     assert keys(page.rows) == [("p", 1), ("p", 2), ("p", 3)]
@@ -258,7 +262,7 @@ def test_backfill_and_wal_meet_without_a_gap_under_concurrent_writes(database_ur
         writer.start()
     try:
         wait_until(lambda: len(written) > 200, 60, "writers write")
-        WalInstaller(database_url, TABLE).install(None)
+        WalInstaller(SqlTarget((APP, NAME), database_url, TABLE)).install(None)
         before = len(written)
         wait_until(lambda: len(written) > before + 200, 60, "writers go on")
     finally:
@@ -325,13 +329,15 @@ def _holds_up(shop: Shop, session: psycopg.Connection[Any]) -> bool:
 
 def test_uninstall_leaves_only_other_installations(shop: Shop) -> None:
     outbox = JournalTable("actor-ts", "outbox", "public", "events")
-    PostgresInstaller("other", NAME, shop.url, outbox).install(None)
+    PostgresInstaller(SqlTarget(("other", NAME), shop.url, outbox)).install(None)
     shop.installer().uninstall(None, drop_events=False)
     assert shop.slots() == []
     assert shop.run("SELECT FROM pg_publication") == []
     shop.fill("p", 1, 1)
-    assert PostgresInstaller("other", NAME, shop.url, outbox).inspect().errors == ()
-    PostgresInstaller("other", NAME, shop.url, outbox).uninstall(None, drop_events=False)
+    assert PostgresInstaller(SqlTarget(("other", NAME), shop.url, outbox)).inspect().errors == ()
+    PostgresInstaller(SqlTarget(("other", NAME), shop.url, outbox)).uninstall(
+        None, drop_events=False
+    )
     tables = (
         "SELECT relname::text FROM pg_class WHERE relkind = 'r' AND relname ~ '^(bridge|events)'"
     )
@@ -344,10 +350,10 @@ def test_a_missing_replication_privilege_is_reported(shop: Shop) -> None:
     try:
         shop.installer().install(role)
         url = shop.url.replace("postgres@", f"{role}@")
-        [found] = WalInstaller(url, TABLE).inspect().errors
+        [found] = WalInstaller(SqlTarget((APP, NAME), url, TABLE)).inspect().errors
         assert "may not replicate" in found.what
         shop.run(f"ALTER ROLE {role} REPLICATION")
-        assert WalInstaller(url, TABLE).inspect().errors == ()
+        assert WalInstaller(SqlTarget((APP, NAME), url, TABLE)).inspect().errors == ()
         shop.fill("p", 1, 1)
         limited = Shop(url, TABLE, prepared=True)
         assert keys(Reading(limited).poll()) == [("p", 1)]

@@ -7,6 +7,7 @@ import pytest
 
 from bridge.journals.ports.outbox import PurgeCheckpoint
 from bridge.journals.postgres.wal.retention import WalRetention
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal_subject import APP, NAME, keys
 from tests.integration.standby import primary_server, standby_of
 from tests.journals.postgres.wal.test_journal import TABLE, Shop, caught_up
@@ -103,7 +104,7 @@ def test_rows_deleted_before_they_were_read_survive_a_promotion_on_version_17(mo
         )
         with standby_of(primary, *settings) as standby:
             reading = caught_up(shop)
-            retention = WalRetention(app=APP, name=NAME, url=shop.url, table=TABLE, kept_s=0)
+            retention = WalRetention(SqlTarget((APP, NAME), shop.url, TABLE), kept_s=0)
             shop.close_later(retention).hold()
             url = standby.server.url(shop.url.rpartition("/")[2])
 

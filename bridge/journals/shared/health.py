@@ -1,0 +1,28 @@
+"""The health queries that PostgreSQL, MySQL and SQLite answer from `bridge_state`."""
+
+from bridge.core.model.cursor import JournalIdentity
+from bridge.core.model.positions import Position
+from bridge.journals.ports.health import JournalHealth
+from bridge.journals.shared.lazy_connection import Handle, LazyConnection
+from bridge.journals.shared.state import SqlState
+from bridge.journals.shared.witness import Witness
+
+__all__ = ["SqlHealth"]
+
+
+class SqlHealth(LazyConnection[Handle], JournalHealth):
+    """A `JournalHealth` over its own connection; a subclass adds the queries of its tables."""
+
+    def __init__(self, state: SqlState[Handle], *, has_outbox: bool) -> None:
+        self._state = state
+        self._has_outbox = has_outbox
+
+    def identity_problem(self, named: JournalIdentity) -> str | None:
+        with self._session() as conn:
+            return Witness(self._state).problem(conn, named)
+
+    def purge_problem(self, position: Position) -> str | None:
+        if not self._has_outbox:
+            return None
+        with self._session() as conn:
+            return self._state.purge_problem(conn, position)
