@@ -7,11 +7,11 @@ earlier.
 import json
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Any, ClassVar
+from typing import Any
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.gtids import GtidState
-from bridge.core.model.positions import BackfillPosition, BinlogPosition, progress_key
+from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position, progress_key
 from bridge.errors import OperatorError
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot
 from bridge.journals.mysql.binlog.reader import pending_rows
@@ -19,8 +19,12 @@ from bridge.journals.mysql.binlog.start import start_position
 from bridge.journals.mysql.db.column_sql import stored_id
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
-from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource, state_in_backfill
+from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource
 from bridge.journals.ports.verify import RowState, SourceEvent
+from bridge.journals.shared.verify_source import (
+    position_and_origin,
+    state_in_backfill,
+)
 
 __all__ = ["BinlogSource"]
 
@@ -31,8 +35,6 @@ content.
 
 
 class BinlogSource(MysqlSource):
-    _positions: ClassVar[tuple[type, ...]] = (BinlogPosition, BackfillPosition)
-
     def __init__(
         self,
         url: str,
@@ -56,6 +58,9 @@ class BinlogSource(MysqlSource):
         except OperatorError:
             return self.rows()
         return super().rows_since(earlier)
+
+    def _accepts(self, position: Position) -> bool:
+        return isinstance(position, BinlogPosition | BackfillPosition)
 
     def _begin(self) -> None:
         """Create the temporary table first: the snapshot's transaction is read-only."""
@@ -91,7 +96,7 @@ class BinlogSource(MysqlSource):
 
     def _state(self, cursor: Cursor | None, row: _Raw) -> int:
         pid, seq, _, logged_at, time, _, is_backfill = row[:7]
-        position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
+        position, origin = position_and_origin(cursor)
         if is_backfill:
             if isinstance(origin, BinlogPosition):
                 return RowState.BEFORE_START

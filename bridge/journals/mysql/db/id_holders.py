@@ -33,6 +33,16 @@ _READS = re.compile(r"(?:\s|\(|/\*.*?\*/)*(?:SELECT|DO)\b", re.IGNORECASE | re.D
 T = TypeVar("T")
 
 
+class _Process(NamedTuple):
+    """A row of SHOW PROCESSLIST."""
+
+    id: int
+    user: str
+    command: str
+    seconds: int
+    text: str
+
+
 class _Statement(NamedTuple):
     """A session's running statement: the start of its text, if known, and its age."""
 
@@ -91,16 +101,23 @@ class MysqlHorizon:
 
 def replication_runs(session: MysqlSession) -> bool:
     """Return whether the server runs replication threads, as far as the user can see."""
+    return any(one.user == _REPLICATION and one.command != "Daemon" for one in _processes(session))
+
+
+def _processes(session: MysqlSession) -> list[_Process]:
     listed = session.rows(load("open_transactions", "statements"))
-    return any(row[1] == _REPLICATION and row[4] != "Daemon" for row in listed)
+    return [
+        _Process(id_, user, command, int(seconds or 0), text or "")
+        for id_, user, _, _, command, seconds, _, text, *_ in listed
+    ]
 
 
 def _running(session: MysqlSession) -> Mapping[int, _Statement]:
     """Return the statements that may allocate ids, by session."""
     return {
-        row[0]: _Statement(None if row[4] == _BUSY else row[7] or "", int(row[5] or 0))
-        for row in session.rows(load("open_transactions", "statements"))
-        if row[4] not in _NO_STATEMENT and row[0] != session.id and not _READS.match(row[7] or "")
+        one.id: _Statement(None if one.command == _BUSY else one.text, one.seconds)
+        for one in _processes(session)
+        if one.command not in _NO_STATEMENT and one.id != session.id and not _READS.match(one.text)
     }
 
 

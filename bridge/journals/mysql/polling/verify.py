@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, groupby
-from typing import Any, ClassVar
+from typing import Any
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, GapsPosition, Position
@@ -21,13 +21,16 @@ from bridge.journals.ports.verify import (
     SourceEvent,
     source_event,
     state_by_id,
-    text_of,
 )
-from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
-from bridge.journals.shared.verify_tags import tag_reader
+from bridge.journals.shared.verify_source import (
+    SqlSource,
+    position_and_origin,
+    state_in_backfill,
+    texts_of,
+)
 
-__all__ = ["BLOCK_ROWS", "MysqlSource", "state_in_backfill"]
+__all__ = ["BLOCK_ROWS", "MysqlSource"]
 
 BLOCK_ROWS = 2_000
 """Rows fetched at a time."""
@@ -39,17 +42,15 @@ _AMONG = {"chosen": "persistence_id IN %(entities)s", "chosen_rows": "raw_id IN 
 _Raw = tuple[Any, ...]
 """Persistence id, sequence number, tags, id, time, whether the row is gone, whether its copy was
 purged; the payload's digest in hex, type, and time in ms."""
+_ID, _GONE = 3, 5
 
 
-class MysqlSource:
+class MysqlSource(SqlSource):
     """A `VerifySource` for the `gaps` ordering.
 
     Args:
         url: the primary's; a replica may lack rows that are already in the topics.
-        cursor: the committed cursor; None if the relay has never committed.
     """
-
-    _positions: ClassVar[tuple[type, ...]] = (GapsPosition, BackfillPosition)
 
     def __init__(
         self,
@@ -59,12 +60,7 @@ class MysqlSource:
         max_payload_bytes: int | None = None,
     ) -> None:
         self._table = table
-        self.has_outbox = table.install is not None
-        self._read_tags = tag_reader(table.layout)
-        self._cursor = cursor
-        for position in (cursor.position, cursor.origin) if cursor else ():
-            if not isinstance(position, self._positions):
-                raise wrong_ordering(table.table, position)
+        super().__init__(table.table, table.layout, cursor, has_outbox=table.install is not None)
         self._session = connect(url, f"verifying journal {table.table}")
         try:
             found = columns(self._session, table.table)
@@ -75,6 +71,9 @@ class MysqlSource:
         except BaseException:
             self._session.close()
             raise
+
+    def _accepts(self, position: Position) -> bool:
+        return isinstance(position, GapsPosition | BackfillPosition)
 
     def _begin(self) -> None:
         """Take the snapshot."""
@@ -94,7 +93,7 @@ class MysqlSource:
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
         wanted = set(entities)
-        found = self._read(self._raw(_texts(entities)))
+        found = self._read(self._raw(texts_of(entities)))
         return (row for row in found if row.persistence_id in wanted)
 
     def entities(self) -> Iterator[bytes]:
@@ -104,7 +103,7 @@ class MysqlSource:
         )
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
-        texts, wanted = _texts(entities), set(entities)
+        texts, wanted = texts_of(entities), set(entities)
         if not texts:
             return
         meta = f"{self._table.table}_meta"
@@ -119,7 +118,7 @@ class MysqlSource:
                 yield pid.encode(), int(first)
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
-        texts, wanted = _texts(entities), set(entities)
+        texts, wanted = texts_of(entities), set(entities)
         if self._table.install is None or not texts:
             return
         name = "purged" if with_rows else "purged_and_deleted"
@@ -173,7 +172,7 @@ class MysqlSource:
             yield from self._unnumbered(entities, **parts)
         else:
             yield from self._by_key("journal", entities, **parts)
-            yield from (row for row in self._by_id(0, entities, digest="NULL") if row[5])
+            yield from (row for row in self._by_id(0, entities, digest="NULL") if row[_GONE])
 
     def _by_key(self, name: str, entities: Sequence[str] | None, **parts: str) -> Iterator[_Raw]:
         """Return the rows of the journal that have a usable key."""
@@ -190,7 +189,8 @@ class MysqlSource:
             yield from found
             if len(found) < BLOCK_ROWS:
                 return
-            params |= {"pid": self._sql.raw_id(found[-1][0]), "seq": found[-1][1]}
+            pid, seq, *_ = found[-1]
+            params |= {"pid": self._sql.raw_id(pid), "seq": seq}
             # The page may have ended between two rows with one key.
             same_key = self._session.rows(at, {**params, "limit": _MAX_WITH_ONE_KEY})
             yield from (Counter(same_key) - Counter(found)).elements()
@@ -207,7 +207,7 @@ class MysqlSource:
             yield from found
             if len(found) < BLOCK_ROWS:
                 return
-            params["after"] = found[-1][3]
+            params["after"] = found[-1][_ID]
 
     def _unnumbered(self, entities: Sequence[str] | None, **parts: str) -> Iterator[_Raw]:
         """Return rows and copies; a further column says that a row's identity is unknown."""
@@ -246,16 +246,12 @@ class MysqlSource:
         return f"CONVERT({text} USING {column.charset}) COLLATE {column.collation}"
 
 
-def _texts(entities: Sequence[bytes]) -> list[str]:
-    return [text for one in entities if (text := text_of(one)) is not None]
-
-
 def _state_by_id(cursor: Cursor | None, row: _Raw) -> int:
     """Return a row's state at `cursor`; a row without an id belongs to the backfill."""
     pid, seq, _, id_, time, _, purged = row[:7]
     if seq is None:
         return RowState.UNIDENTIFIED if row[-1] else RowState.NOT_COPIED
-    position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
+    position, origin = position_and_origin(cursor)
     if id_ is not None:
         return state_by_id(id_, position, origin)
     if isinstance(position, GapsPosition):
@@ -265,12 +261,3 @@ def _state_by_id(cursor: Cursor | None, row: _Raw) -> int:
             return RowState.BEFORE_START
         return RowState.PURGED if purged else RowState.EXPECTED
     return state_in_backfill(position, (pid, seq), time)
-
-
-def state_in_backfill(position: Position | None, key: tuple[str, int], time: int) -> int:
-    """Return the state of a backfill row, at a position that has not finished the backfill."""
-    if not isinstance(position, BackfillPosition) or position.after is None:
-        return RowState.PENDING
-    sort_key = key if position.by_entity else (time, *key)
-    # The database sorts by code points, as Python does.
-    return RowState.EXPECTED if sort_key <= position.after else RowState.PENDING

@@ -1,4 +1,4 @@
--- Outbox purging and purge checkpoints. {collation} compares byte by byte.
+-- Outbox purging. {collation} compares byte by byte.
 
 -- name: row_after
 SELECT ordering FROM bridge_outbox FORCE INDEX (PRIMARY)

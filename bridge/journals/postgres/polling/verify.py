@@ -1,9 +1,8 @@
 """The verify source for PostgreSQL: one REPEATABLE READ snapshot of the journal."""
 
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from itertools import count
-from typing import Any
 
 from psycopg import Connection, ServerCursor, sql
 from psycopg.rows import TupleRow
@@ -25,10 +24,9 @@ from bridge.journals.ports.verify import (
     SourceEvent,
     source_event,
     state_by_id,
-    text_of,
 )
 from bridge.journals.postgres.db import catalog
-from bridge.journals.postgres.db.connection import connect, database_errors
+from bridge.journals.postgres.db.connection import connect, database_errors, is_standby
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
@@ -40,9 +38,12 @@ from bridge.journals.postgres.db.table_expressions import (
     read_source,
     stored_source,
 )
-from bridge.journals.shared.messages import wrong_ordering
 from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
-from bridge.journals.shared.verify_tags import tag_reader
+from bridge.journals.shared.verify_source import (
+    SqlSource,
+    position_and_origin,
+    texts_of,
+)
 
 __all__ = ["PostgresSource"]
 
@@ -53,12 +54,11 @@ _FILE = "verify"
 _ALL = sql.SQL("true")
 
 
-class PostgresSource:
+class PostgresSource(SqlSource):
     """A `VerifySource` for the `snapshot` and `gaps` orderings.
 
     Args:
         url: the primary's; a standby may lack rows that are already in the topics.
-        cursor: the committed cursor; None if the relay has never committed.
     """
 
     def __init__(
@@ -70,17 +70,14 @@ class PostgresSource:
     ) -> None:
         self._table = table
         self._max_payload_bytes = max_payload_bytes
-        self.has_outbox = table.install == "outbox"
-        self._read_tags = tag_reader(table.layout)
-        self._cursor = cursor
         self._numbers = count()
-        for position in (cursor.position, cursor.origin) if cursor else ():
-            _require_fitting(position, table)
+        super().__init__(
+            table.display_name, table.layout, cursor, has_outbox=table.install == "outbox"
+        )
         self._conn: Connection[TupleRow] = connect(url, "bridge verify")
         with ExitStack() as on_failure, self._errors():
             on_failure.callback(self._conn.close)
-            row = self._conn.execute(compose(_FILE, "is_standby").encode()).fetchone()
-            if row is None or row[0]:
+            if is_standby(self._conn):
                 raise SetupError(
                     f"journal {table.display_name}: the server is a standby, which may lag behind",
                     "give the URL of the primary",
@@ -114,7 +111,7 @@ class PostgresSource:
         return self._rows(stored=self._among(entities)["stored"])
 
     def entities(self) -> Iterator[bytes]:
-        copies = [read_source(self._table)] if self._table.install == "outbox" else []
+        copies = [read_source(self._table)] if self.has_outbox else []
         for table in (self._journal, *copies):
             for (pid,) in self._stream(compose(_FILE, "entities", table=table)):
                 yield pid.encode()
@@ -124,7 +121,7 @@ class PostgresSource:
             yield pid.encode(), first
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
-        if self._table.install != "outbox":
+        if not self.has_outbox:
             return
         statement = compose(
             _FILE,
@@ -139,12 +136,17 @@ class PostgresSource:
     def close(self) -> None:
         self._conn.close()
 
+    def _accepts(self, position: Position) -> bool:
+        table = self._table
+        kind = GapsPosition if table.by_id else WalPosition if table.reader else WindowPosition
+        return isinstance(position, BackfillPosition | kind)
+
     def _begin(self) -> None:
         """Take the snapshot."""
         self._conn.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
         self._conn.execute("SELECT")
 
-    def _errors(self) -> Any:
+    def _errors(self) -> AbstractContextManager[None]:
         return database_errors(f"verifying journal {self._table.display_name}")
 
     def _rows(
@@ -165,7 +167,7 @@ class PostgresSource:
             since=since,
             **outbox,
         )
-        position, origin = _position_and_origin(self._cursor)
+        position, origin = position_and_origin(self._cursor)
         layout, by_id = table.layout, table.by_id
         for pid, seq, found, gone, tags, tags_fit, digest, kind, time in self._stream(statement):
             state = state_by_id(found, position, origin) if by_id else found
@@ -230,7 +232,7 @@ class PostgresSource:
         """Return SQL for a row's state at `cursor`; for its id, if the journal is read by id."""
         if self._table.by_id:
             return self._part("id", ordering=sql.Identifier(self._table.ordering_column))
-        position, origin = _position_and_origin(cursor)
+        position, origin = position_and_origin(cursor)
         window = _window(position)
         # Without a sort key no row of the current window is published, and NULL compares that way.
         ordering, pid, seq = window.after or (None,) * 3
@@ -264,7 +266,7 @@ class PostgresSource:
     def _backfill(self, position: Position | None, origin: Position | None) -> sql.Composable:
         """Return SQL for the state of backfill rows, which no snapshot covers."""
         if isinstance(position, BackfillPosition) and position.after is not None:
-            row = "journal" if self._table.install == "outbox" else "placed"
+            row = "journal" if self.has_outbox else "placed"
             *time, pid, seq = position.after
             return self._part(
                 "backfill_by_entity" if position.by_entity else "backfill_by_time",
@@ -278,7 +280,7 @@ class PostgresSource:
             return sql.Literal(int(RowState.BEFORE_START if skipped else RowState.EXPECTED))
         if isinstance(position, WindowPosition):
             skipped = isinstance(origin, WindowPosition) and origin.old != GENESIS
-            if self._table.install == "outbox" and not skipped:
+            if self.has_outbox and not skipped:
                 return self._part("backfill_done", purged=self._purged)
             return sql.Literal(int(RowState.BEFORE_START if skipped else RowState.EXPECTED))
         return sql.Literal(int(RowState.PENDING))
@@ -308,7 +310,7 @@ class PostgresSource:
         return compose(_FILE, "kept", journal=self._journal, **among)
 
     def _among(self, entities: Sequence[bytes]) -> dict[str, sql.Composable]:
-        ids = [text for pid in entities if (text := text_of(pid)) is not None and "\0" not in text]
+        ids = [text for text in texts_of(entities) if "\0" not in text]
         stand_ins = any(pid.startswith(STAND_IN_PREFIX) for pid in ids)
         names = {"entities": "among", "stored": "among" if stand_ins else "among_stored"}
         return {key: self._part(name, entities=sql.Literal(ids)) for key, name in names.items()}
@@ -322,20 +324,6 @@ class PostgresSource:
         return sql.Identifier(self._table.home, PURGED_TABLE)
 
 
-def _position_and_origin(cursor: Cursor | None) -> tuple[Position | None, Position | None]:
-    return (cursor.position, cursor.origin) if cursor else (None, None)
-
-
 def _window(position: Position | None) -> WindowPosition:
     """Return the position, or the initial one that sees no row."""
     return position if isinstance(position, WindowPosition) else WindowPosition(GENESIS)
-
-
-def _require_fitting(position: Position, table: JournalTable) -> None:
-    fitting: type[Position] = WindowPosition
-    if table.by_id:
-        fitting = GapsPosition
-    elif table.reader is not None:
-        fitting = WalPosition
-    if not isinstance(position, BackfillPosition | fitting):
-        raise wrong_ordering(table.display_name, position)

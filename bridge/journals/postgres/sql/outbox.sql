@@ -1,4 +1,4 @@
--- Outbox purging and purge checkpoints. {outbox}, {purged} and {state} are quoted names.
+-- Outbox purging. {outbox}, {purged} and {state} are quoted names.
 
 -- name: settings
 -- A process that freezes during a purge must not keep its lock.

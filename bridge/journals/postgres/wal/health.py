@@ -18,10 +18,8 @@ class PostgresWalHealth(PostgresHealth):
     """A `JournalHealth` that measures lag and retention from the replication slot."""
 
     def lag(self, position: Position | None, limit: int) -> Lag:
-        if isinstance(position, WalPosition):
-            found, stopped = [Lag(0, False, None, None)], False
-        else:
-            found, stopped = [super().lag(position, limit)], False
+        found = [] if isinstance(position, WalPosition) else [super().lag(position, limit)]
+        stopped = False
         deadline = time.monotonic() + COUNT_S
         for rows in pending_rows(self._url, "bridge status", self._table, position):
             events = [row for row in rows if not row.is_backfill]

@@ -83,9 +83,12 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
             ) from None
         if created is None:
             raise SetupError("PostgreSQL created no replication slot", "try again")
+        _, consistent_point, snapshot, *_ = created
         try:
-            _note_before(conn, names, created[2])
-            slot = Slot(names.slot, lsn(created[1]), slot_status(conn, names).publication or "")
+            _note_before(conn, names, snapshot)
+            slot = Slot(
+                names.slot, lsn(consistent_point), slot_status(conn, names).publication or ""
+            )
             with conn.transaction():
                 write_state(conn, names, "slot", slot.text)
                 write_state(conn, names, "partitions", partitions)

@@ -16,6 +16,9 @@ from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.polling.verify import PostgresSource
 from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.slot import reader_of
+from bridge.journals.shared.verify_source import (
+    position_and_origin,
+)
 
 __all__ = ["PostgresWalSource"]
 
@@ -68,8 +71,7 @@ class PostgresWalSource(PostgresSource):
         self._listed_from = start or WalPosition(0)
 
     def _state(self, cursor: Cursor | None) -> sql.Composable:
-        position = cursor.position if cursor else None
-        origin = cursor.origin if cursor else None
+        position, origin = position_and_origin(cursor)
         app, journal = reader_of(self._table)
         start = position if isinstance(position, WalPosition) else WalPosition(0)
         return self._part(

@@ -4,13 +4,13 @@ import json
 import re
 import sqlite3
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.sqlite.db.table import SqliteTable, quoted
 from bridge.layouts import BRIDGE_COLUMNS
 
 __all__ = [
-    "columns",
     "has_text_ids",
     "has_unique_key",
     "is_autoincrement",
@@ -38,15 +38,21 @@ _NOT_A_KEYWORD = re.compile(
 )
 
 
+class _Column(NamedTuple):
+    """A column's declared type, and its position in the primary key or 0."""
+
+    declared: str
+    key_position: int
+
+
 def table_exists(conn: sqlite3.Connection, name: str) -> bool:
     """Return whether there is a table (not a view) of this name."""
     return _sql_of(conn, name) is not None
 
 
-def columns(conn: sqlite3.Connection, name: str) -> dict[str, int]:
-    """Return a table's columns, each with its position in the primary key, or 0."""
-    found = conn.execute(f"PRAGMA table_xinfo({quoted(name)})")
-    return {row[1]: row[5] for row in found}
+def _columns(conn: sqlite3.Connection, table: str) -> dict[str, _Column]:
+    found = conn.execute(f"PRAGMA table_xinfo({quoted(table)})")
+    return {name: _Column(declared, key) for _, name, declared, _, _, key, *_ in found}
 
 
 def has_unique_key(conn: sqlite3.Connection, table: SqliteTable) -> bool:
@@ -60,8 +66,10 @@ def has_unique_key(conn: sqlite3.Connection, table: SqliteTable) -> bool:
 
 def numeric_columns(conn: sqlite3.Connection, name: str) -> dict[str, str]:
     """Return the declared types of the columns with NUMERIC or REAL affinity, such as JSON."""
-    found = conn.execute(f"PRAGMA table_xinfo({quoted(name)})")
-    return {row[1]: row[2] for row in found if row[2] and not _OTHER_AFFINITY.search(row[2])}
+    types = {column: found.declared for column, found in _columns(conn, name).items()}
+    return {
+        column: kind for column, kind in types.items() if kind and not _OTHER_AFFINITY.search(kind)
+    }
 
 
 def has_text_ids(conn: sqlite3.Connection, table: SqliteTable) -> bool:
@@ -69,12 +77,11 @@ def has_text_ids(conn: sqlite3.Connection, table: SqliteTable) -> bool:
     layout = table.layout
     if len(layout.persistence_id) > 1:
         return False
-    found = conn.execute(f"PRAGMA table_xinfo({quoted(table.table)})")
-    declared = {row[1]: row[2].upper() for row in found}
+    declared = {name: one.declared.upper() for name, one in _columns(conn, table.table).items()}
     text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, table.table) or "")
     return (
         re.search("CHAR|CLOB|TEXT", declared.get(layout.persistence_id[0], "")) is not None
-        and "INT" in declared.get(layout.sequence_nr, "")
+        and "INT" in declared.get(layout.sequence_nr or "", "")
         and re.search(r"\bCOLLATE\b", text, re.IGNORECASE) is None
     )
 
@@ -93,7 +100,7 @@ def wrong_copies(conn: sqlite3.Connection, name: str) -> list[str]:
 
 
 def _missing(conn: sqlite3.Connection, name: str, wanted: Iterable[str]) -> list[str]:
-    found = {*columns(conn, name), "rowid"}
+    found = {*_columns(conn, name), "rowid"}
     return [f"column {column}: no such column" for column in wanted if column not in found]
 
 
@@ -104,7 +111,8 @@ def is_autoincrement(conn: sqlite3.Connection, name: str) -> bool:
     """
     text = _NOT_A_KEYWORD.sub(" ", _sql_of(conn, name) or "")
     keyword = re.search(r"\bAUTOINCREMENT\b", text, re.IGNORECASE)
-    return keyword is not None and columns(conn, name).get("ordering") == 1
+    ordering = _columns(conn, name).get("ordering")
+    return keyword is not None and ordering is not None and ordering.key_position == 1
 
 
 def without_rowid(conn: sqlite3.Connection, name: str) -> bool:

@@ -9,94 +9,37 @@ from typing import Any
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import (
-    BackfillPosition,
     GapsPosition,
     Position,
     SequencePosition,
     WindowPosition,
 )
 from bridge.errors import SetupError
-from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event, text_of
-from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
-from bridge.journals.shared.verify_tags import tag_reader
+from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, source_event
+from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, payload_digest, row_content
+from bridge.journals.shared.verify_source import (
+    SqlSource,
+    position_and_origin,
+    state_in_backfill,
+    texts_of,
+)
 from bridge.journals.sqlite.db.connection import sqlite_error
 from bridge.journals.sqlite.db.functions import add_functions
 from bridge.journals.sqlite.db.required_columns import has_text_ids, without_rowid
 from bridge.journals.sqlite.db.table import SqliteTable, quoted
-from bridge.journals.sqlite.polling.verify_payloads import PayloadDigests
 
 __all__ = ["SqliteSource"]
 
-_BRIDGE = """
-SELECT {key}, {number}, {tags}, ordering, NULL, 0, 0, {payload}, {event_type}, timestamp_ms
-FROM (SELECT *, ordering AS row_id FROM bridge_events)
-WHERE {entities} AND {since}
-"""
-# A copy without its row was committed too: the application deleted the row, possibly before it was
-# relayed.
-_OUTBOX = """
-SELECT {key}, {number}, {tags}, o.ordering, j.moment, 0,
-       o.ordering IS NULL AND EXISTS (
-         SELECT 1 FROM bridge_purged AS p WHERE p.persistence_id = j.persistence_id
-         AND j.sequence_nr BETWEEN p.first_nr AND p.last_nr),
-       {payload}, {event_type}, "timestamp"
-FROM {rows} AS j
-LEFT JOIN (SELECT persistence_id, sequence_nr, ordering FROM bridge_outbox) AS o
-USING (persistence_id, sequence_nr)
-WHERE {entities} AND {since}
-UNION ALL
-SELECT {key}, {number}, {tags}, ordering, NULL, 1, 0, NULL, NULL, NULL FROM bridge_outbox AS o
-WHERE {entities} AND {since} AND NOT EXISTS (
-  SELECT 1 FROM {journal} AS j
-  WHERE j.persistence_id = o.persistence_id AND j.sequence_nr = o.sequence_nr)
-"""
-# A string, or 0 in place of one that is too long.
-_TEXT = (
-    "CASE WHEN length(CAST({column} AS BLOB)) > {max_bytes} THEN 0 ELSE CAST({column} AS TEXT) END"
-)
-_AMONG = "persistence_id IN (SELECT value FROM json_each(:entities))"
-_PURGED = "SELECT persistence_id, first_nr, last_nr FROM bridge_purged WHERE {entities}"
-# Purged events without a row: between two rows of their entity, after its last one, or all of it.
-_PURGED_AND_DELETED = """
-WITH noted AS (SELECT * FROM bridge_purged WHERE {entities}),
-     kept AS (SELECT persistence_id, sequence_nr FROM {journal} AS j WHERE {entities}),
-     gaps AS (
-  SELECT persistence_id, sequence_nr + 1 AS first_nr,
-         coalesce(lead(sequence_nr) OVER (PARTITION BY persistence_id ORDER BY sequence_nr) - 1,
-                  9223372036854775807) AS last_nr
-  FROM kept
-)
-SELECT noted.persistence_id, max(noted.first_nr, gaps.first_nr), min(noted.last_nr, gaps.last_nr)
-FROM noted JOIN gaps ON gaps.persistence_id = noted.persistence_id
-                    AND gaps.first_nr <= noted.last_nr AND gaps.last_nr >= noted.first_nr
-WHERE gaps.first_nr <= gaps.last_nr
-UNION ALL
-SELECT persistence_id, first_nr, last_nr FROM noted
-WHERE NOT EXISTS (SELECT 1 FROM kept WHERE kept.persistence_id = noted.persistence_id)
-"""
-_KEPT = """
-SELECT persistence_id, min(sequence_nr) FROM {journal} AS j WHERE {entities} GROUP BY persistence_id
-"""
-_KEPT_WITH_META = """
-SELECT persistence_id, max(first)
-FROM (SELECT persistence_id, min(sequence_nr) AS first FROM {journal} AS j GROUP BY persistence_id
-      UNION ALL SELECT persistence_id, deleted_to + 1 FROM {meta})
-WHERE {entities} GROUP BY persistence_id
-"""
-
+_SQL = named_statements("bridge.journals.sqlite", "verify")
 
 _Raw = tuple[Any, ...]
 """Persistence id, sequence number, tags, ordering, time, whether the row is gone, whether its copy
-was purged; `PayloadDigests.column`, type, and time in ms."""
+was purged; `_PayloadDigests.column`, type, and time in ms."""
 
 
-class SqliteSource:
-    """A `VerifySource` that opens the file read-only.
-
-    Args:
-        cursor: the committed cursor; None if the relay has never committed.
-    """
+class SqliteSource(SqlSource):
+    """A `VerifySource` that opens the file read-only."""
 
     def __init__(
         self,
@@ -105,21 +48,18 @@ class SqliteSource:
         cursor: Cursor | None,
         max_payload_bytes: int | None = None,
     ) -> None:
-        self.has_outbox = table.install is not None
-        self._display_name = f"{file} {table.table}"
+        name, has_outbox = f"{file} {table.table}", table.install is not None
+        super().__init__(name, table.layout, cursor, has_outbox=has_outbox)
         self._table = table
         self._meta = f"{table.table}_meta"
-        self._read_tags = tag_reader(table.layout)
-        self._cursor = cursor
-        for position in (cursor.position, cursor.origin) if cursor else ():
-            _require_fitting(position, self._display_name)
+
         with self._errors():
             uri = f"{file.absolute().as_uri()}?mode=ro"
             self._db = sqlite3.connect(uri, uri=True, isolation_level=None)
             self._db.execute("BEGIN")
             self._db.execute("SELECT 1 FROM sqlite_master").fetchone()  # takes the snapshot
             add_functions(self._db)
-            self._digests = PayloadDigests(self._db, table, max_payload_bytes)
+            self._digests = _PayloadDigests(self._db, table, max_payload_bytes)
             with_rowid = not without_rowid(self._db, table.table)
             self._all_rows = journal = table.source_with_rowid if with_rowid else table.source
             if has_text_ids(self._db, table):
@@ -127,8 +67,8 @@ class SqliteSource:
             self._names = {
                 "journal": journal,
                 "payload": self._digests.column,
-                "tags": _TEXT.format(column="tags", max_bytes=MAX_TEXT_BYTES),
-                "event_type": _TEXT.format(column="event_type", max_bytes=MAX_TEXT_BYTES),
+                "tags": _SQL["text"].format(column="tags", max_bytes=MAX_TEXT_BYTES),
+                "event_type": _SQL["text"].format(column="event_type", max_bytes=MAX_TEXT_BYTES),
                 "meta": quoted(self._meta),
                 "key": table.key,
                 "number": table.sql("read", "number"),
@@ -144,7 +84,7 @@ class SqliteSource:
         return self._read(row for row in raw if _state(earlier, row) == RowState.PENDING)
 
     def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
-        return self._read(self._raw(_AMONG, entities=entities))
+        return self._read(self._raw(_SQL["among"], entities=entities))
 
     def entities(self) -> Iterator[bytes]:
         for name in ("{journal}", *(["bridge_outbox"] if self._table.install else [])):
@@ -153,28 +93,29 @@ class SqliteSource:
 
     def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
         with self._errors():
-            found = self._db.execute(
-                "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?", [self._meta]
-            ).fetchone()
+            found = self._db.execute(_SQL["has_table"], [self._meta]).fetchone()
         with_meta = found is not None and self._table.layout_name == "actor-ts"
-        statement = _KEPT_WITH_META if with_meta else _KEPT
-        for pid, first in self._stream(statement, _AMONG, entities=entities):
+        statement = _SQL["kept_with_meta"] if with_meta else _SQL["kept"]
+        for pid, first in self._stream(statement, _SQL["among"], entities=entities):
             if isinstance(first, int):
                 yield _key(pid), first
 
     def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:
         if self._table.install is not None:
-            statement = _PURGED if with_rows else _PURGED_AND_DELETED
-            for pid, first, last in self._stream(statement, _AMONG, entities=entities):
+            statement = _SQL["purged"] if with_rows else _SQL["purged_and_deleted"]
+            for pid, first, last in self._stream(statement, _SQL["among"], entities=entities):
                 yield _key(pid), first, last
 
     def close(self) -> None:
         self._db.close()
 
+    def _accepts(self, position: Position) -> bool:
+        return not isinstance(position, WindowPosition | GapsPosition)
+
     def _raw(
         self, chosen: str = "true", since: str = "true", entities: Sequence[bytes] = ()
     ) -> Iterator[_Raw]:
-        statement = _OUTBOX if self._table.install else _BRIDGE
+        statement = _SQL["rows_and_copies"] if self._table.install else _SQL["events"]
         return self._stream(statement, chosen, since, entities)
 
     def _read(self, rows: Iterable[_Raw]) -> Iterator[SourceEvent]:
@@ -199,7 +140,7 @@ class SqliteSource:
         # By the index, a row without a usable key would not match its copy.
         rows = self._all_rows if chosen == since == "true" else self._names["journal"]
         text = statement.format(**self._names, rows=rows, entities=chosen, since=since)
-        ids = json.dumps([pid for one in entities if (pid := text_of(one)) is not None])
+        ids = json.dumps(texts_of(entities))
         with self._errors():
             yield from self._db.execute(text, {"entities": ids})
 
@@ -225,7 +166,7 @@ class SqliteSource:
 def _state(cursor: Cursor | None, row: _Raw) -> int:
     """Return a row's state at `cursor`."""
     pid, seq, _, ordering, time, _, purged = row[:7]
-    position, origin = (cursor.position, cursor.origin) if cursor else (None, None)
+    position, origin = position_and_origin(cursor)
     began = origin.after if isinstance(origin, SequencePosition) else 0
     if ordering is not None and ordering <= began:
         return RowState.BEFORE_START
@@ -235,17 +176,46 @@ def _state(cursor: Cursor | None, row: _Raw) -> int:
         if began:
             return RowState.BEFORE_START
         return RowState.PURGED if purged else RowState.EXPECTED
-    if ordering is None and isinstance(position, BackfillPosition) and position.after is not None:
-        sort_key = (pid, seq) if position.by_entity else (time, pid, seq)
-        # Text compares by bytes in SQLite, and UTF-8 bytes sort as code points do in Python.
-        return RowState.EXPECTED if sort_key <= position.after else RowState.PENDING
-    return RowState.PENDING
+    return state_in_backfill(position, (pid, seq), time) if ordering is None else RowState.PENDING
 
 
 def _key(persistence_id: str) -> bytes:
     return persistence_id.encode("utf-8", "surrogatepass")
 
 
-def _require_fitting(position: Position, display_name: str) -> None:
-    if isinstance(position, WindowPosition | GapsPosition):
-        raise wrong_ordering(display_name, position)
+class _PayloadDigests:
+    """Hashes payloads up to a size.
+
+    SQLite has no hash function, and before 3.43 it loads a whole string to measure it. A BLOB
+    handle knows the size without that.
+
+    Args:
+        max_bytes: None: no payload is read.
+
+    Attributes:
+        column: SQL for the argument of `of`: a rowid, the payload, '' for NULL, or NULL.
+    """
+
+    def __init__(self, db: sqlite3.Connection, table: SqliteTable, max_bytes: int | None) -> None:
+        self._db = db
+        self._stored_in = (table.table, table.layout.payload)
+        self._max_bytes = max_bytes or 0
+        self.column = "NULL"
+        if max_bytes is None:
+            return
+        utf8 = table.sql("read", "utf8", value="payload")
+        self.column = _SQL["payload"].format(max_bytes=max_bytes, utf8=utf8)
+        is_utf8 = db.execute("PRAGMA encoding").fetchone() == ("UTF-8",)
+        generated = db.execute(_SQL["generated_columns"], [table.table]).fetchone()
+        # A handle gives the stored bytes, and cannot open every table.
+        if is_utf8 and not generated and not without_rowid(db, table.table):
+            self.column = _SQL["payload_by_handle"].format(selected=self.column)
+
+    def of(self, selected: int | bytes | str | None) -> bytes | None:
+        """Return the digest of a row's payload; None if it is too large."""
+        if isinstance(selected, int):
+            with self._db.blobopen(*self._stored_in, selected, readonly=True) as blob:
+                return payload_digest(blob.read()) if len(blob) <= self._max_bytes else None
+        if selected is None:
+            return None
+        return payload_digest(selected if isinstance(selected, bytes) else None)
