@@ -19,8 +19,7 @@ __all__ = ["FACTORIES"]
 
 def _table(target: Target) -> SqliteTable:
     journal = target.journal
-    columns = journal.effective_layout if journal.columns else None
-    return SqliteTable(journal.layout, journal.install, journal.table, columns)
+    return SqliteTable(journal.layout, journal.install, journal.table, journal.effective_layout)
 
 
 def _source(

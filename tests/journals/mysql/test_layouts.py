@@ -29,10 +29,9 @@ _ID = "🙂" * 255
 
 
 def test_columns_that_the_configuration_names(mysql_url: str) -> None:
-    shape = layout_of("custom", _COLUMNS)
-    assert shape is not None
+    layout = layout_of("custom", _COLUMNS)
     subject = MysqlSubject(
-        mysql_url, MysqlTable("custom", "outbox", "My 100% `events`", None, shape)
+        mysql_url, MysqlTable("custom", "outbox", "My 100% `events`", None, layout)
     )
     subject.run(
         "CREATE TABLE `My 100%% ``events``` (`order` VARCHAR(255) NOT NULL, v INT NOT NULL,"
@@ -68,6 +67,6 @@ def test_columns_that_the_configuration_names(mysql_url: str) -> None:
     subject.close()
     assert subject.installer().inspect().errors == ()
     assert subject.installer().bypassed(10) == 0
-    subject.table = replace(subject.table, columns=replace(shape, payload="bodies"))
+    subject.table = replace(subject.table, columns=replace(layout, payload="bodies"))
     problems = [found.what for found in subject.installer().inspect().errors]
     assert any("column bodies: no such column" in what for what in problems)

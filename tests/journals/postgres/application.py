@@ -95,11 +95,11 @@ class Application(PostgresSubject):
             self.app = APP
 
     def _table(self, columns: dict[str, Any]) -> JournalTable:
-        shape = layout_of(self._layout, Columns(**columns))
-        shape = None if shape.is_own else shape
+        layout = layout_of(self._layout, Columns(**columns))
         install = cast(Install, self._how) if self._how in ("outbox", "columns") else None
-        name = shape.table if shape else "bridge_events"
-        return JournalTable(self._layout, install, "public", name, self._how == "gaps", shape)
+        return JournalTable(
+            self._layout, install, "public", layout.table, self._how == "gaps", layout
+        )
 
 
 MakeApplication = Callable[..., Application]

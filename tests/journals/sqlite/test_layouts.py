@@ -114,9 +114,8 @@ def test_columns_that_the_configuration_names(path: Path) -> None:
         metadata="info",
         deleted="gone",
     )
-    shape = layout_of("custom", columns)
-    assert shape is not None
-    subject = _Subject(path, SqliteTable("custom", "outbox", "My 'events'", shape))
+    layout = layout_of("custom", columns)
+    subject = _Subject(path, SqliteTable("custom", "outbox", "My 'events'", layout))
     conn = sqlite3.connect(path, isolation_level=None)
     conn.execute(
         """CREATE TABLE "My 'events'" (tenant TEXT NOT NULL, "order" TEXT NOT NULL, v INTEGER,"""
@@ -147,7 +146,7 @@ def test_columns_that_the_configuration_names(path: Path) -> None:
     conn.close()
     subject.close()
     assert subject.installer.inspect().errors == ()
-    wrong = replace(subject.table, columns=replace(shape, payload="bodies"))
+    wrong = replace(subject.table, columns=replace(layout, payload="bodies"))
     subject.table = wrong
     problem, _ = subject.installer.inspect().errors  # the other is about the trigger
     assert "column bodies: no such column" in problem.what

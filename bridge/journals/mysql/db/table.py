@@ -42,7 +42,7 @@ class MysqlTable:
         install: ``outbox`` for a third-party table, None for `bridge` or `binlog`.
         table: the table that the application writes to.
         reader: the (app, journal) that reads the binary log; None: rows are read by id.
-        columns: the configured columns; None: those of the layout.
+        columns: replaces the built-in layout `layout_name`; read `layout` instead.
 
     Raises:
         ConfigError: `install` or `table` does not fit the layout.

@@ -16,8 +16,9 @@ def table_of(target: Target) -> MysqlTable:
     """Describe the journal's table and the objects installed for it."""
     journal = target.journal
     reader = target.relay if journal.effective_ordering == "binlog" else None
-    columns = journal.effective_layout if journal.columns else None
-    return MysqlTable(journal.layout, journal.install, journal.table, reader, columns)
+    return MysqlTable(
+        journal.layout, journal.install, journal.table, reader, journal.effective_layout
+    )
 
 
 FACTORIES = SqlFactories(

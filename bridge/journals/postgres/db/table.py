@@ -62,7 +62,7 @@ class JournalTable:
         schema: of the table.
         table: the table that the application writes to.
         by_id: rows are read by the ids in `ordering_column`, not by transaction snapshots.
-        columns: the configured columns; None: those of the layout.
+        columns: replaces the built-in layout `layout_name`; read `layout` instead.
         reader: the (app, journal) that reads the WAL instead of the table.
         own_schema: the schema of bridge's objects; None if they are in the table's schema. Only
             the database knows it: see `home.located`.

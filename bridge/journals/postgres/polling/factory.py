@@ -24,7 +24,7 @@ def table_of(target: Target) -> JournalTable:
         schema=journal.schema_name or "public",
         table=journal.table,
         by_id=journal.effective_ordering == "gaps",
-        columns=journal.effective_layout if journal.columns else None,
+        columns=journal.effective_layout,
         reader=target.relay if journal.capabilities.has_slot else None,
     )
 

@@ -30,7 +30,7 @@ _FILE = "gaps"
 
 
 class PostgresGaps(PostgresReader):
-    """A `GapsDatabase`."""
+    """The `GapsDatabase` of a table whose ids come from a sequence."""
 
     def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
         super().__init__(target, options)

@@ -46,7 +46,7 @@ class _Readers(NamedTuple):
 
 
 class PostgresJournal(PostgresReader):
-    """A `JournalReader`."""
+    """A `JournalReader` that reads the backfill, if there is one, and then window after window."""
 
     def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
         super().__init__(target, options)

@@ -322,9 +322,9 @@ def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
 def _require_last_trigger(conn: Connection, table: JournalTable, members: list[Relation]) -> None:
     ours = INSERT_TRIGGER["columns"]
     triggers = catalog.triggers(conn, [member.oid for member in members])
-    for trigger in later_triggers(table, triggers):
+    if later := later_triggers(table, triggers):
         raise SetupError(
-            f"BEFORE trigger {trigger.name} on {table.display_name} would fire after {ours}",
+            f"BEFORE trigger {later[0].name} on {table.display_name} would fire after {ours}",
             "rename it, or use install outbox",
             code="install-conflict",
         )

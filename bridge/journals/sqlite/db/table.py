@@ -25,7 +25,7 @@ class SqliteTable:
     Attributes:
         install: ``outbox`` for a third-party table, None for layout `bridge`.
         table: the table that the application writes to.
-        columns: the configured columns; None: those of the layout.
+        columns: replaces the built-in layout `layout_name`; read `layout` instead.
 
     Raises:
         ConfigError: `install` or `table` does not fit the layout.
