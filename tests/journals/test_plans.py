@@ -74,7 +74,7 @@ MeasuredJournal = tuple[ForeignSubject, str, Callable[[], int]]
 
 def _postgres(table: JournalTable, request: pytest.FixtureRequest) -> MeasuredJournal:
     url: str = request.getfixturevalue("database_url")
-    insert = _BRIDGE if table.layout == "bridge" else _FOREIGN
+    insert = _BRIDGE if table.layout_name == "bridge" else _FOREIGN
     kind = OutboxTables if table == OUTBOX else PostgresSubject
     return kind(url, table), insert.format(**_POSTGRES), partial(_by_postgres, url)
 
@@ -91,7 +91,7 @@ def _mysql(product: str, table: MysqlTable, request: pytest.FixtureRequest) -> M
     url = request.getfixturevalue("mysql_database")(product, **settings)
     subject = OutboxDatabase(url) if table == MYSQL_ACTOR_TS else MysqlSubject(url, table)
     subject.installer().install(None)
-    insert = _BRIDGE if table.layout == "bridge" else _FOREIGN
+    insert = _BRIDGE if table.layout_name == "bridge" else _FOREIGN
     return subject, insert.format(**_MYSQL), subject.rows_examined
 
 
