@@ -28,7 +28,7 @@ from bridge.relay.process.instance import (
 from bridge.relay.process.outbox_purger import OutboxPurger, published_by_all
 from bridge.relay.shard.observer import ShardObserver
 from bridge.relay.shard.runtime import Runtime, ThreadRuntime
-from bridge.relay.shard_factory import KafkaShardFactory
+from bridge.relay.shard_factory import KafkaShardFactory, RelayRole
 from bridge.retry import attempts
 
 __all__ = ["assemble_relay", "process_name", "require_no_running_relays", "slot_holder"]
@@ -68,18 +68,8 @@ def assemble_relay(
             owner,
             config.relay.session_timeout_ms,
         )
-    factory = KafkaShardFactory(
-        config,
-        journal,
-        owner,
-        brokers,
-        shards,
-        runtime,
-        until_caught_up=until_caught_up,
-        membership=membership,
-        observer=observer,
-        gate=gate,
-    )
+    role = RelayRole(owner, shards, until_caught_up, membership, gate)
+    factory = KafkaShardFactory(config, journal, brokers, role, runtime, observer)
     settings = InstanceSettings(
         journal,
         shards,

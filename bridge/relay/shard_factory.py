@@ -4,7 +4,7 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 
 from bridge.config import Config, Journal
-from bridge.core.model.cursor import Resharding
+from bridge.core.model.cursor import Resharding, TopicIdentity
 from bridge.core.model.positions import Position
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import BatchLimits
@@ -37,15 +37,15 @@ from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
 from bridge.relay.shard.internal_topics import ensure_heads_topic, ensure_internal_topics
 from bridge.relay.shard.observer import ShardObserver
-from bridge.relay.shard.ports import RowFilter
+from bridge.relay.shard.ports import RowFilter, StateReaders
 from bridge.relay.shard.prefetching_journal import PrefetchingJournal
-from bridge.relay.shard.publisher import ShardPublisher
-from bridge.relay.shard.reader import ShardReader
+from bridge.relay.shard.publisher import HeadsOutput, ShardPublisher, TransactionLimits
+from bridge.relay.shard.reader import ShardOutput, ShardReader
 from bridge.relay.shard.runtime import Inbox, Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transaction_recovery import TransactionRecovery
 
-__all__ = ["BATCH_BYTES", "KafkaShardFactory", "ReshardingStep", "publisher_of"]
+__all__ = ["BATCH_BYTES", "KafkaShardFactory", "RelayRole", "ReshardingStep", "publisher_of"]
 
 BATCH_BYTES = 1_048_588
 """Kafka's default ``max.message.bytes``; smaller limits of topics are learned as they are used."""
@@ -70,6 +70,25 @@ class ReshardingStep:
     row_filter: RowFilter | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class RelayRole:
+    """How a process takes part in publishing a journal.
+
+    Attributes:
+        owner: this process's name in cursors.
+        shards: the journal's shard count.
+        membership: None for a relay without a group.
+        step: None for an ordinary relay.
+    """
+
+    owner: str
+    shards: int
+    until_caught_up: bool
+    membership: GroupMembership | None = None
+    gate: Gate | None = None
+    step: ReshardingStep | None = None
+
+
 def publisher_of(config: Config, journal: str, shard: int, brokers: Brokers) -> KafkaPublisher:
     """Return a shard's publisher, unconnected; its `open` fences all earlier ones."""
     name = f"{config.app}--{journal}--{shard}"
@@ -78,48 +97,36 @@ def publisher_of(config: Config, journal: str, shard: int, brokers: Brokers) -> 
 
 
 class KafkaShardFactory:
-    """Implements :class:`bridge.relay.process.instance.ShardFactory`.
-
-    Args:
-        owner: this process's name in cursors.
-        membership: None for a relay without a group.
-    """
+    """Implements :class:`bridge.relay.process.instance.ShardFactory`."""
 
     def __init__(
         self,
         config: Config,
         journal: str,
-        owner: str,
         brokers: Brokers,
-        shards: int,
+        role: RelayRole,
         runtime: Runtime,
-        *,
-        until_caught_up: bool,
-        membership: GroupMembership | None = None,
-        step: ReshardingStep | None = None,
         observer: ShardObserver | None = None,
-        gate: Gate | None = None,
     ) -> None:
-        self._gate = gate
-        self._observer = observer
         self._config = config
         self._journal = journal
-        self._owner = owner
-        self._until_caught_up = until_caught_up
         self._brokers = brokers
+        self._role = role
+        self._shards = role.shards
+        self._step = role.step
+        self._runtime = runtime
+        self._observer = observer
+        self._cursor_topic = cursor_topic_name(config.app, journal)
+        self._parked_topic = parked_topic_name(config.app, journal)
         self._internal: tuple[TopicFacts, TopicFacts] | None = None
         self._heads: HeadRecords | None = None
-        self._membership = membership
-        self._runtime = runtime
         self._standbys: dict[int, Standby] = {}
-        self._step = step
-        self._shards = shards
         self._probed: Inbox[tuple[Exception] | tuple[()]] = runtime.inbox()
 
     def prepare(self) -> None:
         """Check the database connection, and create missing internal topics."""
         self._require_format()
-        if self._membership is not None:
+        if self._role.membership is not None:
             self._require_journal()
         self._internal = ensure_internal_topics(
             self._brokers.topics, self._config.app, self._journal, self._shards
@@ -176,74 +183,78 @@ class KafkaShardFactory:
 
     def driver(self, shard: int) -> RelayDriver:
         config, journal, runtime = self._config, self._journal, self._runtime
-        settings, group = self._brokers.settings, self._membership
+        output = self._output(shard)
+        machine: RelayMachine[OutboundRecord] = RelayMachine(
+            self._settings(shard), output.parking, self._batch_bytes(), runtime.clock_ms()
+        )
+        clients, owned = self._clients(shard), Shard(shard, self._shards)
+        limits = config.relay.page_limits
+        rows = open_journal(config, journal, limits, shard, heads=clients.heads, only=owned)
+        reader = ShardReader(
+            self._wrapped(rows),
+            output,
+            self._state_readers(shard),
+            owned,
+            HangingTransactionDetector(KafkaTails(self._brokers.settings), owned, runtime),
+            runtime,
+            self._step.row_filter if self._step else None,
+        )
+        publisher = self._publisher(owned, clients, output.heads)
+        return RelayDriver(machine, reader, publisher, runtime, shard, self._observer)
+
+    def _output(self, shard: int) -> ShardOutput:
+        config, journal = self._config, self._journal
         names = topic_names(config, journal)
         source = config.journals[journal].source.format(app=config.app, journal=journal)
-        prefix = f"{config.app}--"
         parking = ParkingRecords(source, *self._internal_topics(), shard)
-        machine: RelayMachine[OutboundRecord] = RelayMachine(
-            self._settings(shard), parking, self._batch_bytes(), runtime.clock_ms()
-        )
-        cursor_topic = cursor_topic_name(config.app, journal)
-        limits = config.relay.page_limits
         schema_ids = schema_ids_of(config, journal, self._may_park())
-        formatter = formatter_of(config, journal, source, schema_ids)
-        clients = self._clients(shard)
-        owned = Shard(shard, self._shards)
-        rows = open_journal(config, journal, limits, shard, heads=clients.heads, only=owned)
-        publisher, cursors = clients.publisher, clients.cursors
-        internal = (cursor_topic, shard), (parked_topic_name(config.app, journal), shard)
+        encoder = RowEncoder(
+            names,
+            source,
+            late=True,
+            limits=config.relay.page_limits.event,
+            stored_in=_stored_in(config.journals[journal]),
+            event_times=config.records_of(journal).timestamp == "event",
+            formatter=formatter_of(config, journal, source, schema_ids),
+        )
         heads = None if self._heads is None else self._heads.identity
-        return RelayDriver(
-            machine,
-            ShardReader(
-                self._wrapped(rows),
-                RowEncoder(
-                    names,
-                    source,
-                    late=True,
-                    limits=limits.event,
-                    stored_in=_stored_in(config.journals[journal]),
-                    event_times=config.records_of(journal).timestamp == "event",
-                    formatter=formatter,
-                ),
-                TopicCatalog(
-                    self._brokers.topics,
-                    names,
-                    prefix,
-                    config.topics.max_topics,
-                    self._shards,
-                    compacted=[topic for topic, _ in internal] + ([heads.name] if heads else []),
-                ),
-                parking,
-                parked_store(config, journal, shard, settings),
-                KafkaSiblings(settings, cursor_topic, shard, self._shards),
-                owned,
-                HangingTransactionDetector(KafkaTails(settings), owned, runtime),
-                BATCH_BYTES,
-                runtime,
-                self._step.row_filter if self._step else None,
-                heads=heads,
-                routing=routing_of(config, journal),
-                schema_ids=schema_ids,
-            ),
-            ShardPublisher(
-                publisher,
-                TransactionRecovery(
-                    publisher, cursors, KafkaTails(settings), internal, owned, runtime, heads
-                ),
-                cursors,
-                KafkaSiblings(settings, cursor_topic, shard, self._shards),
-                parked_store(config, journal, shard, settings),
-                None if group is None else _GroupOwnership(group, shard, self._gate),
-                config.relay.transaction_max_ms,
-                runtime,
-                heads=self._heads,
-                loaded_head_ends=clients.heads.take_recalled_ends if clients.heads else dict,
-            ),
+        catalog = TopicCatalog(
+            self._brokers.topics,
+            names,
+            f"{config.app}--",
+            config.topics.max_topics,
+            self._shards,
+            compacted=[self._cursor_topic, self._parked_topic, *([heads.name] if heads else [])],
+        )
+        routing = routing_of(config, journal)
+        return ShardOutput(encoder, catalog, parking, BATCH_BYTES, heads, routing, schema_ids)
+
+    def _publisher(
+        self, shard: Shard, clients: ShardClients, heads_topic: TopicIdentity | None
+    ) -> ShardPublisher:
+        number, group, runtime = shard.number, self._role.membership, self._runtime
+        publisher, cursors = clients.publisher, clients.cursors
+        tails = KafkaTails(self._brokers.settings)
+        internal = (self._cursor_topic, number), (self._parked_topic, number)
+        heads = None
+        if self._heads is not None and clients.heads is not None:
+            heads = HeadsOutput(self._heads, clients.heads.take_recalled_ends)
+        return ShardPublisher(
+            publisher,
+            TransactionRecovery(publisher, cursors, tails, internal, shard, runtime, heads_topic),
+            cursors,
+            self._state_readers(number),
+            None if group is None else _GroupOwnership(group, number, self._role.gate),
+            TransactionLimits(self._config.relay.transaction_max_ms),
             runtime,
-            shard,
-            self._observer,
+            heads,
+        )
+
+    def _state_readers(self, shard: int) -> StateReaders:
+        settings = self._brokers.settings
+        return StateReaders(
+            KafkaSiblings(settings, self._cursor_topic, shard, self._shards),
+            parked_store(self._config, self._journal, shard, settings),
         )
 
     def _wrapped(self, journal: JournalReader) -> JournalReader:
@@ -259,7 +270,7 @@ class KafkaShardFactory:
         because outbox rows are often deleted at once.
         """
         reads_log = self._config.journals[self._journal].capabilities.reads_log
-        ends = self._until_caught_up or self._step is not None
+        ends = self._role.until_caught_up or self._step is not None
         return (
             0 if reads_log or ends or self._config.relay.on_poison == "stop" else MAX_WAITING_EVENTS
         )
@@ -299,14 +310,14 @@ class KafkaShardFactory:
         settings = RelaySettings(
             app=self._config.app,
             journal=self._journal,
-            owner=self._owner,
+            owner=self._role.owner,
             limits=BatchLimits(
                 relay.batch_max_records, relay.batch_max_bytes, relay.transaction_max_partitions
             ),
             poll_interval_ms=relay.poll_interval_ms,
             on_inversion=self._config.journals[self._journal].on_inversion,
             on_poison=relay.on_poison,
-            until_caught_up=self._until_caught_up,
+            until_caught_up=self._role.until_caught_up,
             shard=shard,
             shards=self._shards,
             parks_separately=names.has_own_topic if by_type else None,

@@ -14,7 +14,7 @@ from bridge.journals.shared.checkpoints import PURGE_ROWS
 from bridge.kafka.client.brokers import brokers_of
 from bridge.relay.process.outbox_purger import published_by_all
 from bridge.relay.shard.runtime import ThreadRuntime
-from bridge.relay.shard_factory import KafkaShardFactory
+from bridge.relay.shard_factory import KafkaShardFactory, RelayRole
 from tests.hostile.targets import ACTOR_TS_OUTBOX
 from tests.integration.administration import Administrator
 from tests.integration.foreign import Environment, ForeignStage, foreign_stage
@@ -131,7 +131,8 @@ def test_a_shard_that_has_not_started_blocks_the_purge(
         shop.append(f"e-{number}", 1, 2)
     config = load_config(shop.file, {})
     brokers, runtime = brokers_of(config), ThreadRuntime()
-    shards = KafkaShardFactory(config, "orders", "me", brokers, 2, runtime, until_caught_up=True)
+    role = RelayRole("me", 2, until_caught_up=True)
+    shards = KafkaShardFactory(config, "orders", brokers, role, runtime)
     shards.prepare()
     shards.driver(0).run()
     assert published_by_all(config, "orders", brokers) is None

@@ -27,8 +27,9 @@ from bridge.kafka.memory.adapters import (
 from bridge.kafka.memory.open_transactions import MemoryTails
 from bridge.relay.shard.driver import RelayDriver
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
-from bridge.relay.shard.publisher import ShardPublisher
-from bridge.relay.shard.reader import ShardReader
+from bridge.relay.shard.ports import StateReaders
+from bridge.relay.shard.publisher import HeadsOutput, ShardPublisher, TransactionLimits
+from bridge.relay.shard.reader import ShardOutput, ShardReader
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from bridge.relay.shard.transaction_recovery import TransactionRecovery
 from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimDatabase
@@ -105,18 +106,19 @@ class SimShards:
         published = MemoryHeads(self.link, HEADS, self._heads_partitions(shard))
         reader = ShardReader(
             JournalLink(self._journal(shard, published), self.network),
-            RowEncoder(names, "/shop/orders", late=self.late, block_rows=3),
-            TopicCatalog(topics, names, "shop--", 50, self.shards),
-            parking,
-            parked,
-            siblings,
+            ShardOutput(
+                RowEncoder(names, "/shop/orders", late=self.late, block_rows=3),
+                TopicCatalog(topics, names, "shop--", 50, self.shards),
+                parking,
+                _BATCH_BYTES,
+                heads=None if heads is None else heads.identity,
+            ),
+            StateReaders(siblings, parked),
             Shard(shard, self.shards),
             HangingTransactionDetector(
                 MemoryTails(self.link), Shard(shard, self.shards), self.runtime, _LEFT_OPEN_MS
             ),
-            _BATCH_BYTES,
             self.runtime,
-            heads=None if heads is None else heads.identity,
         )
         name = f"shop--orders--{shard}"
         publisher = MemoryPublisher(self.link, name, CURSORS, shard, name.encode())
@@ -133,14 +135,11 @@ class SimShards:
                 None if heads is None else heads.identity,
             ),
             cursors,
-            siblings,
-            parked,
+            StateReaders(siblings, parked),
             None if self.membership is None else _Held(self.membership, shard),
-            transaction_max_ms=12.0,
-            runtime=self.runtime,
-            chunk_rows=2,
-            heads=heads,
-            loaded_head_ends=published.take_recalled_ends,
+            TransactionLimits(max_ms=12.0, chunk_rows=2),
+            self.runtime,
+            None if heads is None else HeadsOutput(heads, published.take_recalled_ends),
         )
         return RelayDriver(machine, reader, shard_publisher, self.runtime)
 

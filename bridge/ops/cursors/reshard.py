@@ -30,7 +30,7 @@ from bridge.kafka.state.cursors import KafkaCursorStore
 from bridge.ops.cursors.fenced_commit import CursorUpdate, commit_fenced
 from bridge.relay.factory import process_name, require_no_running_relays
 from bridge.relay.shard.runtime import ThreadRuntime
-from bridge.relay.shard_factory import KafkaShardFactory, ReshardingStep
+from bridge.relay.shard_factory import KafkaShardFactory, RelayRole, ReshardingStep
 
 __all__ = ["Resharder"]
 
@@ -88,15 +88,10 @@ class Resharder:
             self._commit(shard, self._marked)
         self.plan = self._read_plan()
         position, before = alignment_position(self.plan.old.values()), self.plan.change.before
+        step = ReshardingStep(self.plan.change, position)
+        role = RelayRole(self._owner, before, until_caught_up=True, step=step)
         factory = KafkaShardFactory(
-            self._config,
-            self._journal,
-            self._owner,
-            self._brokers,
-            before,
-            ThreadRuntime(),
-            until_caught_up=True,
-            step=ReshardingStep(self.plan.change, position),
+            self._config, self._journal, self._brokers, role, ThreadRuntime()
         )
         factory.prepare()
         for shard in range(before):

@@ -25,7 +25,7 @@ from bridge.relay.factory import process_name, require_no_running_relays
 from bridge.relay.shard.internal_topics import ensure_internal_topics
 from bridge.relay.shard.ports import RowFilter
 from bridge.relay.shard.runtime import ThreadRuntime
-from bridge.relay.shard_factory import KafkaShardFactory, ReshardingStep
+from bridge.relay.shard_factory import KafkaShardFactory, RelayRole, ReshardingStep
 
 __all__ = ["CursorReset"]
 
@@ -70,15 +70,10 @@ class CursorReset:
         change = self._start.cursor.resharding
         if change is None:
             raise ValueError("the start cursor must be marked as re-anchoring")
+        step = ReshardingStep(change, row_filter=row_filter)
+        role = RelayRole(self._owner, self._shards, until_caught_up=True, step=step)
         factory = KafkaShardFactory(
-            self._config,
-            self._journal,
-            self._owner,
-            self._brokers,
-            self._shards,
-            ThreadRuntime(),
-            until_caught_up=True,
-            step=ReshardingStep(change, row_filter=row_filter),
+            self._config, self._journal, self._brokers, role, ThreadRuntime()
         )
         factory.prepare()
         for shard in range(self._shards):

@@ -4,6 +4,7 @@ Unless a method returns `Failed`, it reports failures by raising `BridgeError`.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 from bridge.core.model.cursor import Cursor
@@ -26,6 +27,7 @@ __all__ = [
     "Purger",
     "RowFilter",
     "SiblingCursors",
+    "StateReaders",
     "failed",
 ]
 
@@ -105,6 +107,14 @@ class ParkedStore(Protocol):
 
     def follow(self) -> ParkedLedger:
         """Return the state that is visible now, without waiting for open transactions."""
+
+
+@dataclass(frozen=True, slots=True)
+class StateReaders:
+    """Reads the state topics for one thread of a shard; two threads must not share them."""
+
+    siblings: SiblingCursors
+    parked: ParkedStore
 
 
 class Purger(Protocol):

@@ -1,7 +1,7 @@
 """Performs the state machine's Kafka effects: fencing, reading the cursor and publishing."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.restore_digests import last_events_after
@@ -34,15 +34,17 @@ from bridge.kafka.client.offsets import PartitionId
 from bridge.relay.shard.ports import (
     CursorStore,
     Ownership,
-    ParkedStore,
     Publisher,
-    SiblingCursors,
+    StateReaders,
     failed,
 )
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.transaction_recovery import TransactionRecovery
 
-__all__ = ["ShardPublisher"]
+__all__ = ["HeadsOutput", "ShardPublisher", "TransactionLimits"]
+
+_FENCE_WAIT_MS = 5_000.0
+"""How long a rival may take to commit its first cursor."""
 
 _FENCE_PAUSE_MS = 250.0
 
@@ -52,17 +54,38 @@ _FIRST_SHARD_WAIT_MS = 5_000.0
 _FIRST_SHARD_PAUSE_MS = 100.0
 
 
+@dataclass(frozen=True, slots=True)
+class TransactionLimits:
+    """Bounds the duration of a transaction.
+
+    Attributes:
+        max_ms: after this time a transaction is committed with the records sent so far.
+        chunk_rows: the rows to produce between two checks of the clock.
+    """
+
+    max_ms: float
+    chunk_rows: int = 500
+
+
+@dataclass(frozen=True, slots=True)
+class HeadsOutput:
+    """The publisher's side of the published heads.
+
+    Attributes:
+        loaded_ends: returns, once, the offsets up to which the reader has loaded the heads.
+    """
+
+    records: HeadRecords
+    loaded_ends: Callable[[], Mapping[PartitionId, int]]
+
+
 class ShardPublisher:
     """Publishes one transaction at a time.
 
     Args:
         recovery: recovers the transactions of earlier producers.
         ownership: None without a group; then a rival is detected by its cursors.
-        transaction_max_ms: after this time a transaction is committed with the records sent so far.
-        chunk_rows: the rows to produce between two checks of the clock.
-        fence_wait_ms: how long a rival may take to commit its first cursor.
-        heads: builds the records of published heads, for orderings that use them.
-        loaded_head_ends: returns, once, the offsets up to which the reader has loaded the heads.
+        heads: None for orderings that publish no heads.
     """
 
     def __init__(
@@ -70,30 +93,23 @@ class ShardPublisher:
         publisher: Publisher,
         recovery: TransactionRecovery,
         cursors: CursorStore,
-        siblings: SiblingCursors,
-        parked: ParkedStore,
+        state: StateReaders,
         ownership: Ownership | None,
-        transaction_max_ms: float,
+        limits: TransactionLimits,
         runtime: Runtime,
-        fence_wait_ms: float = 5_000.0,
-        chunk_rows: int = 500,
-        heads: HeadRecords | None = None,
-        loaded_head_ends: Callable[[], Mapping[PartitionId, int]] = dict,
+        heads: HeadsOutput | None = None,
     ) -> None:
-        self._loaded_head_ends = loaded_head_ends
         self.publisher = publisher
         self._recovery = recovery
         self._transaction = TransactionId(0, 0)
         self._resumed: TransactionId | None = None
         self._is_first = False
         self._cursors = cursors
-        self._siblings = siblings
-        self._parked = parked
+        self._siblings = state.siblings
+        self._parked = state.parked
         self._ownership = ownership
-        self._transaction_max_ms = transaction_max_ms
+        self._limits = limits
         self._runtime = runtime
-        self._fence_wait_ms = fence_wait_ms
-        self._chunk_rows = chunk_rows
         self._heads = heads
         self._hurried = False
 
@@ -199,17 +215,17 @@ class ShardPublisher:
         begins, begun = transaction_header(self._transaction), set[tuple[str, int]]()
         steps = effect.batch.steps
         sent = 0
-        for chunk in _chunks(steps, self._chunk_rows):
+        for chunk in _chunks(steps, self._limits.chunk_rows):
             rows = [step.row for step in chunk if step.row is not None]
             records = records_with_transaction_header(rows, begins, begun)
             if failure := self.publisher.send(records):
                 return failure
             sent += len(chunk)
             prefetch()
-            late = self._runtime.clock_ms() - began_ms >= self._transaction_max_ms
+            late = self._runtime.clock_ms() - began_ms >= self._limits.max_ms
             if late or self._hurried:
                 break
-        heads = () if self._heads is None else self._heads.after(steps[:sent])
+        heads = () if self._heads is None else self._heads.records.after(steps[:sent])
         state = [
             with_transaction_header(record, begins, begun)
             for record in (*heads, *self._recovery.probes())
@@ -220,7 +236,7 @@ class ShardPublisher:
         cursor = effect.cursor.moved(steps[sent - 1].position, taken, self._runtime.wall_ms())
         cursor = replace(cursor, last_events=last_events_after(effect.cursor, steps[:sent]))
         guard = self._recovery.guard
-        guard.note(self._loaded_head_ends(), state=True)
+        guard.note({} if self._heads is None else self._heads.loaded_ends(), state=True)
         headers = [begins] if self._resumed is None else [begins, resumed_header(self._resumed)]
         if failure := self.publisher.commit(encode_cursor(cursor), headers, guard.check):
             return failure
@@ -238,7 +254,7 @@ class ShardPublisher:
     def _confirm_fencing(self, effect: ConfirmFencing) -> Superseded | Failed:
         if self._ownership is not None:
             return self._not_held() or Superseded(None)
-        deadline_ms = self._runtime.clock_ms() + self._fence_wait_ms
+        deadline_ms = self._runtime.clock_ms() + _FENCE_WAIT_MS
         while True:
             try:
                 cursor = self._cursors.latest()

@@ -1,7 +1,7 @@
 """Performs the state machine's reader effects: reads the shard's rows and encodes them."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
 from bridge.core.model.parking import REGISTRY_UNAVAILABLE, ReleaseRequest
@@ -33,11 +33,48 @@ from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restore_digests import require_last_events
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
-from bridge.relay.shard.ports import ParkedStore, RowFilter, SiblingCursors, failed
+from bridge.relay.shard.ports import RowFilter, StateReaders, failed
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 
-__all__ = ["ShardReader"]
+__all__ = ["ShardOutput", "ShardReader"]
+
+
+@dataclass(frozen=True, slots=True)
+class ShardOutput:
+    """How a shard's rows become records, and which topics they go to.
+
+    Attributes:
+        batch_bytes: the largest batch, unless a topic accepts only smaller ones.
+        heads: the heads topic, for orderings that use one.
+        routing: the configured routing, to compare with the cursor's; None skips the check.
+        schema_ids: the cache that the encoder uses, for format ``avro``.
+    """
+
+    encoder: RowEncoder
+    catalog: TopicCatalog
+    parking: ParkingRecords
+    batch_bytes: int
+    heads: TopicIdentity | None = None
+    routing: Routing | None = None
+    schema_ids: SchemaIds | None = None
+
+    def check_topics(self, stored: Sequence[TopicIdentity], *, fresh: bool) -> None:
+        """Check a cursor's topics as `TopicCatalog.check` does, and adopt their current limits."""
+        self.parking.update_topics(self.catalog.check(stored, fresh=fresh))
+
+    def encode(
+        self, found: Sequence[JournalRow], now_ms: int
+    ) -> tuple[Sequence[Encoded[OutboundRecord]], list[TopicIdentity], int]:
+        """Return the encoded rows, their topics, and the largest batch that all topics accept."""
+        lists = self.encoder.topic_lists(found)
+        topics = self.catalog.usable_together(lists)
+        names = {name for names in lists for name in names}
+        limits = [f.max_message_bytes for n in names if not isinstance(f := topics[n], str)]
+        rows = self.encoder.encode_page(found, topics, now_ms)
+        smallest = min([self.batch_bytes, self.parking.batch_bytes, *limits])
+        heads = [] if self.heads is None else [self.heads]
+        return rows, [*self.catalog.identities(names), *heads], smallest
 
 
 class ShardReader:
@@ -45,42 +82,27 @@ class ShardReader:
 
     Args:
         row_filter: drops records that the topics already have; only used when re-anchoring.
-        heads: the heads topic, for orderings that use one.
-        routing: the configured routing, to compare with the cursor's; None skips the check.
-        schema_ids: the cache that the encoder uses, for format ``avro``.
     """
 
     def __init__(
         self,
         journal: JournalReader,
-        encoder: RowEncoder,
-        catalog: TopicCatalog,
-        parking: ParkingRecords,
-        parked: ParkedStore,
-        siblings: SiblingCursors,
+        output: ShardOutput,
+        state: StateReaders,
         shard: Shard,
         hanging: HangingTransactionDetector,
-        batch_bytes: int,
         runtime: Runtime,
         row_filter: RowFilter | None = None,
-        heads: TopicIdentity | None = None,
-        routing: Routing | None = None,
-        schema_ids: SchemaIds | None = None,
     ) -> None:
-        self._schema_ids = schema_ids
-        self._routing = routing
         self._journal = journal
-        self._encoder = encoder
-        self._catalog = catalog
-        self._parking = parking
-        self._parked = parked
-        self._siblings = siblings
+        self._output = output
+        self._schema_ids = output.schema_ids
+        self._parked = state.parked
+        self._siblings = state.siblings
         self._shard = shard
         self._hanging = hanging
-        self._batch_bytes = batch_bytes
         self._wall_ms = runtime.wall_ms
         self._row_filter = row_filter
-        self._heads = [] if heads is None else [heads]
 
     @property
     def registry_outage(self) -> BridgeError | None:
@@ -115,12 +137,12 @@ class ShardReader:
             self._schema_ids.close()
 
     def _attach(self, effect: AttachJournal) -> Attached:
-        self._catalog.forget()
+        self._output.catalog.forget()
         if (cursor := effect.cursor) is None:
             self._require_siblings_accept(effect.sibling)
             return self._journal.attach(None)
-        if self._routing is not None:
-            require_same_routing(cursor, self._routing)
+        if self._output.routing is not None:
+            require_same_routing(cursor, self._output.routing)
         try:
             attached = self._journal.attach(cursor)
         except BridgeError as e:
@@ -151,7 +173,7 @@ class ShardReader:
 
     def _check_topics(self, effect: CheckTopics) -> TopicsMatch | Failed:
         try:
-            self._parking.update_topics(self._catalog.check(effect.stored, fresh=effect.fresh))
+            self._output.check_topics(effect.stored, fresh=effect.fresh)
         except OperatorError:  # perhaps caused by records of a shard that has just started
             if not self._is_overtaken(effect):
                 raise
@@ -165,7 +187,7 @@ class ShardReader:
 
     def _written_to(self, effect: CheckTopics) -> tuple[TopicIdentity, ...]:
         """Return the cursor's topics and the parked topic, which every producer writes to once."""
-        return tuple(dict.fromkeys((*effect.stored, self._parking.state_topic)))
+        return tuple(dict.fromkeys((*effect.stored, self._output.parking.state_topic)))
 
     def _requests(self, effect: CheckTopics) -> tuple[ReleaseRequest, ...]:
         ledger = self._parked.follow()
@@ -175,7 +197,7 @@ class ShardReader:
         if self.registry_outage is None:
             requests += tuple(_own_requests(ledger, self._wall_ms()))
         if requests:  # the operator may have raised a topic's limit since the check
-            self._parking.update_topics(self._catalog.check(effect.stored, fresh=False))
+            self._output.check_topics(effect.stored, fresh=False)
         return requests
 
     def _is_overtaken(self, effect: CheckTopics) -> bool:
@@ -192,7 +214,7 @@ class ShardReader:
         if self._shard.count > 1:
             owns = self._shard.owns
             found = [row for row in found if owns(row[0])]
-        rows, topics, batch_bytes = self._encode(found, read_at_ms)
+        rows, topics, batch_bytes = self._output.encode(found, read_at_ms)
         kept = len(found)
         if self._row_filter is not None:
             rows = self._row_filter.filter_rows(single_rows(rows))
@@ -214,20 +236,8 @@ class ShardReader:
             )
         except OperatorError as e:  # the entity stays parked, and the others continue
             problem = e.what
-        rows, topics, batch_bytes = self._encode(found, self._wall_ms())
+        rows, topics, batch_bytes = self._output.encode(found, self._wall_ms())
         return ParkedRead(single_rows(rows), more, problem, topics, batch_bytes)
-
-    def _encode(
-        self, found: Sequence[JournalRow], now_ms: int
-    ) -> tuple[Sequence[Encoded[OutboundRecord]], list[TopicIdentity], int]:
-        """Return the encoded rows, their topics, and the largest batch that all topics accept."""
-        lists = self._encoder.topic_lists(found)
-        topics = self._catalog.usable_together(lists)
-        names = {name for names in lists for name in names}
-        limits = [f.max_message_bytes for n in names if not isinstance(f := topics[n], str)]
-        rows = self._encoder.encode_page(found, topics, now_ms)
-        smallest = min([self._batch_bytes, self._parking.batch_bytes, *limits])
-        return rows, [*self._catalog.identities(names), *self._heads], smallest
 
 
 def _own_requests(ledger: ParkedLedger, now_ms: int) -> Iterator[ReleaseRequest]:

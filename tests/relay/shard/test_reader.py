@@ -19,8 +19,8 @@ from bridge.kafka.memory.adapters import MemoryParkedStore, MemoryTopics
 from bridge.kafka.memory.broker import MemoryBroker
 from bridge.kafka.memory.open_transactions import MemoryTails
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
-from bridge.relay.shard.ports import ParkedStore
-from bridge.relay.shard.reader import ShardReader
+from bridge.relay.shard.ports import ParkedStore, StateReaders
+from bridge.relay.shard.reader import ShardOutput, ShardReader
 from bridge.relay.shard.runtime import ThreadRuntime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 from tests.core.relay.harness import committed
@@ -43,16 +43,13 @@ def _reader(
     broker: MemoryBroker, catalog: TopicCatalog, parked: ParkedStore, sibling: Cursor | None
 ) -> ShardReader:
     facts = MemoryTopics(broker, 2).ensure([_LETTERS, _PARKED])
+    parking = ParkingRecords("/shop/orders", facts[_LETTERS], facts[_PARKED], 1)
     return ShardReader(
         cast(JournalReader, None),
-        RowEncoder(_NAMES, "/shop/orders", late=True),
-        catalog,
-        ParkingRecords("/shop/orders", facts[_LETTERS], facts[_PARKED], 1),
-        parked,
-        _Siblings(sibling),
+        ShardOutput(RowEncoder(_NAMES, "/shop/orders", late=True), catalog, parking, 1_000_000),
+        StateReaders(_Siblings(sibling), parked),
         Shard(1, 2),
         HangingTransactionDetector(MemoryTails(broker), Shard(1, 2), ThreadRuntime()),
-        1_000_000,
         ThreadRuntime(),
     )
 
