@@ -1,12 +1,19 @@
 """``bridge cursors``: show and change the committed cursors."""
 
 import json
-import sys
 from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING, TextIO
 
 import click
 
+from bridge.cli.confirmation import (
+    UNCHANGED,
+    confirm,
+    dry_run_option,
+    if_unknown_option,
+    require_terminal,
+    yes_option,
+)
 from bridge.cli.options import journal_option, journals_option, json_option
 from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
@@ -53,7 +60,7 @@ def show(state: CliState, journal: str | None, as_json: bool) -> None:
 @cursors.command()
 @journal_option
 @click.option("--shards", type=click.IntRange(1, 64), required=True, help="New shard count.")
-@click.option("--dry-run", is_flag=True, help="Print the plan and change nothing.")
+@dry_run_option("Print the plan and change nothing.")
 @pass_state
 def reshard(state: CliState, journal: str | None, shards: int, dry_run: bool) -> None:
     """Change the number of shards of a journal.
@@ -80,7 +87,7 @@ def reshard(state: CliState, journal: str | None, shards: int, dry_run: bool) ->
 
 @cursors.command()
 @journal_option
-@click.option("--dry-run", is_flag=True, help="Print what would move and change nothing.")
+@dry_run_option("Print what would move and change nothing.")
 @pass_state
 def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> None:
     """Accept a change that sends events to other topics.
@@ -102,7 +109,7 @@ def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> No
     for topic in rerouting.dropped:
         click.echo(f"  forgets the deleted topic {topic}")
     if dry_run:
-        click.echo("nothing was changed")
+        click.echo(UNCHANGED)
         return
     with paused_for_command(state, name):
         rerouting.run()
@@ -111,7 +118,7 @@ def accept_routing(state: CliState, journal: str | None, *, dry_run: bool) -> No
 
 @cursors.command()
 @journal_option
-@click.option("--dry-run", is_flag=True, help="Print the change without making it.")
+@dry_run_option("Print the change without making it.")
 @pass_state
 def accept_format(state: CliState, journal: str | None, *, dry_run: bool) -> None:
     """Accept a change of the record format.
@@ -128,7 +135,7 @@ def accept_format(state: CliState, journal: str | None, *, dry_run: bool) -> Non
         return
     click.echo(f"journal {name}: from ({'; '.join(updater.before)}) to ({updater.after})")
     if dry_run:
-        click.echo("nothing was changed")
+        click.echo(UNCHANGED)
         return
     with paused_for_command(state, name):
         updater.run()
@@ -137,7 +144,7 @@ def accept_format(state: CliState, journal: str | None, *, dry_run: bool) -> Non
 
 @cursors.command()
 @journal_option
-@click.option("--yes", is_flag=True, help="Skip the prompt: confirm that no transaction is open.")
+@yes_option("Skip the prompt: confirm that no transaction is open.")
 @pass_state
 def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
     """Expire the missing ids of a journal with ordering gaps.
@@ -148,15 +155,12 @@ def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
     """
     from bridge.ops.cursors.forget_missing import MissingIdExpirer
 
-    if not (yes or sys.stdin.isatty()):
-        raise click.UsageError("stdin is not a terminal: add --yes")
+    if not yes:
+        require_terminal()
     name = state.journal(journal)
     expirer = MissingIdExpirer(state.config, name)
     click.echo(f"journal {name}: {max(expirer.missing.values())} ids are missing")
-    if not yes:
-        click.confirm(
-            "Have all transactions that may have written to the journal ended?", abort=True
-        )
+    confirm("Have all transactions that may have written to the journal ended?", yes=yes)
     with paused_for_command(state, name):
         expirer.run()
         click.echo("expired: start the writers")
@@ -164,8 +168,8 @@ def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
 
 @cursors.command()
 @journal_option
-@click.option("--dry-run", is_flag=True, help="Print the differences and change nothing.")
-@click.option("--yes", is_flag=True, help="Skip the confirmation prompt.")
+@dry_run_option("Print the differences and change nothing.")
+@yes_option()
 @click.option(
     "--same-history",
     is_flag=True,
@@ -177,11 +181,7 @@ def forget_missing(state: CliState, journal: str | None, *, yes: bool) -> None:
     is_flag=True,
     help="Match events by sequence number alone, for journals whose rows were rewritten.",
 )
-@click.option(
-    "--if-unknown",
-    type=click.Choice(["skip", "publish"]),
-    help="Decide about events whose records retention may have deleted.",
-)
+@if_unknown_option("events")
 @click.option(
     "--report",
     type=click.File("w", encoding="utf-8"),
@@ -208,8 +208,8 @@ def reanchor(
     from bridge.ops.reanchor.reanchorer import Reanchorer
     from bridge.ops.reanchor.same_history import SameHistoryReanchorer
 
-    if not (dry_run or yes or sys.stdin.isatty()):
-        raise click.UsageError("stdin is not a terminal: add --yes or --dry-run")
+    if not (dry_run or yes):
+        require_terminal("--yes or --dry-run")
     name = state.journal(journal)
     if not state.config.journals[name].capabilities.has_commit_order:
         raise SetupError(
@@ -234,14 +234,9 @@ def reanchor(
                 click.echo(f"  {line}")
             if not dry_run:
                 reanchorer.require_decided()
-        if _confirm(dry_run=dry_run, yes=yes):
-            reanchorer.run()
-            click.echo("done")
-
-
-def _confirm(*, dry_run: bool, yes: bool) -> bool:
-    if dry_run:
-        click.echo("nothing was changed")
-    elif not yes:
-        click.confirm("Continue?", abort=True)
-    return not dry_run
+        if dry_run:
+            click.echo(UNCHANGED)
+            return
+        confirm(yes=yes)
+        reanchorer.run()
+        click.echo("done")

@@ -1,12 +1,19 @@
 """``bridge cut-over``."""
 
 import json
-import sys
 from contextlib import closing
 from typing import TYPE_CHECKING, Final
 
 import click
 
+from bridge.cli.confirmation import (
+    UNCHANGED,
+    confirm,
+    dry_run_option,
+    if_unknown_option,
+    require_terminal,
+    yes_option,
+)
 from bridge.cli.options import journal_option, json_option
 from bridge.cli.state import CliState, pass_state
 
@@ -19,7 +26,7 @@ __all__ = ["cut_over"]
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 
 _RESULTS: Final = {
-    "dry_run": "nothing was changed",
+    "dry_run": UNCHANGED,
     "done": "done: start the relays",
     "already_done": "the cut-over has finished already; nothing was changed",
 }
@@ -27,19 +34,15 @@ _RESULTS: Final = {
 
 @click.command("cut-over")
 @journal_option
-@click.option("--dry-run", is_flag=True, help="Print the plan and change nothing.")
-@click.option("--yes", is_flag=True, help="Skip the confirmation prompt.")
+@dry_run_option("Print the plan and change nothing.")
+@yes_option()
 @click.option(
     "--past-init",
     is_flag=True,
     help="Confirm that the connector's committed offset is after `bridge init`, where idle "
     "partitions cannot show it.",
 )
-@click.option(
-    "--if-unknown",
-    type=click.Choice(["skip", "publish"]),
-    help="Decide about events from after `bridge init` whose records retention may have deleted.",
-)
+@if_unknown_option("events from after `bridge init`")
 @click.option(
     "--quiet-period",
     "quiet_period_s",
@@ -70,9 +73,10 @@ def cut_over(
     from bridge.ops.cut_over.command import CutOverCommand, is_cut_over
     from bridge.ops.text import printable
 
-    if not (dry_run or yes or (sys.stdin.isatty() and not as_json)):
-        why = "--json does not prompt" if as_json else "stdin is not a terminal"
-        raise click.UsageError(f"{why}: add --yes or --dry-run")
+    if not (dry_run or yes):
+        if as_json:
+            raise click.UsageError("--json does not prompt: add --yes or --dry-run")
+        require_terminal("--yes or --dry-run")
     name = state.journal(journal)
     if is_cut_over(state.config, name):
         _print_result(name, "already_done", None, as_json=as_json)
@@ -92,8 +96,7 @@ def cut_over(
         if dry_run or not yes:
             command.check()
         if not dry_run:
-            if not yes:
-                click.confirm("Is the connector stopped for good? Continue?", abort=True)
+            confirm("Is the connector stopped for good? Continue?", yes=yes)
             command.run()
     _print_result(name, "dry_run" if dry_run else "done", command.report, as_json=as_json)
 

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
 __all__ = ["dlq"]
 
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
+
 wait_option = click.option(
     "--wait",
     "wait_s",
@@ -44,8 +46,8 @@ def dlq() -> None:
 @pass_state
 def list_(state: CliState, journal: str | None, as_json: bool) -> None:
     """List parked entities, oldest first, and discarded events."""
-    from bridge.kafka.factory import kafka_topics, read_parked  # noqa: PLC0415 - slow
-    from bridge.ops.dlq.listing import parked_json, parked_text  # noqa: PLC0415 - slow
+    from bridge.kafka.factory import kafka_topics, read_parked
+    from bridge.ops.dlq.listing import parked_json, parked_text
 
     topics = kafka_topics(state.config)
     found = {n: read_parked(state.config, n, topics) for n in state.journals(journal)}
@@ -73,8 +75,8 @@ def show(
     as_json: bool,
 ) -> None:
     """Print the dead letters of one parked entity."""
-    from bridge.ops.dlq.listing import dead_letter_json, dead_letter_text, dead_letters  # noqa: PLC0415 - slow
-    from bridge.ops.dlq.replay import find_parked  # noqa: PLC0415 - slow
+    from bridge.ops.dlq.listing import dead_letter_json, dead_letter_text, dead_letters
+    from bridge.ops.dlq.replay import find_parked
 
     name = state.journal(journal)
     for entity in find_parked(state.config, name, persistence_id, aggregate_type):
@@ -108,8 +110,8 @@ def replay(
     Exits with code 6 if events are still parked, because no relay has responded or an event still
     cannot be sent.
     """
-    from bridge.kafka.factory import kafka_topics, read_parked  # noqa: PLC0415 - slow
-    from bridge.ops.dlq.replay import find_parked, release  # noqa: PLC0415 - slow
+    from bridge.kafka.factory import kafka_topics, read_parked
+    from bridge.ops.dlq.replay import find_parked, release
 
     if everything == (persistence_id is not None):
         raise ConfigError(
@@ -151,7 +153,7 @@ def discard(
     This cannot be undone. The journal keeps the event, but it is never published. The user and host
     that ran the command are recorded.
     """
-    from bridge.ops.dlq.replay import find_parked, release  # noqa: PLC0415 - slow
+    from bridge.ops.dlq.replay import find_parked, release
 
     name = state.journal(journal)
     found = find_parked(state.config, name, persistence_id)
@@ -165,8 +167,8 @@ def discard(
 
 
 def _print_results(context: click.Context, results: "ReleaseResults") -> None:
-    from bridge.ops.dlq.listing import entity_name  # noqa: PLC0415 - slow
-    from bridge.ops.text import printable  # noqa: PLC0415 - slow, as all of its package
+    from bridge.ops.dlq.listing import entity_name
+    from bridge.ops.text import printable
 
     for entity, reason in results.items():
         outcome = "released" if reason is None else f"still parked: {reason}"

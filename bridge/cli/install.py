@@ -4,7 +4,10 @@ from collections.abc import Sequence
 
 import click
 
-from bridge.cli.options import dry_run_option, journal_option, relay_role_option
+from bridge.cli.confirmation import (
+    dry_run_option,
+)
+from bridge.cli.options import journal_option, relay_role_option
 from bridge.cli.state import CliState, pass_state
 
 __all__ = ["init", "uninstall"]
@@ -12,7 +15,7 @@ __all__ = ["init", "uninstall"]
 
 @click.command()
 @journal_option
-@dry_run_option
+@dry_run_option("Print the statements without executing them.")
 @relay_role_option("Grant the relay's privileges to this role.")
 @pass_state
 def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | None) -> None:
@@ -36,7 +39,7 @@ def init(state: CliState, journal: str | None, dry_run: bool, relay_role: str | 
 
 @click.command()
 @journal_option
-@dry_run_option
+@dry_run_option("Print the statements without executing them.")
 @relay_role_option("Revoke the privileges that init granted to this role.")
 @click.option(
     "--drop-events",

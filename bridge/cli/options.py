@@ -5,13 +5,7 @@ from typing import Any
 
 import click
 
-__all__ = [
-    "dry_run_option",
-    "journal_option",
-    "journals_option",
-    "json_option",
-    "relay_role_option",
-]
+__all__ = ["journal_option", "journals_option", "json_option", "relay_role_option"]
 
 journal_option = click.option(
     "--journal",
@@ -26,9 +20,6 @@ journals_option = click.option(
     help="Only this journal (or BRIDGE_JOURNAL). Default: all journals.",
 )
 json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-dry_run_option = click.option(
-    "--dry-run", is_flag=True, help="Print the statements without executing them."
-)
 
 
 def relay_role_option(meaning: str) -> Callable[[Any], Any]:

@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import sys
 import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
@@ -10,6 +9,10 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from bridge.cli.catching_up import show_catching_up
+from bridge.cli.confirmation import (
+    confirm,
+    yes_option,
+)
 from bridge.cli.options import json_option
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError
@@ -27,7 +30,7 @@ T = TypeVar("T")
 
 target_argument = click.argument("target", metavar="MODULE:NAME")
 note_option = click.option("--note", default="", metavar="TEXT", help="The reason; it is stored.")
-_yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+_yes_option = yes_option("Do not ask for confirmation.")
 
 
 @click.group()
@@ -76,7 +79,7 @@ def reset(state: CliState, target: str, *, yes: bool, wait: bool) -> None:
         click.echo(f"projection {loaded.name}: {len(starts)} partitions start again")
         if loaded.on_reset is None:
             click.echo("  it has no on_reset: every event is applied to the rows as they are now")
-        _confirm(yes=yes)
+        confirm(yes=yes)
         await repairs.reset(topics.by_tag, starts)
         click.echo("reset: its workers rebuild the read model")
 
@@ -116,7 +119,7 @@ def skip(target: str, topic: str | None, partition: int | None, note: str, *, ye
                 code="command-refused",
             )
         click.echo(f"projection {loaded.name}: {_describe(found[0])}")
-        _confirm(yes=yes)
+        confirm(yes=yes)
         skipped = await repairs.skip(found[0], note)
         click.echo("skipped: start the projection" if skipped else "it has been passed meanwhile")
 
@@ -142,14 +145,6 @@ def _with_store(target: str, work: "Callable[[Projection], Awaitable[T]]") -> T:
             return await work(loaded)
 
     return asyncio.run(run())
-
-
-def _confirm(*, yes: bool) -> None:
-    if yes:
-        return
-    if not sys.stdin.isatty():
-        raise click.UsageError("stdin is not a terminal: add --yes")
-    click.confirm("Continue?", abort=True)
 
 
 def _describe(failure: "PartitionFailure") -> str:

@@ -2,12 +2,18 @@
 
 import click
 
+from bridge.cli.confirmation import (
+    UNCHANGED,
+    dry_run_option,
+)
 from bridge.cli.options import journal_option, journals_option
 from bridge.cli.pause import paused_for_command
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import BridgeError
 
 __all__ = ["topics"]
+
+# ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 
 
 @click.group()
@@ -50,8 +56,8 @@ def plan(
     Covers the internal topics, the tags that the configuration names, and the tags in a sample of
     the journal. Does not connect to Kafka.
     """
-    from bridge.kafka.factory import kafka_settings  # noqa: PLC0415 - slow
-    from bridge.ops.topic_plan import (  # noqa: PLC0415
+    from bridge.kafka.factory import kafka_settings
+    from bridge.ops.topic_plan import (
         kafka_topics_script,
         planned_topics,
         sampled_tags,
@@ -79,7 +85,7 @@ def plan(
 
 @topics.command("accept-partitions")
 @journal_option
-@click.option("--dry-run", is_flag=True, help="Print which topics have grown and change nothing.")
+@dry_run_option("Print which topics have grown and change nothing.")
 @pass_state
 def accept_partitions(state: CliState, journal: str | None, *, dry_run: bool) -> None:
     """Accept that topics have been given more partitions.
@@ -87,7 +93,7 @@ def accept_partitions(state: CliState, journal: str | None, *, dry_run: bool) ->
     Pauses the relays, and records the offsets at which entities move to other partitions, so that
     projections keep their order. If it is interrupted, run it again.
     """
-    from bridge.ops.cursors.accept_partitions import PartitionUpdater  # noqa: PLC0415 - slow
+    from bridge.ops.cursors.accept_partitions import PartitionUpdater
 
     name = state.journal(journal)
     updater = PartitionUpdater(state.config, name)
@@ -98,7 +104,7 @@ def accept_partitions(state: CliState, journal: str | None, *, dry_run: bool) ->
     for topic, before, after in updater.grown:
         click.echo(f"  topic {topic} has grown from {before} to {after} partitions")
     if dry_run:
-        click.echo("nothing was changed")
+        click.echo(UNCHANGED)
         return
     with paused_for_command(state, name):
         for topic, switch in updater.run():

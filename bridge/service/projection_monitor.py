@@ -134,12 +134,12 @@ class ProjectionMonitor(WorkerObserver):
             "lag": None if lags is None else sum(lags.values()),
             "partitions": [
                 {
-                    "topic": partition_id[0],
-                    "partition": partition_id[1],
+                    "topic": topic,
+                    "partition": partition,
                     "lag": lag,
-                    "owned": partition_id in self._owned,
+                    "owned": (topic, partition) in self._owned,
                 }
-                for partition_id, lag in sorted((lags or {}).items())
+                for (topic, partition), lag in sorted((lags or {}).items())
             ],
         }
 

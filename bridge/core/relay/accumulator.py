@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
@@ -14,7 +14,7 @@ from bridge.core.relay.parked_entities import ParkedEntities, ParkingEncoder
 from bridge.core.relay.settings import RelaySettings
 from bridge.errors import BridgeError, OperatorError
 
-__all__ = ["Accumulator"]
+__all__ = ["Accumulator", "ParkingCounts"]
 
 R = TypeVar("R")
 
@@ -22,6 +22,13 @@ _NOTHING_LOST: Mapping[str, int] = {}
 
 # Called for many rows. A named tuple's own constructor is a Python function, twice as slow.
 _step: Callable[[tuple[object, ...]], BatchStep[Any]] = partial(tuple.__new__, BatchStep)
+
+
+class ParkingCounts(NamedTuple):
+    """Running totals of committed steps that parked an event, and that released one."""
+
+    parked: int = 0
+    released: int = 0
 
 
 class Accumulator(Generic[R]):
@@ -55,9 +62,9 @@ class Accumulator(Generic[R]):
         return self._parking.entities
 
     @property
-    def parking_counts(self) -> tuple[int, int]:
-        """Running totals of committed steps that parked an event, and that released one."""
-        return self._parking.parked, self._parking.released
+    def parking_counts(self) -> ParkingCounts:
+        """The totals so far."""
+        return ParkingCounts(self._parking.parked, self._parking.released)
 
     def load(self, parked: Iterable[ParkedEntity], lost: Mapping[str, int] = _NOTHING_LOST) -> None:
         """Load the committed parked entities.

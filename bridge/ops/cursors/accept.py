@@ -1,5 +1,6 @@
 """`bridge cursors accept-format` and `accept-routing`: write a changed setting into the cursors."""
 
+from abc import ABC, abstractmethod
 from dataclasses import replace
 
 from bridge.config import Config
@@ -12,68 +13,65 @@ from bridge.ops.cursors.fenced_commit import cursors_in_use, update_cursors
 __all__ = ["FormatUpdater", "RoutingUpdater"]
 
 
-class FormatUpdater:
+class _Updater(ABC):
+    """Reads a journal's cursors, to write a part of the configured routing into them.
+
+    Raises:
+        BridgeError: the brokers cannot be read.
+    """
+
+    def __init__(self, config: Config, journal: str) -> None:
+        self._config = config
+        self._journal = journal
+        self._brokers = brokers_of(config)
+        self._routing = routing_of(config, journal)
+        self._cursors = cursors_in_use(config, journal, self._brokers)
+
+    def run(self) -> None:
+        """Commit every shard's cursor with the configured setting. Idempotent.
+
+        Raises:
+            FencedError: relays are running.
+        """
+        update_cursors(self._config, self._journal, self._brokers, self._cursors, self._accepted)
+
+    @abstractmethod
+    def _accepted(self, cursor: Cursor) -> Cursor:
+        """Return the cursor with the configured setting."""
+
+
+class FormatUpdater(_Updater):
     """Compares the configured record format of a journal with the one in its cursors.
 
     Attributes:
         before: the stored formats that differ, which relays refuse to start with.
         after: the configured format.
-
-    Raises:
-        BridgeError: the brokers cannot be read.
     """
 
     def __init__(self, config: Config, journal: str) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers_of(config)
-        self._routing = routing_of(config, journal)
-        self._cursors = cursors_in_use(config, journal, self._brokers)
+        super().__init__(config, journal)
         self.before = sorted({c.format for c in self._cursors if changes_format(c, self._routing)})
         self.after = self._routing.format
-
-    def run(self) -> None:
-        """Commit every shard's cursor with the configured format. Idempotent.
-
-        Raises:
-            FencedError: relays are running.
-        """
-        update_cursors(self._config, self._journal, self._brokers, self._cursors, self._accepted)
 
     def _accepted(self, cursor: Cursor) -> Cursor:
         return replace(cursor, routing=replace(cursor.routing or self._routing, format=self.after))
 
 
-class RoutingUpdater:
+class RoutingUpdater(_Updater):
     """Compares the configured routing of a journal with the routing stored in its cursors.
 
     Attributes:
         moves: the differences, which relays refuse to start with.
         dropped: deleted topics of an earlier routing, which are removed from the cursors.
-
-    Raises:
-        BridgeError: the brokers cannot be read.
     """
 
     def __init__(self, config: Config, journal: str) -> None:
-        self._config = config
-        self._journal = journal
-        self._brokers = brokers_of(config)
-        self._routing = routing_of(config, journal)
-        self._cursors = cursors_in_use(config, journal, self._brokers)
+        super().__init__(config, journal)
         found = (
             move for cursor in self._cursors for move in routing_changes(cursor, self._routing)
         )
         self.moves = list(dict.fromkeys(found))
         self.dropped = self._deleted_old_topics()
-
-    def run(self) -> None:
-        """Commit every shard's cursor with the configured routing. Idempotent.
-
-        Raises:
-            FencedError: relays are running.
-        """
-        update_cursors(self._config, self._journal, self._brokers, self._cursors, self._accepted)
 
     def _accepted(self, cursor: Cursor) -> Cursor:
         topics = tuple(topic for topic in cursor.topics if topic.name not in self.dropped)

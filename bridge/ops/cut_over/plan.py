@@ -232,7 +232,8 @@ class CutOverPlan:
         """Count the events without a record, and yield those that are not to be published."""
         states = self._states(index.evidence(), partitions)
         for event in index.unmatched():
-            _, topic, pid, number, event_id, partition, *_ = event
+            topic, pid, number = event.topic, event.persistence_id, event.sequence_nr
+            event_id, partition = event.event_id, event.partition
             at = (topic, partition or 0)
             if self._own.has_record(pid, topic, number):
                 self.report.counts[EventKind.RESUMED] += 1

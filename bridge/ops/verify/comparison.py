@@ -120,32 +120,24 @@ class Comparison:
         report, number_of, counts = self._report, self.numbers.of, self._captured.partitions
         grown = self._captured.grown
         for record in records:
-            topic, partition, offset, key, number, late, _, _, parts, other_key, _ = record
+            topic, partition = record.topic, record.partition
+            key, number, other_key = record.key, record.sequence_nr, record.other_key
             if key is None or number is None:
                 self._add_foreign(record)
                 continue
             selected = self._everything or self._holds(key)
-            era = grown[topic].count_at(partition, offset) if topic in grown else 0
+            era = grown[topic].count_at(partition, record.offset) if topic in grown else 0
             count = era or counts[topic]
             if not selected and self._partition_of(other_key or key, count) == partition:
                 continue
             report.records += 1
             usual = other_key is None and not era
             home = None if usual else self._partition_of(other_key or key, count)
+            at, parts = (partition, record.offset), record.parts or _NO_PARTS
             found = FoundRecord._make(
-                (
-                    number_of(topic),
-                    key,
-                    number,
-                    partition,
-                    offset,
-                    late,
-                    *(parts or _NO_PARTS),
-                    home,
-                    era,
-                )
+                (number_of(topic), key, number, *at, record.late, *parts, home, era)
             )
-            if late:
+            if record.late:
                 report.add(FindingKind.LATE, self.example(VerifyFinding(FindingKind.LATE, found)))
             if selected:
                 yield found
@@ -232,9 +224,17 @@ class Comparison:
                 entry._replace(state=RowState.EXPECTED) for entry in self._spill.unconfirmed()
             )
             spill.add_found(
-                FoundRecord(number_of(topic), key, number, partition, offset, late, *parts or ())
-                for topic, partition, offset, key, number, late, _, _, parts, *_ in later()
-                if key is not None and number is not None
+                FoundRecord(
+                    number_of(r.topic),
+                    r.key,
+                    r.sequence_nr,
+                    r.partition,
+                    r.offset,
+                    r.late,
+                    *r.parts or (),
+                )
+                for r in later()
+                if r.key is not None and r.sequence_nr is not None
             )
             for outcome, entry, row in match(spill.expected(), spill.found(), contents=contents):
                 self._report.compared += outcome is MatchOutcome.SAME

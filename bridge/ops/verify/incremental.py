@@ -230,9 +230,9 @@ class IncrementalCheck:
         self, records: Iterable[FoundRecord], candidates: Candidates
     ) -> Iterator[FoundRecord]:
         for record in records:
-            topic, pid, number, _, _, late = record[:6]
+            pid, number = record.persistence_id, record.sequence_nr
             self._seen[pid, number] = None
-            if self._highest.is_out_of_order(topic, pid, number) and not late:
+            if self._highest.is_out_of_order(record.topic, pid, number) and not record.late:
                 candidates.add(pid)
             yield record
 
@@ -244,4 +244,7 @@ class IncrementalCheck:
             return True
         # No new row matches, so its row was published before the previous round.
         last = self._last
-        return last is not None and last.withheld_as(*entry[1:3]) is not FindingKind.PARKED
+        return (
+            last is not None
+            and last.withheld_as(entry.persistence_id, entry.sequence_nr) is not FindingKind.PARKED
+        )

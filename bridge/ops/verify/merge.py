@@ -127,11 +127,11 @@ def match(
         if entry.rows > 1 and entry.state != RowState.BEFORE_START:
             yield MatchOutcome.REPEATED_KEY, entry, entry
         if record is None or record[:3] != key:
-            yield _ABSENT[RowState(entry[3])], entry, entry
+            yield _ABSENT[RowState(entry.state)], entry, entry
             continue
-        if entry[3] == RowState.PENDING:
+        if entry.state == RowState.PENDING:
             yield MatchOutcome.AHEAD, record, entry
-        if entry[4]:
+        if entry.gone:
             yield MatchOutcome.GONE, record, entry
         first, same = record, not differing_parts(entry, record)
         record = next(records, None)
@@ -139,7 +139,7 @@ def match(
             yield MatchOutcome.DUPLICATED, record, entry
             same = same or not differing_parts(entry, record)
             record = next(records, None)
-        if contents and entry.rows == 1 and not entry[4]:
+        if contents and entry.rows == 1 and not entry.gone:
             verdict = MatchOutcome.SAME if same else MatchOutcome.CHANGED
             yield MatchOutcome.UNREADABLE if entry.payload is None else verdict, first, entry
     while record is not None:
@@ -149,13 +149,11 @@ def match(
 
 def differing_parts(row: ExpectedRecord, record: FoundRecord) -> tuple[str, ...]:
     """Return the parts of the content in which a record differs from its row."""
-    if row[5:8] == record[6:9]:
-        return ()
-    _, _, _, _, _, payload, event_type, time_ms, rounded, _ = row
-    parts: tuple[str, ...] = () if payload == record.payload else ("payload",)
-    if event_type not in (None, record.event_type):
+    parts: tuple[str, ...] = () if row.payload == record.payload else ("payload",)
+    if row.event_type not in (None, record.event_type):
         parts += ("type",)
-    if time_ms is not None and record.time_ms not in (time_ms, time_ms + (rounded or 0)):
+    time_ms = row.time_ms
+    if time_ms is not None and record.time_ms not in (time_ms, time_ms + (row.rounded or 0)):
         parts += ("time",)
     return parts
 
@@ -178,18 +176,18 @@ def flag_out_of_order(
         if misplaced and record[:3] != misplaced[0][:3]:
             yield from misplaced
             misplaced = []
-        if record[1] != entity or record[0] != topic:
-            topic, entity, last, noted = record[0], record[1], (0, -1), False
+        if record.persistence_id != entity or record.topic != topic:
+            topic, entity, last, noted = record.topic, record.persistence_id, (0, -1), False
             partition = partition_for(topic, entity)
-        is_misplaced = record[3] != (partition if record[9] is None else record[9])
-        place = (record[10], record[4])
-        if (place < last or is_misplaced) and not noted:
+        is_misplaced = record.partition != (partition if record.home is None else record.home)
+        sort_key = (record.era, record.offset)
+        if (sort_key < last or is_misplaced) and not noted:
             noted = True
             note(topic, entity)
         if is_misplaced:
             misplaced.append(record)
             continue
-        last = place
+        last = sort_key
         yield record
     yield from misplaced
 
@@ -206,17 +204,17 @@ def out_of_order_records(
     partition = head = highest = earlier = 0
     for record in found:
         if before is None or record[:2] != before[:2]:
-            partition, head = partition_for(*record[:2]), -(2**63)
+            partition, head = partition_for(record.topic, record.persistence_id), -(2**63)
             highest = earlier = head
         elif record.era != before.era:
             head = earlier = highest
         elif record.partition != before.partition:
             head = earlier
         before = record
-        if record[3] != (partition if record[9] is None else record[9]):
+        if record.partition != (partition if record.home is None else record.home):
             yield record, WRONG_PARTITION
-        elif record[2] < head and not record[5]:
+        elif record.sequence_nr < head and not record.late:
             yield record, f"after sequence number {head}"
         else:
-            head = max(head, record[2])
+            head = max(head, record.sequence_nr)
             highest = max(highest, head)

@@ -166,7 +166,7 @@ def compare(
 
 def _is_corrected(finding: VerifyFinding, dead_letters: _DeadLetters, spill: Spill) -> bool:
     """Return whether a release explains the finding: its outbox copy may have been edited."""
-    key = finding.entry[1:3]
+    key = finding.entry.persistence_id, finding.entry.sequence_nr
     return (
         finding.kind in (FindingKind.CHANGED, FindingKind.MISSING, FindingKind.UNEXPECTED)
         and dead_letters.has(*key)

@@ -75,7 +75,8 @@ class Spill(TempDatabase):
 
     def add_unrouted(self, entry: ExpectedRecord) -> None:
         """Store an event whose tags are unknown: it explains a record in any topic."""
-        self._insert("INSERT OR IGNORE INTO unrouted VALUES (?, ?)", [entry[1:3]])
+        key = (entry.persistence_id, entry.sequence_nr)
+        self._insert("INSERT OR IGNORE INTO unrouted VALUES (?, ?)", [key])
 
     def has_record(self, persistence_id: bytes, sequence_nr: int) -> bool:
         """Return whether any topic has a record of the event; the first call builds an index."""

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager, contextmanager
 from copy import copy
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from bridge.core.projection.offsets import (
     AppliedEvents,
@@ -24,7 +24,13 @@ __all__ = ["MemoryStore"]
 
 _CONTAINERS = (dict, list, set)
 
-_LateEvents = dict[tuple[str, str, EntityKey, int], tuple[int, int]]
+
+class _Applied(NamedTuple):
+    """An applied event, and where its record is."""
+
+    sequence_nr: int
+    partition: int
+    offset: int
 
 
 class MemoryStore:
@@ -41,8 +47,8 @@ class MemoryStore:
     def __init__(self) -> None:
         self.rows: dict[Any, Any] = {}
         self._offsets: dict[PartitionKey, StoredOffset] = {}
-        self._late: _LateEvents = {}
-        self._heads: dict[tuple[str, str, EntityKey], tuple[int, int, int]] = {}
+        self._late: dict[tuple[str, str, EntityKey, int], _Applied] = {}
+        self._heads: dict[tuple[str, str, EntityKey], _Applied] = {}
         self._at_commit: dict[int, list[Callable[[], object]]] = {}
         self._resetting: set[str] = set()
         self.control = MemoryControl(self)
@@ -70,7 +76,7 @@ class MemoryStore:
     async def known(self, key: PartitionKey, entities: Iterable[EntityKey]) -> AppliedEvents:
         wanted = set(entities)
         heads = {
-            entity: self._heads[key.projection, key.topic, entity][0]
+            entity: self._heads[key.projection, key.topic, entity].sequence_nr
             for entity in wanted
             if (key.projection, key.topic, entity) in self._heads
         }
@@ -144,8 +150,8 @@ class MemoryStore:
     def heads_of(self, projection: str, entity: bytes) -> Mapping[tuple[str, str], int]:
         """Return an entity's last sequence number, by topic and source."""
         return {
-            (topic, key.source): number
-            for (name, topic, key), (number, _, _) in self._heads.items()
+            (topic, key.source): head.sequence_nr
+            for (name, topic, key), head in self._heads.items()
             if name == projection and key.entity == entity
         }
 
@@ -176,25 +182,24 @@ class MemoryStore:
     def _remember(self, claim: PartitionOwnership, to: int, seen: Sequence[IncomingEvent]) -> None:
         projection, topic, partition = claim.key
         for event in seen:
-            location = (partition, event.offset)
+            applied = _Applied(event.sequence_nr, partition, event.offset)
             if event.late:
-                self._late[projection, topic, event.key, event.sequence_nr] = location
+                self._late[projection, topic, event.key, event.sequence_nr] = applied
             else:
-                self._heads[projection, topic, event.key] = (event.sequence_nr, *location)
+                self._heads[projection, topic, event.key] = applied
         limit = eviction_offset(claim.next_offset, to)
         if limit is None:
             return
-        kept = {
-            k: v
-            for k, v in self._late.items()
-            if k[:2] != claim.key[:2] or v[0] != partition or v[1] >= limit
-        }
-        self._late = kept
-        self._heads = {
-            k: v
-            for k, v in self._heads.items()
-            if k[:2] != claim.key[:2] or v[1] != partition or v[2] >= limit
-        }
+        _evict(self._late, claim.key, limit)
+        _evict(self._heads, claim.key, limit)
+
+
+def _evict(events: dict[Any, _Applied], at: PartitionKey, limit: int) -> None:
+    """Forget the events of a partition whose records are before offset `limit`."""
+    for key, event in list(events.items()):
+        in_topic = key[:2] == (at.projection, at.topic)
+        if in_topic and event.partition == at.partition and event.offset < limit:
+            del events[key]
 
 
 def _copied(value: Any) -> Any:

@@ -7,6 +7,7 @@ from functools import partial
 import structlog
 
 from bridge.core.model.positions import BackfillPosition, BinlogPosition
+from bridge.core.relay.accumulator import ParkingCounts
 from bridge.core.relay.effects import (
     Attached,
     AttachJournal,
@@ -90,7 +91,8 @@ class RelayDriver:
         self._began_ms = self._turn_ms = self._clock_ms()
         self._thread: _ReaderThread | None = None
         self.detached_at_ms: float | None = None
-        self._reported = self._reported_parking_counts = (0, 0)
+        self._reported = (0, 0)
+        self._reported_parking_counts = ParkingCounts()
         self._reported_stall: str | None = None
         self._timeline: int | None = None  # of the committed cursor
         self._fenced_ms: deque[float] = deque(maxlen=FENCED_ALARM)
@@ -105,9 +107,10 @@ class RelayDriver:
     def progress_ms(self) -> float:
         """The time of the last progress of the slower of the two threads."""
         running = self._thread.running if self._thread else None
-        if running is None or _is_unbounded(running[0]):
+        if running is None:
             return self._turn_ms
-        return min(self._turn_ms, running[1])
+        effect, began_ms = running
+        return self._turn_ms if _is_unbounded(effect) else min(self._turn_ms, began_ms)
 
     @property
     def topics(self) -> list[str]:
@@ -242,11 +245,10 @@ class RelayDriver:
             effect.batch.steps[: outcome.steps],
             took_ms,
             duplicates=accumulator.duplicates_dropped - self._reported[0],
-            dead_letters=accumulator.parking_counts[0] - self._reported_parking_counts[0],
+            dead_letters=accumulator.parking_counts.parked - self._reported_parking_counts.parked,
             parked=accumulator.parked,
-            may_be_late=bool(
-                accumulator.late or accumulator.parking_counts[1]
-            ),  # a released event can be late
+            # A released event can be late.
+            may_be_late=bool(accumulator.late or accumulator.parking_counts.released),
         )
 
     def _note_failure(self, error: BridgeError) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from functools import partial
+from typing import NamedTuple
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.positions import Position
@@ -16,7 +17,10 @@ __all__ = ["PrefetchingJournal"]
 _WAIT_MS = 60_000.0
 """The time-out of one wait for a page; the wait is simply repeated."""
 
-_Fetched = tuple[Position, Page | BaseException]
+
+class _Fetched(NamedTuple):
+    position: Position
+    outcome: Page | BaseException
 
 
 class PrefetchingJournal:
@@ -41,12 +45,12 @@ class PrefetchingJournal:
     def read(self, position: Position, *, settle: bool) -> Page:
         self._wait()
         fetched, self._fetched = self._fetched, None
-        if fetched is None or fetched[0] != position:
+        if fetched is None or fetched.position != position:
             page = self._journal.read(position, settle=settle)
-        elif isinstance(fetched[1], BaseException):
-            raise fetched[1]
+        elif isinstance(fetched.outcome, BaseException):
+            raise fetched.outcome
         else:
-            page = fetched[1]
+            page = fetched.outcome
         if (page.rows or page.skipped) and not page.drained:
             self._prefetch(page.end)
         return page
@@ -59,8 +63,8 @@ class PrefetchingJournal:
 
     def renew_witness(self, committed: JournalIdentity) -> JournalIdentity:
         self._wait()
-        if self._fetched is not None and isinstance(self._fetched[1], BaseException):
-            raise self._fetched[1]  # it may have found that this is another database
+        if self._fetched is not None and isinstance(self._fetched.outcome, BaseException):
+            raise self._fetched.outcome  # it may have found that this is another database
         return self._journal.renew_witness(committed)
 
     def interrupt(self) -> None:
@@ -78,7 +82,7 @@ class PrefetchingJournal:
             self._thread = ReaderThread(
                 self._runtime,
                 partial(self._journal.read, settle=True),  # the next call may ask for that
-                lambda at, outcome: inbox.put((at, outcome)),
+                lambda at, outcome: inbox.put(_Fetched(at, outcome)),
                 self._journal.interrupt,
             )
         self._fetching = True
