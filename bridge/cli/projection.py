@@ -112,9 +112,9 @@ def skip(target: str, topic: str | None, partition: int | None, note: str, *, ye
         found = [f for f in blocked if topic in (None, f.key.topic)]
         found = [f for f in found if partition in (None, f.key.partition)]
         if len(found) != 1:
-            places = ", ".join(f"{f.key.topic}[{f.key.partition}]" for f in blocked)
+            partitions = ", ".join(f"{f.key.topic}[{f.key.partition}]" for f in blocked)
             raise OperatorError(
-                f"projection {loaded.name} is blocked at {places or 'no event'}",
+                f"projection {loaded.name} is blocked at {partitions or 'no event'}",
                 "choose one with --topic and --partition" if blocked else "run it until it fails",
                 code="command-refused",
             )

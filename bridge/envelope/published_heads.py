@@ -61,9 +61,11 @@ class HeadRecords:
             for row in (encoded.rows if isinstance(encoded, EncodedBlock) else (encoded,))
         }
         # Many entities have the same head: it is the sort key without the row's count.
-        distinct = {place[1:]: place for place in heads.values()}
-        values = {head: encode_head(PublishedHead.at(place)) for head, place in distinct.items()}
-        return [self._record(pid, values[place[1:]]) for pid, place in heads.items()]
+        distinct = {sort_key[1:]: sort_key for sort_key in heads.values()}
+        values = {
+            head: encode_head(PublishedHead.at(sort_key)) for head, sort_key in distinct.items()
+        }
+        return [self._record(pid, values[sort_key[1:]]) for pid, sort_key in heads.items()]
 
     def _record(self, persistence_id: str, value: bytes) -> OutboundRecord:
         key = persistence_id_bytes(persistence_id)

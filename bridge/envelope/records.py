@@ -294,7 +294,7 @@ class RowEncoder:
     def _encode_one(
         self, row: JournalRow, targets: _Targets, now_ms: int
     ) -> EncodedRow[OutboundRecord]:
-        persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, place = row
+        persistence_id, sequence_nr, payload, _, timestamp_ms, _, _, _, sort_key = row
         if not targets:
             return _unrouted(row)
         formatter = self._formatter
@@ -337,7 +337,7 @@ class RowEncoder:
             partitions += singles[partition]
             total += size
         return _row(
-            (persistence_id, sequence_nr, place, records, total, partitions, None, row, None)
+            (persistence_id, sequence_nr, sort_key, records, total, partitions, None, row, None)
         )
 
 

@@ -1,7 +1,7 @@
 """Builds the Debezium-compatible record format from the configuration."""
 
 from bridge.config import Config
-from bridge.envelope.formats.debezium import PAYLOAD_FIELD, DebeziumFormat
+from bridge.envelope.formats.debezium import DebeziumFormat
 from bridge.envelope.formats.debezium_columns import ColumnType
 from bridge.envelope.formats.debezium_expansion import JsonExpander
 
@@ -10,8 +10,8 @@ __all__ = ["debezium_format"]
 
 def debezium_format(config: Config, journal: str) -> DebeziumFormat:
     """Return the format of a journal with `records.format: debezium`."""
-    settings, shape = config.records_of(journal).debezium, config.journals[journal].shape
-    root = shape.payload if shape else PAYLOAD_FIELD
+    settings = config.records_of(journal).debezium
+    root = config.journals[journal].effective_layout.payload
     expander = JsonExpander(root, settings.keep_nulls, settings.keep_empty_arrays)
     return DebeziumFormat(
         key_converter=settings.key_converter,

@@ -163,20 +163,20 @@ def routing_of(config: Config, journal: str) -> Routing:
     """Return a journal's routing as cursors store it."""
     topics = config.topics_of(journal)
     template = topics.name.replace("{app}", config.app).replace("{journal}", journal)
-    columns = _routing_columns(config.journals[journal].shape)
+    columns = _routing_columns(config.journals[journal].effective_layout)
     mapping = tuple(sorted(topics.map.items()))
     return Routing(template, mapping, topics.all, columns, config.records_of(journal).description)
 
 
-def _routing_columns(shape: Layout | None) -> str:
+def _routing_columns(layout: Layout) -> str:
     """Describe the columns that route. Cursors hold this string, so its wording must not change."""
-    if shape is None:
+    if layout.is_own:
         return "layout bridge"
-    match shape.tags:
+    match layout.tags:
         case FixedTags(fixed):
             tags = json.dumps(sorted(fixed))
         case TagTable(table, column, _):
             tags = f"{table}.{column}"
         case TagColumn(column, kind, path):
             tags = f"{column} {path or kind}"
-    return f"id {'/'.join(shape.persistence_id)}, number {shape.sequence_nr or '-'}, tags {tags}"
+    return f"id {'/'.join(layout.persistence_id)}, number {layout.sequence_nr or '-'}, tags {tags}"

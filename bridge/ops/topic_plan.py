@@ -91,11 +91,11 @@ def kafka_topics_script(topics: Iterable[PlannedTopic], bootstrap_servers: str) 
     ]
     create = shlex.join(["--bootstrap-server", bootstrap_servers, "--create", "--if-not-exists"])
     for topic in topics:
-        shape = [f"--topic={topic.name}", "--partitions", str(topic.partitions)]
+        options = [f"--topic={topic.name}", "--partitions", str(topic.partitions)]
         if topic.replication_factor is not None:
-            shape += ["--replication-factor", str(topic.replication_factor)]
+            options += ["--replication-factor", str(topic.replication_factor)]
         settings = (shlex.join(["--config", f"{k}={v}"]) for k, v in topic.settings.items())
-        call = [f'kafka-topics.sh {create} "$@"', shlex.join(shape), *settings]
+        call = [f'kafka-topics.sh {create} "$@"', shlex.join(options), *settings]
         lines.append(" \\\n  ".join(call))
     return "\n".join(lines)
 

@@ -128,8 +128,8 @@ class Repairs:
     async def discard(self, letter: DeadLetter, note: str) -> bool:
         """Delete an entity's first dead letter. Return False if it is gone already."""
         event = letter.event
-        place = (event.topic, event.partition, event.offset)
-        audit = self._audit("discard", place, (event.persistence_id, event.sequence_nr), note)
+        location = (event.topic, event.partition, event.offset)
+        audit = self._audit("discard", location, (event.persistence_id, event.sequence_nr), note)
         try:
             async with self.control.take(self._name, letter) as tx:
                 await self.control.add_skipped(tx, self._name, audit)
@@ -148,8 +148,8 @@ class Repairs:
     def _audit(
         self,
         action: Literal["skip", "discard"],
-        place: tuple[str, int, int],
+        location: tuple[str, int, int],
         event: tuple[str | None, int | None],
         note: str,
     ) -> SkippedEvent:
-        return SkippedEvent(action, *place, *event, self._by, note, time.time_ns() // 1_000_000)
+        return SkippedEvent(action, *location, *event, self._by, note, time.time_ns() // 1_000_000)

@@ -334,8 +334,7 @@ class KafkaShardFactory:
 
 def _has_aggregate_types(journal: Journal) -> bool:
     """Return whether rows with the same id and different tags belong to different aggregates."""
-    shape = journal.shape
-    return journal.layout == "debezium-outbox" and shape is not None and shape.sequence_nr is None
+    return journal.layout == "debezium-outbox" and journal.effective_layout.sequence_nr is None
 
 
 def _stored_in(journal: Journal) -> str | None:

@@ -48,7 +48,7 @@ class HeadsSubject(ABC):
         here = WatermarkPosition()
         steps = [
             BatchStep(
-                EncodedRow[OutboundRecord](pid, head.last, head.place(1), (), 0, (), None),
+                EncodedRow[OutboundRecord](pid, head.last, head.sort_key(1), (), 0, (), None),
                 here,
                 None,
             )

@@ -279,8 +279,8 @@ class WatermarkPosition:
 
     def __str__(self) -> str:
         indexed = f"index {_format_after(self.after) or 'at its beginning'}"
-        place = f"change stream after {self.feed}" if self.feed else indexed
-        return f"{place}, sweeping after {self.swept!r}" if self.swept else place
+        where = f"change stream after {self.feed}" if self.feed else indexed
+        return f"{where}, sweeping after {self.swept!r}" if self.swept else where
 
     behind = after_row
 
@@ -323,8 +323,8 @@ def progress_key(position: Position) -> tuple[int, ...]:
             return (0,) if after is None else (1, int(after[0]))
 
 
-def _format_after(place: SortKey | None) -> str:
-    return "" if place is None else f"after ({', '.join(map(repr, place))})"
+def _format_after(sort_key: SortKey | None) -> str:
+    return "" if sort_key is None else f"after ({', '.join(map(repr, sort_key))})"
 
 
 def _short(snapshot: PgSnapshot) -> str:

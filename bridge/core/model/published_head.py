@@ -58,14 +58,14 @@ class PublishedHead(NamedTuple):
         """The first and last sequence number of each hole, flattened."""
         return [number for hole in self.holes.ranges for number in hole]
 
-    def place(self, count: int) -> SortKey:
+    def sort_key(self, count: int) -> SortKey:
         """Encode the head as the sort key of the `count`th row of a page, which produced it."""
         return (count, self.last, *self.bounds)
 
     @classmethod
-    def at(cls, place: SortKey) -> "PublishedHead":
-        """Decode the head from a sort key built by `place`."""
-        _, last, *bounds = map(int, place)
+    def at(cls, sort_key: SortKey) -> "PublishedHead":
+        """Decode the head from the result of `sort_key`."""
+        _, last, *bounds = map(int, sort_key)
         return cls(last, IdRanges(tuple(zip(bounds[::2], bounds[1::2], strict=True))))
 
 

@@ -33,7 +33,7 @@ class Shard:
             owned = self._known[persistence_id] = self.of(persistence_id, self.count) == self.number
         return owned
 
-    def places(self, topics: Iterable[TopicIdentity]) -> list[tuple[str, int]]:
+    def partitions(self, topics: Iterable[TopicIdentity]) -> list[tuple[str, int]]:
         """Return the (topic, partition) pairs that only this shard writes to."""
         return [(t.name, p) for t in topics for p in range(self.number, t.partitions, self.count)]
 

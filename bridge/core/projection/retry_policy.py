@@ -18,12 +18,12 @@ class RetryPolicy:
 
     limit: int
     pause: Backoff
-    _place: tuple[str, int, int] | None = None
+    _location: tuple[str, int, int] | None = None
     _failures: int = 0
 
     def failed(self, topic: str, partition: int, offset: int) -> float | None:
         """Count a failure and return the pause in ms; None when the limit is reached."""
-        place = (topic, partition, offset)
-        self._failures = self._failures + 1 if place == self._place else 1
-        self._place = place
+        location = (topic, partition, offset)
+        self._failures = self._failures + 1 if location == self._location else 1
+        self._location = location
         return None if self._failures >= self.limit else self.pause.delay_ms(self._failures)

@@ -197,7 +197,9 @@ class WatermarkPlanner:
     ) -> Page:
         taken = found.taken
         self._collector.ahead.note({one.row.persistence_id: one.head for one in taken})
-        rows = [with_sort_key(one.row, one.head.place(n)) for n, one in enumerate(taken, start=1)]
+        rows = [
+            with_sort_key(one.row, one.head.sort_key(n)) for n, one in enumerate(taken, start=1)
+        ]
         finds = self._samples(taken, by, store_ms)
         end = self._with_feed(found.position.counting(DiscoveryStats.of(finds)))
         marked = {RowKey(*one.row[:2]) for one in taken if one.late}

@@ -47,34 +47,35 @@ class LogRangeReader:
         self._settings = settings
         self._offsets = KafkaOffsets(settings)
 
-    def ranges(self, places: Iterable[PartitionId]) -> dict[PartitionId, LogRange]:
+    def ranges(self, partitions: Iterable[PartitionId]) -> dict[PartitionId, LogRange]:
         """Return each partition's offset range."""
         return {
-            place: LogRange(start.offset, end.offset, end.leader_epoch)
-            for place, (start, end) in self._list_offsets(
-                places, OffsetKind.BEGIN, OffsetKind.END
+            tp: LogRange(start.offset, end.offset, end.leader_epoch)
+            for tp, (start, end) in self._list_offsets(
+                partitions, OffsetKind.BEGIN, OffsetKind.END
             ).items()
         }
 
-    def leader_epochs(self, places: Iterable[PartitionId]) -> dict[PartitionId, int | None]:
+    def leader_epochs(self, partitions: Iterable[PartitionId]) -> dict[PartitionId, int | None]:
         """Return each partition's leader epoch."""
         return {
-            place: end.leader_epoch
-            for place, (end,) in self._list_offsets(places, OffsetKind.END).items()
+            tp: end.leader_epoch
+            for tp, (end,) in self._list_offsets(partitions, OffsetKind.END).items()
         }
 
-    def was_truncated(self, place: PartitionId, offset: int, leader_epoch: int) -> bool:
+    def was_truncated(self, tp: PartitionId, offset: int, leader_epoch: int) -> bool:
         """Return whether the log below `offset` has diverged since `leader_epoch`.
 
         It validates the offset as a consumer does after a leader change (KIP-320).
         """
+        topic, partition = tp
         consumer = create_client(Consumer, self._settings.reader())
         try:
-            consumer.assign([TopicPartition(*place, offset, leader_epoch=leader_epoch)])
+            consumer.assign([TopicPartition(*tp, offset, leader_epoch=leader_epoch)])
             wait = BrokerWait(_VALIDATION_S, self._settings)
             while (message := consumer.poll(POLL_S)) is None:
                 if wait.is_over():
-                    raise outage(f"no response about offset {offset} of {place[0]}[{place[1]}]")
+                    raise outage(f"no response about offset {offset} of {topic}[{partition}]")
             error = message.error()
             if error is None or error.code() == KafkaError._PARTITION_EOF:
                 return False
@@ -82,14 +83,14 @@ class LogRangeReader:
                 return True
             raise KafkaException(error)
         except KafkaException as e:
-            raise to_bridge_error(e, f"validating offset {offset} of topic {place[0]}") from e
+            raise to_bridge_error(e, f"validating offset {offset} of topic {topic}") from e
         finally:
             consumer.close()
 
     def _list_offsets(
-        self, places: Iterable[PartitionId], *edges: OffsetKind
+        self, partitions: Iterable[PartitionId], *edges: OffsetKind
     ) -> dict[PartitionId, list[ListOffsetsResultInfo]]:
         try:
-            return self._offsets.of(list(places), *edges)
+            return self._offsets.of(list(partitions), *edges)
         except KafkaException as e:
             raise to_bridge_error(e, "listing partition offsets") from e

@@ -31,7 +31,7 @@ _REJECTING_HTTP_STATUS = (400, 401, 403)
 
 
 class Token(NamedTuple):
-    """A token and its expiry as Unix time; the shape that librdkafka's ``oauth_cb`` returns."""
+    """A token and its expiry as Unix time; the pair that librdkafka's ``oauth_cb`` returns."""
 
     value: str
     expires_s: float

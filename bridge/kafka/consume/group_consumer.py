@@ -113,16 +113,16 @@ class GroupConsumer:
         """Return the partitions assigned to this member."""
         return [(tp.topic, tp.partition) for tp in self._consumer.assignment()]
 
-    def seek(self, place: PartitionId, offset: int) -> bool:
+    def seek(self, tp: PartitionId, offset: int) -> bool:
         """Seek to `offset`; return False if the partition is no longer assigned."""
         try:
-            self._consumer.seek(TopicPartition(*place), offset)
+            self._consumer.seek(TopicPartition(*tp), offset)
         except IllegalStateError:
             return False
         return True
 
     async def fetch(
-        self, places: Collection[PartitionId], max_records: int
+        self, partitions: Collection[PartitionId], max_records: int
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
         """Return committed records of these partitions, in order; empty after a short wait.
 
@@ -133,11 +133,11 @@ class GroupConsumer:
                 been skipped.
         """
         # The client would hand out all that it has of one partition before any of the next.
-        others = [place for place in places if place not in self._served]
+        others = [tp for tp in partitions if tp not in self._served]
         found = await self._fetch(others, max_records, 0) if self._served and others else {}
         if not found:
             self._served.clear()
-            found = await self._fetch(places, max_records, _FETCH_WAIT_MS)
+            found = await self._fetch(partitions, max_records, _FETCH_WAIT_MS)
         self._served.update(found)
         return found
 
@@ -152,7 +152,7 @@ class GroupConsumer:
 
     async def _commit_mirror(self) -> None:
         assigned = set(self.assigned())
-        offsets = {place: offset for place, offset in self._offsets.items() if place in assigned}
+        offsets = {tp: offset for tp, offset in self._offsets.items() if tp in assigned}
         if offsets and offsets != self._mirrored:
             with suppress(KafkaError, TimeoutError):  # the next attempt comes soon
                 async with asyncio.timeout(_MIRROR_EVERY_S):
@@ -160,9 +160,9 @@ class GroupConsumer:
                 self._mirrored = offsets
 
     async def _fetch(
-        self, places: Collection[PartitionId], max_records: int, wait_ms: int
+        self, partitions: Collection[PartitionId], max_records: int, wait_ms: int
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
-        wanted = [TopicPartition(*place) for place in places]
+        wanted = [TopicPartition(*tp) for tp in partitions]
         with translated_errors("fetching"), nullcontext() if wanted else self._paused():
             try:
                 found = await self._consumer.getmany(
@@ -190,14 +190,14 @@ class GroupConsumer:
         finally:
             self._consumer.resume(*self._consumer.assignment())
 
-    async def position(self, place: PartitionId) -> int | None:
+    async def position(self, tp: PartitionId) -> int | None:
         """Return the next offset to fetch, counting aborted records and transaction markers.
 
         Return None if the partition is no longer assigned, or has had no `seek` since.
         """
         try:
             async with asyncio.timeout(_POSITION_S):
-                position = await self._consumer.position(TopicPartition(*place))
+                position = await self._consumer.position(TopicPartition(*tp))
         except (IllegalStateError, TimeoutError):
             return None
         return int(position)

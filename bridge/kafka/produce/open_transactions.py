@@ -47,11 +47,11 @@ class KafkaTails:
         self._settings = settings
         self._offsets = KafkaOffsets(settings)
 
-    def ends(self, places: Iterable[PartitionId]) -> dict[PartitionId, LogEnd]:
+    def ends(self, partitions: Iterable[PartitionId]) -> dict[PartitionId, LogEnd]:
         """Return the offsets of the partitions that exist."""
         try:
             results = self._offsets.at_once(
-                list(places), OffsetKind.BEGIN, OffsetKind.STABLE, OffsetKind.END
+                list(partitions), OffsetKind.BEGIN, OffsetKind.STABLE, OffsetKind.END
             )
         except KafkaException as e:
             raise to_bridge_error(e, "listing partition offsets") from e

@@ -144,9 +144,9 @@ class PartitionUpdater:
 
 def _ends(tails: KafkaTails, shard: Shard, topic: TopicIdentity) -> dict[int, int]:
     """Return the high watermarks of all of the shard's partitions."""
-    places = shard.places([topic])
-    ends = tails.ends(places)
-    if len(ends) < len(places):
+    partitions = shard.partitions([topic])
+    ends = tails.ends(partitions)
+    if len(ends) < len(partitions):
         raise UnavailableError(
             f"Kafka: not all partitions of topic {topic.name} are available yet",
             "run this again",

@@ -57,7 +57,7 @@ def delivery_of(event: JournalEvent, partition: PartitionState, *, backfill: boo
         return Delivery.PASSED if partition.past_init else Delivery.BEHIND_INIT
     if not partition.truncated or has_old:
         return Delivery.PENDING
-    if last_new is not None and event.place > last_new:
+    if last_new is not None and event.row_index > last_new:
         return Delivery.PENDING
     # retention.bytes leaves the newest segment, so only retention.ms empties a partition.
     retained_from_ms = partition.retained_from_ms

@@ -16,7 +16,7 @@ _BATCH = 5_000
 _TABLES = """
 CREATE TABLE records (topic TEXT, id INTEGER, part INTEGER, off INTEGER, key INTEGER);
 CREATE TABLE events (
-  place INTEGER, topic TEXT, pid BLOB, seq INTEGER, id INTEGER, part INTEGER, key INTEGER,
+  row_index INTEGER, topic TEXT, pid BLOB, seq INTEGER, id INTEGER, part INTEGER, key INTEGER,
   before_init INTEGER, time INTEGER);
 CREATE TABLE left_to_connector (
   topic TEXT, pid BLOB, seq INTEGER, id INTEGER, PRIMARY KEY (topic, pid, seq)) WITHOUT ROWID;
@@ -31,8 +31,8 @@ INSERT OR IGNORE INTO left_to_connector
 SELECT topic, pid, seq, id FROM events AS e WHERE {_HAS_RECORD}
 """
 _EVIDENCE = """
-SELECT r.topic, r.part, count(*), count(*) - count(e.place), max(coalesce(e.before_init, 1)),
-       max(CASE WHEN NOT e.before_init THEN e.place END)
+SELECT r.topic, r.part, count(*), count(*) - count(e.row_index), max(coalesce(e.before_init, 1)),
+       max(CASE WHEN NOT e.before_init THEN e.row_index END)
 FROM records AS r LEFT JOIN events AS e USING (topic, id) GROUP BY r.topic, r.part
 """
 _OTHER_PLACEMENT = """
@@ -43,13 +43,13 @@ LIMIT 1
 """
 _REPEATED_ID = f"""
 SELECT * FROM events AS e WHERE {_HAS_RECORD} AND EXISTS (
-  SELECT 1 FROM events AS o WHERE o.topic = e.topic AND o.id = e.id AND o.place < e.place)
+  SELECT 1 FROM events AS o WHERE o.topic = e.topic AND o.id = e.id AND o.row_index < e.row_index)
 LIMIT 1
 """
 _UNMATCHED = """
 SELECT * FROM events AS e WHERE NOT EXISTS (
   SELECT 1 FROM left_to_connector AS c WHERE c.topic = e.topic AND c.pid = e.pid AND c.seq = e.seq)
-ORDER BY place
+ORDER BY row_index
 """
 
 
@@ -57,14 +57,14 @@ class JournalEvent(NamedTuple):
     """An event of the journal in one of its topics.
 
     Attributes:
-        place: its index in the order of publishing.
+        row_index: its index in the order of publishing.
         event_id: the digest of its id; None if its row cannot be read.
         partition: where the relay would put it; None if the topic does not exist.
         key: the CRC-32 of the key that the relay would give it.
         before_init: it was committed before `bridge init`.
     """
 
-    place: int
+    row_index: int
     topic: str
     persistence_id: bytes
     sequence_nr: int
@@ -85,7 +85,7 @@ class PartitionEvidence(NamedTuple):
     Attributes:
         without_row: the records whose rows were deleted before `bridge init`.
         has_old: a record is of an event from before `bridge init`.
-        last_new: the highest `JournalEvent.place` among the others; None if there is none.
+        last_new: the highest `JournalEvent.row_index` among the others; None if there is none.
     """
 
     records: int = 0

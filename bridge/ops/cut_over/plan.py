@@ -148,7 +148,7 @@ class CutOverPlan:
         counts = {name: facts.partitions for name, facts in self._topics.items()}
         placement, column = Placement(config, journal, counts), id_column(config, journal)
         copied = self._copied_by_init(start)
-        for place, (row, is_backfill) in enumerate(rows_from(config, journal, start)):
+        for row_index, (row, is_backfill) in enumerate(rows_from(config, journal, start)):
             topics = self._names.of_tags(row.tags)
             pid, number = persistence_id_bytes(row.persistence_id), row.sequence_nr
             event_id = event_id_of(row, column)
@@ -163,11 +163,11 @@ class CutOverPlan:
             rest = (crc32(placement.key(pid)), before_init, row.timestamp_ms)
             for topic in topics:
                 partition = placement.partition(topic, pid)
-                yield JournalEvent(place, topic, pid, number, event_id, partition, *rest)
+                yield JournalEvent(row_index, topic, pid, number, event_id, partition, *rest)
 
     def _copied_by_init(self, start: Cursor) -> int | None:
         """Return the last number of an event from before `bridge init`, if bridge numbers them."""
-        shape = self._config.journals[self._journal].shape
+        layout = self._config.journals[self._journal].effective_layout
         with closing(open_health(self._config, self._journal)) as health:
             if why := health.purge_problem(start.position):
                 raise refusal(
@@ -176,7 +176,7 @@ class CutOverPlan:
                     "if it is this app's, keep the connector stopped and start the relay; else "
                     f"stop it, and {_REINSTALL}",
                 )
-            if shape is None or shape.sequence_nr:
+            if layout.sequence_nr:
                 return None
             if (copied := health.copied_by_init()) is None:
                 raise refusal(

@@ -34,8 +34,8 @@ class SubscribedTopics:
         self.by_tag = subscription.topics_by_tag
         self.ids = {name: topic.topic_id for name, topic in found.items()}
         self.missing = sorted(subscription.topics - found.keys())
-        places = [(name, n) for name, topic in found.items() for n in range(topic.partitions)]
-        self.logs = LogRangeReader(brokers.settings).ranges(places)
+        partitions = [(name, n) for name, topic in found.items() for n in range(topic.partitions)]
+        self.logs = LogRangeReader(brokers.settings).ranges(partitions)
 
     def starts(self) -> Mapping[PartitionId, PartitionStart]:
         """Return where a rebuild begins.

@@ -94,8 +94,7 @@ class TopicDiff:
         placement = Placement(config, journal, counts, grown_topics(topics, cursors))
         self._retention = Retention(brokers.settings, self._spans, placement, cut_over, until_ms)
         _log.info("reading_topics", records=sum(end - at for at, end in self._spans.values()))
-        shape = config.journals[journal].shape
-        self._has_time_column = shape is None or shape.timestamp is not None
+        self._has_time_column = config.journals[journal].effective_layout.timestamp is not None
         records = read_records(
             brokers.settings, self._spans, contents=not by_number, parts=not self._has_time_column
         )

@@ -57,10 +57,10 @@ def all_pages(
 
 def id_column(config: Config, name: str) -> str:
     """Return the name under which a row's metadata has the value of Debezium's header ``id``."""
-    records, shape = config.records_of(name), config.journals[name].shape
+    records = config.records_of(name)
     if records.format == "debezium":
         return records.debezium.id_column
-    return (shape and shape.event_id) or ID_HEADER
+    return config.journals[name].effective_layout.event_id or ID_HEADER
 
 
 def event_id_of(row: JournalRow, column: str) -> int | None:

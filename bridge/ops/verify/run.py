@@ -128,7 +128,7 @@ def compare(
         BridgeError: the database or the brokers cannot be read.
     """
     placement = Placement(config, report.journal, captured.partitions, captured.grown)
-    shape = config.journals[report.journal].shape
+    layout = config.journals[report.journal].effective_layout
     spans = {
         (topic, partition): captured.spans[topic, partition]
         for topic in captured.partitions
@@ -142,7 +142,7 @@ def compare(
             spill,
             Retention(brokers.settings, spans, placement, captured.cut_over),
             captured.cut_over,
-            unnumbered=shape is not None and shape.sequence_nr is None,
+            unnumbered=layout.sequence_nr is None,
             never_expired=never_expired,
         )
         comparison = Comparison(report, spill, captured, selection, absences=absences)

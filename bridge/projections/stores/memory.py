@@ -143,9 +143,9 @@ class MemoryStore:
         self._offsets = {key: one for key, one in self._offsets.items() if key[0] != projection}
         self._heads = {key: one for key, one in self._heads.items() if key[0] != projection}
         self._late = {key: one for key, one in self._late.items() if key[0] != projection}
-        for place, (topic_id, offset) in starts.items():
-            stored = StoredOffset(epochs.get(place, 0) + 1, offset, topic_id, None)
-            self._offsets[PartitionKey(projection, *place)] = stored
+        for tp, (topic_id, offset) in starts.items():
+            stored = StoredOffset(epochs.get(tp, 0) + 1, offset, topic_id, None)
+            self._offsets[PartitionKey(projection, *tp)] = stored
 
     def heads_of(self, projection: str, entity: bytes) -> Mapping[tuple[str, str], int]:
         """Return an entity's last sequence number, by topic and source."""

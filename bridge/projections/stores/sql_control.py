@@ -340,6 +340,6 @@ def _letter(row: Row[Any]) -> DeadLetter:
 
 
 def _skipped(row: Row[Any]) -> SkippedEvent:
-    place = (row.topic, row.partition, row.record_offset)
+    location = (row.topic, row.partition, row.record_offset)
     event = (None if row.entity is None else row.entity.decode(), row.sequence_nr)
-    return SkippedEvent(row.action, *place, *event, row.operator, row.note, row.at_ms)
+    return SkippedEvent(row.action, *location, *event, row.operator, row.note, row.at_ms)

@@ -263,8 +263,8 @@ class Worker:
             return
         await self._claim_assigned()
         await self._barrier.poll()
-        places = [tp for tp in self._claims if tp not in self._barrier.waiting]
-        fetched = await self._consumer.fetch(places, self._applier.fetch_records)
+        partitions = [tp for tp in self._claims if tp not in self._barrier.waiting]
+        fetched = await self._consumer.fetch(partitions, self._applier.fetch_records)
         # No other task ran since the fetch, so these claims belong to these records.
         owned = {tp: self._claims[tp] for tp in fetched if tp in self._claims}
         if owned:

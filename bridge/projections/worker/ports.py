@@ -28,13 +28,13 @@ class TopicAdmin(Protocol):
 class LogInspector(Protocol):
     """Blocking queries of partition logs."""
 
-    def ranges(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogRange]:
+    def ranges(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, LogRange]:
         """Return the log start offset and high watermark of each partition."""
 
-    def leader_epochs(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, int | None]:
+    def leader_epochs(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, int | None]:
         """Return the leader epoch of each partition."""
 
-    def was_truncated(self, place: PartitionId, offset: int, leader_epoch: int) -> bool:
+    def was_truncated(self, tp: PartitionId, offset: int, leader_epoch: int) -> bool:
         """Return whether the log below `offset` has diverged since `leader_epoch`."""
 
 
@@ -53,18 +53,18 @@ class Consumer(Protocol):
     def assigned(self) -> Collection[PartitionId]:
         """Return the partitions assigned to this member."""
 
-    def seek(self, place: PartitionId, offset: int) -> bool:
+    def seek(self, tp: PartitionId, offset: int) -> bool:
         """Continue at `offset`. Return False if the partition is no longer assigned."""
 
     async def fetch(
-        self, places: Collection[PartitionId], max_records: int
+        self, partitions: Collection[PartitionId], max_records: int
     ) -> Mapping[PartitionId, Sequence[InboundRecord]]:
         """Return committed records of these partitions, or none after a short wait."""
 
     def mirror(self, offsets: Mapping[PartitionId, int]) -> None:
         """Commit offsets to the group in the background, if possible. They are never read."""
 
-    async def position(self, place: PartitionId) -> int | None:
+    async def position(self, tp: PartitionId) -> int | None:
         """Return the next offset to fetch, past aborted records and transaction markers."""
 
 

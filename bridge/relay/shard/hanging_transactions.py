@@ -46,7 +46,7 @@ class HangingTransactionDetector:
             return None
         self._checked_at_ms = now_ms
         try:
-            ends = self._tails.ends(self._shard.places(topics))
+            ends = self._tails.ends(self._shard.partitions(topics))
         except UnavailableError:
             return None  # a partition without a leader must not delay the others
         open_ = {tp: end.stable for tp, end in ends.items() if end.stable < end.end}

@@ -86,7 +86,7 @@ class SiblingCursors(Protocol):
 class PartitionTails(Protocol):
     """The port to the end offsets and last records of partitions."""
 
-    def ends(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogEnd]:
+    def ends(self, partitions: Iterable[PartitionId], /) -> Mapping[PartitionId, LogEnd]:
         """Return the offsets of the partitions that exist."""
 
     def read(

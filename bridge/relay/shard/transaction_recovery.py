@@ -121,7 +121,7 @@ class TransactionRecovery:
         ]
         known = [cursor, *(entry.record for entry in invisible_cursors)]
         topics = {topic.name: topic for c in known if c is not None for topic in c.topics}
-        ends = self._ends(self.shard.places(topics.values()))
+        ends = self._ends(self.shard.partitions(topics.values()))
         if isinstance(ends, Failed):
             return ends
         self._checked_topics = tuple(topics.values())
@@ -191,15 +191,15 @@ class TransactionRecovery:
         if topics == self._checked_topics:
             return None
         added = [topic for topic in topics if topic not in self._checked_topics]
-        ends = self._ends(self.shard.places(added))
+        ends = self._ends(self.shard.partitions(added))
         if isinstance(ends, Failed):
             return ends
         self._checked_topics = topics
         return None
 
-    def _ends(self, places: Iterable[PartitionId]) -> Mapping[PartitionId, LogEnd] | Failed:
+    def _ends(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, LogEnd] | Failed:
         """Return the offsets once no transaction is open; abort hanging ones and fail."""
-        ends = dict(self._tails.ends(places))
+        ends = dict(self._tails.ends(partitions))
         deadline_ms = self._runtime.clock_ms() + _SETTLE_MS
         while open_ := [tp for tp, end in ends.items() if end.stable < end.end]:
             if self._runtime.clock_ms() >= deadline_ms:
@@ -209,16 +209,16 @@ class TransactionRecovery:
         self.guard.note({tp: end.end for tp, end in ends.items()}, state=False)
         return ends
 
-    def _abort_hanging(self, places: Sequence[PartitionId]) -> Failed:
+    def _abort_hanging(self, partitions: Sequence[PartitionId]) -> Failed:
         """Abort the hanging transactions. Their committed records are republished later."""
         header = transaction_header(ABORT_ONLY_ID)
-        records = [OutboundRecord(*tp, b"", None, 0, [header]) for tp in places]
+        records = [OutboundRecord(*tp, b"", None, 0, [header]) for tp in partitions]
         if failure := self._publisher.abort_with(records):
             return failure
-        topic, partition = places[0]
+        topic, partition = partitions[0]
         error = UnavailableError(
-            f"Kafka had left a transaction open in {len(places)} partitions, {topic}[{partition}] "
-            "among them; it was aborted",
+            f"Kafka had left a transaction open in {len(partitions)} partitions, "
+            f"{topic}[{partition}] among them; it was aborted",
             "nothing is lost; if this repeats, another producer's "
             "transaction is open there: `kafka-transactions.sh find-hanging` names it",
             code="kafka-open-transaction",
