@@ -10,14 +10,16 @@ from bridge.envelope.formats.avro.schema import AvroSchema, load_schemas
 from bridge.envelope.formats.avro.typed import TypedAvroFormat
 from bridge.envelope.formats.base import RawFormat, RecordFormat, RowTransform
 from bridge.envelope.formats.cloudevents import CloudEventsFormat
+from bridge.envelope.formats.debezium import DebeziumFormat
+from bridge.envelope.formats.debezium_columns import ColumnType
+from bridge.envelope.formats.debezium_expansion import JsonExpander
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.formats.event_type import type_from_payload
 from bridge.envelope.formats.formatter import Formatter
-from bridge.kafka.debezium_format import debezium_format
 from bridge.kafka.schema_registry.client import RegistryClient
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 
-__all__ = ["formatter_of", "payload_decoder", "schema_ids_of"]
+__all__ = ["debezium_format", "formatter_of", "payload_decoder", "schema_ids_of"]
 
 
 def schema_ids_of(config: Config, journal: str, may_park: int = 0) -> SchemaIds | None:
@@ -68,3 +70,21 @@ def payload_decoder(config: Config) -> PayloadDecoder:
             return client.schema(schema_id, fingerprint)
 
     return PayloadDecoder(fetch)
+
+
+def debezium_format(config: Config, journal: str) -> DebeziumFormat:
+    """Return the format of a journal with `records.format: debezium`."""
+    settings = config.records_of(journal).debezium
+    root = config.journals[journal].effective_layout.payload
+    expander = JsonExpander(root, settings.keep_nulls, settings.keep_empty_arrays)
+    return DebeziumFormat(
+        key_converter=settings.key_converter,
+        key_type=ColumnType(settings.key_type),
+        value_converter=settings.value_converter,
+        payload_type=ColumnType(settings.payload_type),
+        expander=expander if settings.expand_json else None,
+        tombstones=settings.tombstones,
+        headers=settings.placed_in_headers,
+        envelope=settings.placed_in_envelope,
+        schema_name=settings.schema_name,
+    )

@@ -13,7 +13,7 @@ from bridge.envelope.formats.debezium import decode_debezium
 from bridge.envelope.formats.debezium_converters import java_string
 from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import ConfigError
-from bridge.kafka.debezium_format import debezium_format
+from bridge.kafka.record_formats import debezium_format
 
 _ENVELOPE = {"envelope": "type:eventType", "schema_name": "shop.public.outbox"}
 

@@ -28,8 +28,7 @@ from aiokafka.protocol.transaction import AddPartitionsToTxnRequest
 
 from bridge.kafka.acl.required import Acl
 from bridge.kafka.client.admin_calls import CALL_TIMEOUT_S
-from bridge.kafka.client.aiokafka_errors import connect, translated_errors
-from bridge.kafka.client.aiokafka_options import client_options
+from bridge.kafka.client.aiokafka_adapter import client_options, connect, translated_errors
 from bridge.kafka.client.settings import KafkaSettings
 
 __all__ = ["denied_acls"]

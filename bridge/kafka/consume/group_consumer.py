@@ -11,8 +11,7 @@ from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, TopicPartition
 from aiokafka.errors import IllegalStateError, KafkaError, NoOffsetForPartitionError
 
 from bridge.envelope.inbound import InboundRecord
-from bridge.kafka.client.aiokafka_errors import connect, translated_errors
-from bridge.kafka.client.aiokafka_options import client_options
+from bridge.kafka.client.aiokafka_adapter import client_options, connect, translated_errors
 from bridge.kafka.client.deadline import STOP_GRACE_S
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.client.settings import KafkaSettings

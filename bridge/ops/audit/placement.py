@@ -9,7 +9,7 @@ from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.records import TopicFacts
-from bridge.kafka.debezium_format import debezium_format
+from bridge.kafka.record_formats import debezium_format
 
 __all__ = ["Placement", "grown_topics"]
 

@@ -10,9 +10,8 @@ from dataclasses import dataclass, replace
 import structlog
 
 from bridge.core.model.backoff import Backoff
-from bridge.core.projection.batch_sizer import BatchSizer
 from bridge.core.projection.offsets import IncomingEvent, PartitionKey, PartitionOwnership
-from bridge.core.projection.retry_policy import RetryPolicy
+from bridge.core.projection.pacing import BatchSizer, RetryPolicy
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import InboundRecord, MalformedRecordError
 from bridge.envelope.subscription import Subscription

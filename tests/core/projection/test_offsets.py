@@ -3,7 +3,6 @@
 import pytest
 
 from bridge.core.model.backoff import Backoff
-from bridge.core.projection.batch_sizer import TARGET_S, BatchSizer
 from bridge.core.projection.offsets import (
     DEDUPE_WINDOW_OFFSETS,
     AppliedEvents,
@@ -11,7 +10,7 @@ from bridge.core.projection.offsets import (
     IncomingEvent,
     eviction_offset,
 )
-from bridge.core.projection.retry_policy import RetryPolicy
+from bridge.core.projection.pacing import TARGET_S, BatchSizer, RetryPolicy
 
 ANNA, BERT = EntityKey("/shop", b"anna"), EntityKey("/shop", b"bert")
 
