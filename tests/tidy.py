@@ -5,6 +5,7 @@ import re
 import sys
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
+from functools import cache
 from graphlib import CycleError, TopologicalSorter
 
 __all__ = [
@@ -88,9 +89,17 @@ _CLOCK_METHODS = frozenset({"now", "today", "utcnow"})
 _FORBIDDEN_WORDS = re.compile(rf"\b({'todo|fixme|xxx'.upper()})\b")  # not to find itself
 
 
+_tree = cache(ast.parse)
+
+
+@cache
+def _nodes(source: str) -> list[ast.AST]:
+    return list(ast.walk(_tree(source)))
+
+
 def _imports(module: str, source: str) -> Iterator[str]:
     """Dotted names that a module imports; for ``from a import b`` both ``a`` and ``a.b``."""
-    for node in ast.walk(ast.parse(source)):
+    for node in _nodes(source):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
@@ -101,7 +110,7 @@ def _imports(module: str, source: str) -> Iterator[str]:
 
 
 def _called_names(source: str) -> Iterator[tuple[int, ast.expr]]:
-    for node in ast.walk(ast.parse(source)):
+    for node in _nodes(source):
         if isinstance(node, ast.Call):
             yield node.lineno, node.func
 
@@ -150,7 +159,7 @@ def core_violations(module: str, source: str) -> list[str]:
     asynchronous = ast.AsyncFunctionDef | ast.Await
     found += [
         f"{module}: line {node.lineno}: asynchronous"
-        for node in ast.walk(ast.parse(source))
+        for node in _nodes(source)
         if isinstance(node, asynchronous)
     ]
     return found
@@ -169,7 +178,7 @@ def print_violations(module: str, source: str) -> list[str]:
 
 def public_names_violations(module: str, source: str) -> list[str]:
     """Modules without `__all__`; one that holds only a docstring needs none."""
-    body = ast.parse(source).body
+    body = _tree(source).body
     assigned = {
         target.id
         for node in body
@@ -192,7 +201,7 @@ def orphans(sources: Mapping[str, str]) -> list[str]:
         reached.add(module)
         strings = {
             node.value
-            for node in ast.walk(ast.parse(sources[module]))
+            for node in _nodes(sources[module])
             if isinstance(node, ast.Constant) and isinstance(node.value, str)
         }
         names = {*_imports(module, sources[module]), *strings, module.rpartition(".")[0]}
@@ -254,7 +263,7 @@ def repeated_class_names(sources: Mapping[str, str]) -> list[str]:
     counts = Counter(
         node.name
         for source in sources.values()
-        for node in ast.parse(source).body
+        for node in _tree(source).body
         if isinstance(node, ast.ClassDef) and not node.name.startswith("_")
     )
     return [name for name, count in counts.items() if count > 1 and name not in _RELEASED_TWICE]

@@ -4,14 +4,14 @@ A test needs a server if one of its fixtures has the server in its name. A param
 fixture counts as that fixture. Any other test that uses a server carries the marker itself.
 """
 
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Sequence
 from enum import IntEnum
 
 import pytest
 
 from tests.services.processes import start_hooks
 
-__all__ = ["Tier", "tier_of_names"]
+__all__ = ["Tier", "sampled", "tier_of_names"]
 
 
 class Tier(IntEnum):
@@ -44,6 +44,16 @@ def tier_of_names(names: Iterable[str]) -> Tier:
     joined = " ".join(names)
     needed = (tier for tier, words in _SERVER_NAMES.items() if any(w in joined for w in words))
     return max(needed, default=Tier.FAST)
+
+
+def sampled(rows: Sequence[object], columns: Sequence[object]) -> list[object]:
+    """Return all pairs as parameters. Only enough to have each row and column are not `slow`."""
+    everyday = {(n % len(rows), n % len(columns)) for n in range(max(len(rows), len(columns)))}
+    return [
+        pytest.param(row, column, marks=() if (i, j) in everyday else pytest.mark.slow)
+        for i, row in enumerate(rows)
+        for j, column in enumerate(columns)
+    ]
 
 
 def _fixture_names(item: pytest.Function) -> set[str]:

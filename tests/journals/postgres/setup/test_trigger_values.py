@@ -17,6 +17,7 @@ from tests.contracts.journal_subject import Reading, keys
 from tests.journals.postgres.application import EVENTS, MakeApplication, payloads, problems
 from tests.ops.verify.content_check import MAX_PAYLOAD, require_same_content
 from tests.services import PostgresServer
+from tests.tiers import sampled
 
 WAYS = ("outbox", "columns", "gaps")
 SMALL = PageLimits(max_rows=7, max_bytes=4_000, event=EventLimits(20_000, 10_000))
@@ -48,8 +49,7 @@ _SCHEMAS = [
 ]
 
 
-@pytest.mark.parametrize("how", WAYS)
-@pytest.mark.parametrize("seed", range(len(_SCHEMAS)))
+@pytest.mark.parametrize(("seed", "how"), sampled(range(len(_SCHEMAS)), WAYS))
 def test_every_row_is_delivered_once(application: MakeApplication, how: str, seed: int) -> None:
     document, tags, time, columns = _SCHEMAS[seed]
     app = application(
