@@ -105,7 +105,7 @@ class Oracle:
         self._unmarked: list[JournalIdentity] = []
         self._log_ends: dict[int, int] = {}
         self._lost_witnesses: set[str] = set()
-        self._lost_rows: list[ExpectedRow] = []
+        self._lost_rows: list[tuple[ExpectedRow, int]] = []  # with the last timeline that had it
 
     @property
     def needs_operator(self) -> bool:
@@ -171,7 +171,7 @@ class Oracle:
             row = self.rows[number]
             row.durable, row.lost = False, True
             self.pending.pop(number, None)
-            self._lost_rows.append(row)
+            self._lost_rows.append((row, len(self._log_ends)))
 
     def restore(self) -> None:
         """An old backup takes the journal's place."""
@@ -271,10 +271,10 @@ class Oracle:
             )
 
     def _check_switch_over(self, cursor: Cursor) -> None:
-        for row in self._lost_rows:
+        for row, last_timeline in self._lost_rows:
             own = Shard.of(row.key[0], self._shards) == cursor.shard
             self.require(
-                not (own and row.published and row.timeline < cursor.identity.timeline),
+                not (own and row.published and last_timeline < cursor.identity.timeline),
                 f"the relay continues on a new primary that lacks the published row {row.key}",
             )
 

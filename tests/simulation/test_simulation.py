@@ -72,6 +72,10 @@ _ONCE_FAILED = {
         Plan.of_seed(7107),
         {"switch_over", "lost_marks", "unmarked"},
     ),
+    "the oracle took a commit under way at a second failover for one on the new primary": (
+        Plan.of_seed(9305),
+        {"failover_refused"},
+    ),
 }
 """Worlds that found a bug, by the bug, each with the faults that must still be injected."""
 
