@@ -28,12 +28,14 @@ class Finding:
         what: the problem and its location.
         hint: how to fix it.
         stops_relay: False for an error that harms only the application, and loses no event.
+        code: the error code with which `refuse` raises it.
     """
 
     severity: Severity
     what: str
     hint: str
     stops_relay: bool = True
+    code: ErrorCode = "journal-unfit"
 
 
 @dataclass(frozen=True)
@@ -59,16 +61,16 @@ class Inspection:
             )
 
 
-def refuse(findings: Iterable[Finding | None], code: ErrorCode = "journal-unfit") -> None:
+def refuse(findings: Iterable[Finding | None]) -> None:
     """Raise the first error as `SetupError`, so that `init` can use the checks of an inspection."""
     for found in findings:
         if found is not None and found.severity == "error":
-            raise SetupError(found.what, found.hint, code=code)
+            raise SetupError(found.what, found.hint, code=found.code)
 
 
-def error(what: str, hint: str) -> Finding:
+def error(what: str, hint: str, code: ErrorCode = "journal-unfit") -> Finding:
     """Return a finding with which the relay must not start."""
-    return Finding("error", what, hint)
+    return Finding("error", what, hint, code=code)
 
 
 def warning(what: str, hint: str) -> Finding:

@@ -1,7 +1,5 @@
 """Errors and warnings that every backend reports in the same words."""
 
-from collections.abc import Sequence
-
 from bridge.core.model.positions import (
     BinlogPosition,
     GapsPosition,
@@ -20,7 +18,6 @@ __all__ = [
     "holds_events",
     "refuse_role",
     "require_default_name",
-    "require_journal",
     "wrong_ordering",
 ]
 
@@ -67,19 +64,6 @@ def require_default_name(layout: Layout, table: str) -> None:
         raise ConfigError(
             f"layout bridge has its events in {layout.table}, not in {table!r}",
             "leave the table name out",
-        )
-
-
-def require_journal(table: str, layout_name: str, problems: Sequence[str] | None) -> None:
-    """Raise `SetupError` for the first problem of a table's columns; None: it does not exist."""
-    if problems is None:
-        hint = "let the application create it first"
-        raise SetupError(f"table {table} does not exist", hint, code="journal-unfit")
-    if problems:
-        raise SetupError(
-            f"{table} is not a journal of layout {layout_name}: {problems[0]}",
-            "correct layout and table in the configuration",
-            code="journal-unfit",
         )
 
 

@@ -7,13 +7,26 @@ from bridge.journals.mysql.db.column_sql import MAX_ID_CHARACTERS
 from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.findings import Finding, warning
+from bridge.journals.shared.required_columns import ColumnTypes, Required, differences
 from bridge.layouts import Layout
 
 __all__ = ["has_unique_key", "lossy_columns", "merges_ids", "wrong_columns", "wrong_copies"]
 
-_TEXT = frozenset({"char", "varchar", "tinytext", "text", "mediumtext", "longtext"})
-_BYTES = frozenset({"blob", "mediumblob", "longblob", "varbinary"})
-_NUMBER = frozenset({"int", "bigint"})
+_TEXT = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
+_BYTES = ("blob", "mediumblob", "longblob", "varbinary")
+_NUMBER = ("int", "bigint")
+_INTEGERS = sorted(INTEGER_TYPES)
+_TYPES = ColumnTypes(
+    key=(*_TEXT, *_INTEGERS, "binary(16)", "enum", "uuid"),
+    sequence_nr=_INTEGERS,
+    text_payload=(*_TEXT, "json"),
+    binary_payload=_BYTES,
+    times={
+        "ms": _NUMBER,
+        "s": (*_NUMBER, "decimal", "double", "float"),
+        "time": ("datetime", "timestamp"),
+    },
+)
 
 _EVENTS = {
     "ordering": _NUMBER,
@@ -36,12 +49,6 @@ _OUTBOX = {
     "event_type": _TEXT,
     "metadata": _TEXT,
 }
-_IDS = _TEXT | INTEGER_TYPES | {"binary(16)", "enum", "uuid"}
-_TIMES = {
-    "ms": _NUMBER,
-    "s": _NUMBER | {"decimal", "double", "float"},
-    "time": frozenset({"datetime", "timestamp"}),
-}
 _ALL_OF_UNICODE = frozenset({"utf8mb4", "utf16", "utf16le", "utf32", "gb18030"})
 _NARROW_MAX = 65_535
 """The capacity of TEXT and BLOB. The next size, 16 MiB, exceeds a usual Kafka record by far."""
@@ -50,7 +57,7 @@ _NARROW_MAX = 65_535
 def wrong_columns(found: dict[str, MysqlColumn], table: MysqlTable) -> list[str]:
     """Describe each missing or mistyped column of the journal."""
     if not table.layout.is_own:
-        return _wrong(found, _layout_columns(table.layout))
+        return _wrong(found, _TYPES.required(table.layout))
     return [*_wrong(found, _EVENTS), *_wrong_ids(found)]
 
 
@@ -59,27 +66,8 @@ def wrong_copies(found: dict[str, MysqlColumn]) -> list[str]:
     return [*_wrong(found, _OUTBOX), *_wrong_ids(found)]
 
 
-def _layout_columns(layout: Layout) -> dict[str, frozenset[str]]:
-    """Return the columns that are read, with their accepted types; an empty set accepts any."""
-    wanted = dict.fromkeys(layout.names, frozenset[str]())
-    wanted |= dict.fromkeys(layout.persistence_id, _IDS)
-    wanted[layout.payload] = _BYTES if layout.binary else _TEXT | {"json"}
-    if layout.sequence_nr:
-        wanted[layout.sequence_nr] = INTEGER_TYPES
-    if layout.timestamp:
-        wanted[layout.timestamp] = _TIMES[layout.time_format]
-    return wanted
-
-
-def _wrong(found: dict[str, MysqlColumn], wanted: Mapping[str, frozenset[str]]) -> list[str]:
-    wrong = []
-    for name, kinds in wanted.items():
-        column = found.get(name)
-        if column is None:
-            wrong.append(f"column {name}: no such column")
-        elif kinds and kinds.isdisjoint({column.kind, column.declared}):
-            wrong.append(f"column {name} is {column.kind}, not {' or '.join(sorted(kinds))}")
-    return wrong
+def _wrong(found: dict[str, MysqlColumn], required: Required) -> list[str]:
+    return differences(required, {name: (one.kind, one.declared) for name, one in found.items()})
 
 
 def _wrong_ids(found: dict[str, MysqlColumn]) -> list[str]:

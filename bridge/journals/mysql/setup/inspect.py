@@ -1,10 +1,10 @@
 """Check that a database is prepared for the relay, and that the user has the privileges."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from bridge.errors import shortened
 from bridge.journals.mysql.binlog.checks import check_log
-from bridge.journals.mysql.db.catalog import MysqlColumn, columns, engine_of
+from bridge.journals.mysql.db.catalog import columns, engine_of
 from bridge.journals.mysql.db.durability import log_positions
 from bridge.journals.mysql.db.id_holders import replication_runs
 from bridge.journals.mysql.db.open_transactions import can_list_transactions
@@ -30,8 +30,9 @@ from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import check_keys
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
+from bridge.journals.shared.required_columns import check_journal
 
-__all__ = ["inspect", "require_fit"]
+__all__ = ["inspect", "preconditions", "require_fit"]
 
 _INIT = "run `bridge init`"
 
@@ -48,23 +49,34 @@ def require_fit(session: MysqlSession, table: MysqlTable) -> None:
     inspect(session, table).require_fit()
 
 
+def preconditions(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
+    """Report what `init` cannot fix. `init` refuses the first error, and `check` lists all."""
+    found = columns(session, table.table)
+    wrong = wrong_columns(found, table) if found else None
+    yield from check_journal(table.table, table.layout, wrong)
+    if table.reader is not None:
+        yield from check_log(session, table)
+
+
 def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
     reports_flushed = log_positions(session) is not None
     yield from check_server(server_variables(session), reports_flushed=reports_flushed)
+    yield from _check_not_replica(session)
+    yield from preconditions(session, table)
     if table.reader is None:
         yield from _check_process_privilege(session)
-    else:
-        yield from _check_not_replica(session)
-        yield from check_log(session, table)
-        if engine_of(session, BEFORE_TABLE) is None:
-            yield error(f"table {BEFORE_TABLE} does not exist", _INIT)
+    elif engine_of(session, BEFORE_TABLE) is None:
+        yield error(f"table {BEFORE_TABLE} does not exist", _INIT)
     if engine_of(session, STATE_TABLE) is None:
         yield error(f"table {STATE_TABLE} does not exist", _INIT)
-    ids = table.layout.persistence_id[0]
-    yield from _check_table(session, table.table, ids, lambda found: wrong_columns(found, table))
+    if table.layout.is_own or columns(session, table.table):
+        yield from _check_table(session, table.table, table.layout.persistence_id[0])
     yield from _check_columns(session, table)
     if table.install is not None:
-        yield from _check_table(session, table.read_table, "persistence_id", wrong_copies)
+        yield from _check_table(session, table.read_table, "persistence_id")
+        copies = columns(session, table.read_table)
+        for problem in wrong_copies(copies) if copies else ():
+            yield error(f"{table.read_table}: {problem}", "fix the table")
         for name in (PURGED_TABLE, *([TAGS_TABLE] if table.layout.tag_table else [])):
             if engine_of(session, name) is None:
                 yield error(f"table {name} does not exist", _INIT)
@@ -76,7 +88,6 @@ def _findings(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
 
 
 def _check_process_privilege(session: MysqlSession) -> Iterator[Finding]:
-    yield from _check_not_replica(session)
     if not can_list_transactions(session):
         yield warning(
             "the relay's user may not see other sessions' transactions: ids of events that were "
@@ -93,22 +104,14 @@ def _check_not_replica(session: MysqlSession) -> Iterator[Finding]:
         )
 
 
-def _check_table(
-    session: MysqlSession,
-    name: str,
-    id_column: str,
-    wrong: Callable[[dict[str, MysqlColumn]], list[str]],
-) -> Iterator[Finding]:
+def _check_table(session: MysqlSession, name: str, id_column: str) -> Iterator[Finding]:
     engine = engine_of(session, name)
     if engine is None:
         yield error(f"table {name} does not exist", _INIT)
         return
     if engine != "InnoDB":
         yield error(f"table {name} is in {engine}, which has no transactions", "move it to InnoDB")
-    found = columns(session, name)
-    for problem in wrong(found):
-        yield error(f"{name}: {problem}", "correct layout and table, or fix the table")
-    ids = found.get(id_column)
+    ids = columns(session, name).get(id_column)
     if ids is not None and merges_ids(ids):
         yield warning(
             f"{name}: collation {ids.collation} treats ids as equal that differ in case or accents "

@@ -6,17 +6,16 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from bridge.journals.mysql.binlog.checks import check_log
 from bridge.journals.mysql.binlog.start import forget, renew_start
-from bridge.journals.mysql.db.catalog import columns, engine_of
-from bridge.journals.mysql.db.required_columns import has_unique_key, wrong_columns
+from bridge.journals.mysql.db.catalog import engine_of
+from bridge.journals.mysql.db.required_columns import has_unique_key
 from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import BEFORE_TABLE, STATE_TABLE, MysqlTable
 from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
 from bridge.journals.mysql.setup.definer import Definer
-from bridge.journals.mysql.setup.inspect import inspect
+from bridge.journals.mysql.setup.inspect import inspect, preconditions
 from bridge.journals.mysql.setup.lock_retry import execute
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import Triggers
@@ -25,7 +24,7 @@ from bridge.journals.ports.findings import Inspection, duplicate_key, refuse
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.lock_retry import LockRetry, random_pause
-from bridge.journals.shared.messages import holds_events, require_journal
+from bridge.journals.shared.messages import holds_events
 from bridge.journals.shared.witness import new_token
 
 __all__ = ["MysqlInstaller"]
@@ -120,15 +119,10 @@ class MysqlInstaller(Installer):
     def _precheck(self, session: MysqlSession, ddl: Ddl) -> None:
         """Refuse a table or server that cannot work."""
         table = self._table
-        found = columns(session, table.table)
-        if found or not table.layout.is_own:
-            problems = wrong_columns(found, table) if found else None
-            require_journal(table.table, table.layout_name, problems)
+        refuse(preconditions(session, table))
         if not has_unique_key(session, table) and "install" not in Triggers(session, table).state:
             for key in session.rows(ddl.statements.get("install", "duplicate_key")):
                 raise duplicate_key(table.table, *key)
-        if table.reader:
-            refuse(check_log(session, table))
 
     def _execute(self, session: MysqlSession, steps: Sequence[MysqlStep]) -> None:
         for step in steps:

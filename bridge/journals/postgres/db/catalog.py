@@ -64,6 +64,11 @@ class CatalogRelation:
     owned: bool
     rows_hidden: bool
 
+    @property
+    def is_table(self) -> bool:
+        """Whether it is a plain or a partitioned table."""
+        return self.kind in {"r", "p"}
+
 
 @dataclass(frozen=True)
 class PostgresColumn:

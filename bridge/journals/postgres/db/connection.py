@@ -11,10 +11,11 @@ from psycopg.rows import TupleRow
 from bridge.drivers import postgres
 from bridge.drivers.failures import mark_reached, outage, was_reached
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.ports.findings import Finding
 from bridge.journals.postgres.db.local_settings import TEXT_FORMS, LocalConnection, LocalCursor
 from bridge.redact import redact
 
-__all__ = ["connect", "database_errors", "interrupt", "is_pooled", "is_standby"]
+__all__ = ["check_primary", "connect", "database_errors", "interrupt", "is_pooled"]
 
 CANCEL_TIMEOUT_S = 2.0
 
@@ -89,9 +90,16 @@ def is_pooled(conn: Connection[TupleRow]) -> bool:
     return conn.execute("SELECT pg_backend_pid()").fetchone() != (conn.info.backend_pid,)
 
 
-def is_standby(conn: Connection[TupleRow]) -> bool:
-    """Return whether the server is in recovery."""
-    return conn.execute("SELECT pg_is_in_recovery()").fetchone() == (True,)
+def check_primary(conn: Connection[TupleRow]) -> Iterator[Finding]:
+    """Report a server that is in recovery."""
+    if conn.execute("SELECT pg_is_in_recovery()").fetchone() == (True,):
+        yield Finding(
+            "error",
+            f"{conn.info.host}:{conn.info.port} is a standby: it may lag behind, and does not know "
+            "which transactions are open",
+            "point the journal's url at the writable primary",
+            code="database-not-primary",
+        )
 
 
 def interrupt(*connections: Connection[TupleRow] | None) -> None:

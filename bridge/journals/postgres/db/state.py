@@ -9,9 +9,10 @@ from psycopg.rows import TupleRow
 from bridge.core.model.cursor import JournalIdentity
 from bridge.core.model.pg_snapshot import PgSnapshot
 from bridge.core.model.positions import Position, WindowPosition
-from bridge.errors import OperatorError, SetupError
+from bridge.errors import OperatorError
+from bridge.journals.ports.findings import refuse
 from bridge.journals.ports.state import StateChange
-from bridge.journals.postgres.db.connection import is_standby
+from bridge.journals.postgres.db.connection import check_primary
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose, load, parameter_safe
@@ -39,12 +40,7 @@ class PostgresState(SqlState[_Conn]):
         return self._table
 
     def identity(self, conn: _Conn, _: JournalIdentity | None) -> JournalIdentity:
-        if is_standby(conn):
-            raise SetupError(
-                "the server is a standby, which does not know the open transactions",
-                "point the journal's url at the writable primary",
-                code="database-not-primary",
-            )
+        refuse(check_primary(conn))
         row = conn.execute(load("relay_state")["identity"]).fetchone()
         if row is None:
             raise OperatorError("PostgreSQL returned no system identifier", code="database-error")

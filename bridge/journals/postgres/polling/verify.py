@@ -17,7 +17,7 @@ from bridge.core.model.positions import (
     WalPosition,
     WindowPosition,
 )
-from bridge.errors import SetupError
+from bridge.journals.ports.findings import refuse
 from bridge.journals.ports.verify import (
     Numbers,
     RowState,
@@ -26,7 +26,7 @@ from bridge.journals.ports.verify import (
     state_by_id,
 )
 from bridge.journals.postgres.db import catalog
-from bridge.journals.postgres.db.connection import connect, database_errors, is_standby
+from bridge.journals.postgres.db.connection import check_primary, connect, database_errors
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
@@ -77,12 +77,7 @@ class PostgresSource(SqlSource):
         self._conn: Connection[TupleRow] = connect(url, "bridge verify")
         with ExitStack() as on_failure, self._errors():
             on_failure.callback(self._conn.close)
-            if is_standby(self._conn):
-                raise SetupError(
-                    f"journal {table.display_name}: the server is a standby, which may lag behind",
-                    "give the URL of the primary",
-                    code="database-not-primary",
-                )
+            refuse(check_primary(self._conn))
             self._table = located(self._conn, table)
             self._journal = journal_source(self._table)
             self._begin()

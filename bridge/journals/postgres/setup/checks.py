@@ -28,29 +28,10 @@ __all__ = [
     "check_purge",
     "check_relation",
     "check_sequence",
-    "check_table_kind",
-    "check_version",
-    "later_triggers",
 ]
-
-_MIN_SERVER_VERSION = 130000
-"""BEFORE row triggers on partitioned tables and the 64-bit xid8 came with PostgreSQL 13."""
 
 _AGAIN = "run `bridge init` again"
 _ENABLED = {"D": "disabled", "O": "bypassed by replica sessions", "R": "fired by replicas only"}
-
-
-def check_version(conn: Connection) -> Iterator[Finding]:
-    """Check that the server is new enough."""
-    if conn.info.server_version < _MIN_SERVER_VERSION:
-        major = conn.info.server_version // 10000
-        yield error(f"PostgreSQL {major} is too old, 13 is needed", "upgrade the server")
-
-
-def check_table_kind(table: JournalTable, journal: CatalogRelation) -> Iterator[Finding]:
-    """Check that the journal is a plain or a partitioned table."""
-    if journal.kind not in {"r", "p"}:
-        yield error(f"{table.display_name} is not a table", "name the table that is written to")
 
 
 def check_relation(
@@ -144,9 +125,10 @@ def _check_trigger(relation: str, name: str, trigger: Trigger | None) -> Iterato
 
 def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> Iterator[Finding]:
     """Report the application's BEFORE triggers that run after the order was assigned."""
-    if table.install == "outbox" or table.reader is not None or not table.is_changed:
-        return
-    for trigger in later_triggers(table, triggers):
+    ours = b"" if table.layout.is_own else INSERT_TRIGGER["columns"].encode()
+    for trigger in triggers:
+        if not trigger.before_insert_row or trigger.name.encode() <= ours:
+            continue
         if table.layout.is_own:
             yield error(
                 f"BEFORE trigger {trigger.name} on {table.display_name} runs after the defaults",
@@ -154,15 +136,10 @@ def check_foreign_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> 
             )
         else:
             yield error(
-                f"BEFORE trigger {trigger.name} on {table.display_name} fires after ours",
+                f"BEFORE trigger {trigger.name} on {table.display_name} would fire after ours",
                 "rename it so that it sorts before, or use install outbox",
+                code="install-conflict",
             )
-
-
-def later_triggers(table: JournalTable, triggers: Sequence[Trigger]) -> list[Trigger]:
-    """Return the BEFORE INSERT triggers that fire after the defaults, or after bridge's trigger."""
-    ours = b"" if table.layout.is_own else INSERT_TRIGGER["columns"].encode()
-    return [one for one in triggers if one.before_insert_row and one.name.encode() > ours]
 
 
 def check_sequence(conn: Connection, table: JournalTable) -> Iterator[Finding]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from bridge.journals.ports.findings import Finding, Inspection, error, warning
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import CatalogRelation, Connection
-from bridge.journals.postgres.db.connection import is_standby
+from bridge.journals.postgres.db.connection import check_primary
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable, Relation
 from bridge.journals.postgres.db.timelines import check_switch_over
@@ -20,8 +20,6 @@ from bridge.journals.postgres.setup.checks import (
     check_purge,
     check_relation,
     check_sequence,
-    check_table_kind,
-    check_version,
 )
 from bridge.journals.postgres.setup.entity_checks import (
     check_compaction,
@@ -31,6 +29,11 @@ from bridge.journals.postgres.setup.entity_checks import (
 )
 from bridge.journals.postgres.setup.install_record import drift
 from bridge.journals.postgres.setup.placement import installed
+from bridge.journals.postgres.setup.preconditions import (
+    is_too_old,
+    server_preconditions,
+    table_preconditions,
+)
 from bridge.journals.postgres.setup.required_columns import wrong_columns, wrong_read_columns
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.wal.checks import check_log
@@ -49,16 +52,10 @@ def inspect(conn: Connection, table: JournalTable) -> Inspection:
 
 
 def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
-    too_old, standby = list(check_version(conn)), is_standby(conn)
-    yield from too_old
-    if standby:
-        yield error(
-            "the server is a standby: it does not know which transactions are open",
-            "connect to the writable primary",
-        )
-    if too_old:
+    yield from server_preconditions(conn, table)
+    if is_too_old(conn) or catalog.schema(conn, table.schema) is None:
         return
-    if not standby:
+    if not any(check_primary(conn)):
         yield from check_switch_over(conn)
     for name in (table.schema, table.home):
         schema = catalog.schema(conn, name)
@@ -69,11 +66,13 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     state = list(_check_state(conn, table))
     yield from state
     is_installed = not state
+    problems = list(table_preconditions(conn, table))
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None:
-        yield error(f"table {table.display_name} does not exist", _INIT)
+        yield from problems or [error(f"table {table.display_name} does not exist", _INIT)]
         return
-    problems = list(_check_journal(conn, table, journal))
+    if journal.is_table:
+        problems += _check_journal(conn, table, journal)
     yield from problems
     if is_installed and not any(problem.severity == "error" for problem in problems):
         yield from (found.finding for found in drift(conn, table))
@@ -123,20 +122,13 @@ def _check_record(conn: Connection, table: JournalTable) -> Iterator[Finding]:
 def _check_journal(
     conn: Connection, table: JournalTable, journal: CatalogRelation
 ) -> Iterator[Finding]:
-    if not_a_table := list(check_table_kind(table, journal)):
-        yield from not_a_table
-        return
     yield from check_relation(conn, table.display_name, journal, ["SELECT"])
-    for problem in wrong_columns(table, catalog.columns(conn, journal.oid)):
-        yield error(
-            f"{table.display_name}: {problem}",
-            "check `table` and `layout`; after a migration adjust `columns` and run `bridge init`",
-        )
     yield from _check_tag_table(conn, table)
     members = catalog.members(conn, journal.oid)
     triggers = catalog.triggers(conn, [member.oid for member in members])
     yield from check_our_triggers(table, members, triggers)
-    yield from check_foreign_triggers(table, triggers)
+    if table.layout.is_own and table.reader is None:
+        yield from check_foreign_triggers(table, triggers)
     yield from _check_partitions(conn, table, members)
 
 

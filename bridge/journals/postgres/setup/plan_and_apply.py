@@ -12,19 +12,12 @@ from bridge.journals.ports.findings import Finding, refuse, warning
 from bridge.journals.ports.outbox import MAX_UNNUMBERED
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
-from bridge.journals.postgres.db.connection import is_standby
 from bridge.journals.postgres.db.home import located
 from bridge.journals.postgres.db.statements import compose
-from bridge.journals.postgres.db.table import INSERT_TRIGGER, JournalTable, Relation
+from bridge.journals.postgres.db.table import JournalTable, Relation
 from bridge.journals.postgres.db.table_expressions import stored_source
 from bridge.journals.postgres.setup import ddl
-from bridge.journals.postgres.setup.checks import (
-    check_copy,
-    check_our_triggers,
-    check_table_kind,
-    check_version,
-    later_triggers,
-)
+from bridge.journals.postgres.setup.checks import check_copy, check_our_triggers
 from bridge.journals.postgres.setup.entity_checks import KEY_HINT, check_key, has_unique_key
 from bridge.journals.postgres.setup.install_record import Damage, drift
 from bridge.journals.postgres.setup.install_step import InstallStep
@@ -35,7 +28,8 @@ from bridge.journals.postgres.setup.placement import (
     require_alone,
     require_same_name,
 )
-from bridge.journals.postgres.setup.required_columns import has_formatted_headers, wrong_columns
+from bridge.journals.postgres.setup.preconditions import server_preconditions, table_preconditions
+from bridge.journals.postgres.setup.required_columns import has_formatted_headers
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits
 from bridge.journals.shared.lock_retry import LockRetry
@@ -151,31 +145,17 @@ def _require_autocommit(conn: Connection) -> None:
 
 def _precheck(conn: Connection, table: JournalTable) -> _Survey:
     """Raise for errors and log risks, before anything is changed."""
-    _require_server(conn)
-    _require_schema(conn, table)
+    refuse(server_preconditions(conn, table))
+    _require_create_privilege(conn, table)
     require_alone(conn, table)
     require_same_name(conn, table)
+    refuse(table_preconditions(conn, table))
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None:
-        if table.layout.is_own:
-            return _Survey(damage=_damage(conn, table, []))
-        raise SetupError(
-            f"table {table.display_name} does not exist",
-            "let the application create it",
-            code="journal-unfit",
-        )
-    _require_usable(table, journal)
-    columns = catalog.columns(conn, journal.oid)
-    problems = wrong_columns(table, columns)
-    if problems:
-        raise SetupError(
-            f"{table.display_name} is not a journal of layout {table.layout_name}: {problems[0]}",
-            code="journal-unfit",
-        )
+        return _Survey(damage=_damage(conn, table, []))
+    _require_owner(table, journal)
     _require_few_unnumbered(conn, table)
-    members = catalog.members(conn, journal.oid)
-    if table.install == "columns":
-        _require_last_trigger(conn, table, members)
+    columns, members = catalog.columns(conn, journal.oid), catalog.members(conn, journal.oid)
     damage, layout = _damage(conn, table, members), table.layout
     if layout.is_own:
         return _Survey(members, damage=damage)
@@ -252,23 +232,9 @@ def _uncertain_order(conn: Connection, table: JournalTable) -> Iterator[Finding]
         )
 
 
-def _require_server(conn: Connection) -> None:
-    refuse(check_version(conn), code="database-settings")
-    if is_standby(conn):
-        raise SetupError(
-            f"{conn.info.host}:{conn.info.port} is a standby",
-            "connect to the writable primary",
-            code="database-not-primary",
-        )
-
-
-def _require_schema(conn: Connection, table: JournalTable) -> None:
+def _require_create_privilege(conn: Connection, table: JournalTable) -> None:
     schema = catalog.schema(conn, table.schema)
-    if schema is None:
-        raise SetupError(
-            f"schema {table.schema} does not exist", "create it first", code="journal-unfit"
-        )
-    if not schema.may_create and (table.own_schema is None or table.layout.is_own):
+    if schema and not schema.may_create and (table.own_schema is None or table.layout.is_own):
         raise SetupError(
             f"role {conn.info.user} may not create anything in schema {table.schema}",
             f"GRANT CREATE, USAGE ON SCHEMA {table.schema} to it",
@@ -276,8 +242,7 @@ def _require_schema(conn: Connection, table: JournalTable) -> None:
         )
 
 
-def _require_usable(table: JournalTable, journal: catalog.CatalogRelation) -> None:
-    refuse(check_table_kind(table, journal))
+def _require_owner(table: JournalTable, journal: catalog.CatalogRelation) -> None:
     if table.install is not None and not journal.owned:
         raise SetupError(
             f"{table.display_name} belongs to role {journal.owner}, and only its owner can prepare "
@@ -315,16 +280,5 @@ def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
             f"{table.display_name} holds more than {MAX_UNNUMBERED} events without sequence "
             "numbers, which would have to be copied while its writers wait",
             "delete those that another relay has published already",
-            code="install-conflict",
-        )
-
-
-def _require_last_trigger(conn: Connection, table: JournalTable, members: list[Relation]) -> None:
-    ours = INSERT_TRIGGER["columns"]
-    triggers = catalog.triggers(conn, [member.oid for member in members])
-    if later := later_triggers(table, triggers):
-        raise SetupError(
-            f"BEFORE trigger {later[0].name} on {table.display_name} would fire after {ours}",
-            "rename it, or use install outbox",
             code="install-conflict",
         )

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.required_columns import differences
 from bridge.journals.sqlite.db.table import SqliteTable, quoted
 from bridge.layouts import BRIDGE_COLUMNS
 
@@ -100,8 +101,8 @@ def wrong_copies(conn: sqlite3.Connection, name: str) -> list[str]:
 
 
 def _missing(conn: sqlite3.Connection, name: str, wanted: Iterable[str]) -> list[str]:
-    found = {*_columns(conn, name), "rowid"}
-    return [f"column {column}: no such column" for column in wanted if column not in found]
+    found = (*_columns(conn, name), "rowid")
+    return differences(dict.fromkeys(wanted, ()), dict.fromkeys(found, ()))
 
 
 def is_autoincrement(conn: sqlite3.Connection, name: str) -> bool:

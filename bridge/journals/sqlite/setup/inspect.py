@@ -8,6 +8,7 @@ from bridge.errors import shortened
 from bridge.journals.ports.findings import Finding, Inspection, error, no_unique_key, warning
 from bridge.journals.shared.messages import SAMPLED_ENTITIES, compacted
 from bridge.journals.shared.named_sql import named_statements
+from bridge.journals.shared.required_columns import check_journal
 from bridge.journals.sqlite.db.required_columns import (
     has_unique_key,
     is_autoincrement,
@@ -21,7 +22,7 @@ from bridge.journals.sqlite.db.table import PURGED_TABLE, STATE_TABLE, SqliteTab
 from bridge.journals.sqlite.setup.trigger_check import check_trigger
 from bridge.layouts import Layout
 
-__all__ = ["inspect", "installed", "order_problem"]
+__all__ = ["inspect", "installed", "preconditions"]
 
 _INIT = "run `bridge init`"
 
@@ -39,10 +40,17 @@ def installed(conn: sqlite3.Connection) -> dict[str, dict[str, object]]:
     return {journal: json.loads(value) for journal, value in rows}
 
 
-def order_problem(conn: sqlite3.Connection, name: str) -> Finding | None:
-    """Return why the order of a table's rows is unreliable; None if it is reliable."""
-    if is_autoincrement(conn, name):
-        return None
+def preconditions(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
+    """Report what `init` cannot fix. `init` refuses the first error, and `check` lists all."""
+    exists = table_exists(conn, table.table)
+    wrong = wrong_columns(conn, table) if exists else None
+    yield from check_journal(table.table, table.layout, wrong)
+    name = table.read_table
+    if exists and table_exists(conn, name) and not is_autoincrement(conn, name):
+        yield _reuses_ids(conn, name)
+
+
+def _reuses_ids(conn: sqlite3.Connection, name: str) -> Finding:
     found = "is WITHOUT ROWID" if without_rowid(conn, name) else "is not AUTOINCREMENT"
     return error(
         f"{name} {found}: SQLite would reuse the ids of deleted rows, and their "
@@ -55,19 +63,15 @@ def order_problem(conn: sqlite3.Connection, name: str) -> Finding | None:
 def _findings(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Finding]:
     if not table_exists(conn, STATE_TABLE):
         yield error(f"table {STATE_TABLE} does not exist", _INIT)
+    problems = list(preconditions(conn, table))
     if not table_exists(conn, table.table):
-        yield error(f"table {table.table} does not exist", _INIT)
+        yield from problems or [error(f"table {table.table} does not exist", _INIT)]
         return
-    problems = wrong_columns(conn, table)
-    for problem in problems:
-        yield error(f"{table.table}: {problem}", "correct layout and table, or fix the table")
+    yield from problems
     if table.install is not None:
         yield from _check_outbox(conn, table)
-    else:
-        if problem_of_order := order_problem(conn, table.table):
-            yield problem_of_order
-        if not problems:
-            yield from _check_compaction(conn, table)
+    elif not wrong_columns(conn, table):
+        yield from _check_compaction(conn, table)
     yield from _check_merged_ids(conn, table)
     yield from _check_mode(conn)
 
@@ -96,8 +100,6 @@ def _check_outbox(conn: sqlite3.Connection, table: SqliteTable) -> Iterator[Find
             yield error(f"table {name} does not exist", _INIT)
     if not table_exists(conn, table.read_table):
         return
-    if problem := order_problem(conn, table.read_table):
-        yield problem
     for wrong in wrong_copies(conn, table.read_table):
         yield error(f"{table.read_table}: {wrong}", "`bridge uninstall`, then `bridge init`")
     yield from check_trigger(conn, table)

@@ -10,7 +10,7 @@ from bridge.errors import SetupError
 from bridge.journals.ports.findings import Inspection, duplicate_key, refuse
 from bridge.journals.ports.journal import Installer
 from bridge.journals.shared.factories import SqlTarget
-from bridge.journals.shared.messages import holds_events, refuse_role, require_journal
+from bridge.journals.shared.messages import holds_events, refuse_role
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.witness import new_token
 from bridge.journals.sqlite.db.column_sql import literal
@@ -19,11 +19,10 @@ from bridge.journals.sqlite.db.required_columns import (
     has_unique_key,
     table_exists,
     without_rowid,
-    wrong_columns,
 )
 from bridge.journals.sqlite.db.state import read_state, write_state
 from bridge.journals.sqlite.db.table import STATE_TABLE, SqliteTable
-from bridge.journals.sqlite.setup.inspect import inspect, installed, order_problem
+from bridge.journals.sqlite.setup.inspect import inspect, installed, preconditions
 from bridge.journals.sqlite.setup.trigger_check import (
     audit,
     is_audited,
@@ -117,16 +116,10 @@ class SqliteInstaller(Installer):
         """Raise for unfixable problems before anything is changed."""
         table = self._table
         self._require_alone(conn)
-        exists = table_exists(conn, table.table)
-        if not exists and table.layout.is_own:
-            return
-        problems = wrong_columns(conn, table) if exists else None
-        require_journal(table.table, table.layout_name, problems)
+        refuse(preconditions(conn, table))
         may_repeat = table.table not in installed(conn) and not has_unique_key(conn, table)
         if may_repeat and (key := conn.execute(self._sql("duplicate_key")).fetchone()):
             raise duplicate_key(table.table, *key)
-        if table_exists(conn, table.read_table):
-            refuse([order_problem(conn, table.read_table)])
 
     def _require_alone(self, conn: sqlite3.Connection) -> None:
         """Allow one third-party journal for each file, because bridge's object names are fixed."""

@@ -259,7 +259,7 @@ def test_uninstall_leaves_the_schema_as_found(
 @pytest.mark.parametrize(
     ("change", "says"),
     [
-        ("DROP COLUMN tags", "column tags: found no such column, expected text or character"),
+        ("DROP COLUMN tags", "column tags: no such column, expected text or character"),
         ("ALTER payload TYPE bytea USING ''", "column payload: found bytea, expected text"),
         ("RENAME TO other", "does not exist"),
         ("OWNER TO {writer}", "belongs to role Wri'ter"),
