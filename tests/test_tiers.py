@@ -56,3 +56,22 @@ def test_tiers_follow_from_fixtures_and_are_enforced(tmp_path):
         "marked": "PASSED",
         "above": "FAILED",
     }
+
+
+_CROSS_PRODUCT = """
+import pytest
+
+@pytest.fixture(params=[pytest.param("x", marks=pytest.mark.slow), "a", "b"])
+def letter(request): ...
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("digit", [1, 2, 3])
+def test_pair(letter, digit): ...
+"""
+
+
+def test_a_sample_has_each_value_of_each_parameter_and_the_other_cases_are_slow(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers =\n  slow\n  sampled\n")
+    (tmp_path / "test_sample.py").write_text(_CROSS_PRODUCT)
+    assert set(_outcomes(tmp_path, "not slow")) == {"pair[a-1]", "pair[b-2]", "pair[a-3]"}
+    assert len(_outcomes(tmp_path, "slow")) == 6

@@ -4,14 +4,15 @@ A test needs a server if one of its fixtures has the server in its name. A param
 fixture counts as that fixture. Any other test that uses a server carries the marker itself.
 """
 
-from collections.abc import Generator, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Generator, Iterable
 from enum import IntEnum
 
 import pytest
 
 from tests.services.processes import start_hooks
 
-__all__ = ["Tier", "sampled", "tier_of_names"]
+__all__ = ["Tier", "slow", "tier_of_names"]
 
 
 class Tier(IntEnum):
@@ -46,14 +47,23 @@ def tier_of_names(names: Iterable[str]) -> Tier:
     return max(needed, default=Tier.FAST)
 
 
-def sampled(rows: Sequence[object], columns: Sequence[object]) -> list[object]:
-    """Return all pairs as parameters. Only enough to have each row and column are not `slow`."""
-    everyday = {(n % len(rows), n % len(columns)) for n in range(max(len(rows), len(columns)))}
-    return [
-        pytest.param(row, column, marks=() if (i, j) in everyday else pytest.mark.slow)
-        for i, row in enumerate(rows)
-        for j, column in enumerate(columns)
-    ]
+def slow(*values: object) -> list[object]:
+    """Return these values of a single parameter, marked `slow`."""
+    return [pytest.param(value, marks=pytest.mark.slow) for value in values]
+
+
+def _sample(cases: Iterable[pytest.Function]) -> None:
+    """Mark a test's cases `slow`, except enough to have each value of each parameter."""
+    rest = {
+        case: {(name, repr(value)) for name, value in case.callspec.params.items()}
+        for case in cases
+        if not case.get_closest_marker("slow")
+    }
+    unseen = set().union(*rest.values())
+    while unseen:
+        unseen -= rest.pop(max(rest, key=lambda case: len(rest[case] & unseen)))
+    for case in rest:
+        case.add_marker("slow")
 
 
 def _fixture_names(item: pytest.Function) -> set[str]:
@@ -88,9 +98,14 @@ def _is_tiered(item: pytest.Item) -> bool:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     """Add the markers before `-m` selects by them."""
+    sampled = defaultdict(list)
     for item in items:
         if tier := tier_of_names(_fixture_names(item)):
             item.add_marker(tier.name.lower())
+        if item.get_closest_marker("sampled"):
+            sampled[item.parent, item.originalname].append(item)
+    for cases in sampled.values():
+        _sample(cases)
 
 
 @pytest.hookimpl(wrapper=True)

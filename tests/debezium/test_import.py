@@ -143,6 +143,7 @@ def test_bad_input_is_explained(importer, document, arguments, message):
     assert (ended.code, ended.out, message in ended.err) == (2, "", True), ended.err
 
 
+@pytest.mark.slow
 def test_an_imported_mysql_connector_publishes(
     importer, mysql_url, mysql_product, kafka, app, monkeypatch
 ):

@@ -58,6 +58,7 @@ def test_without_skew_the_usual_way_loses_little_and_the_table_says_so(tmp_path:
     assert found["usual_way"]["lost"] <= 6
 
 
+@pytest.mark.slow
 def test_without_a_terminal_there_are_plain_lines(tmp_path: Path) -> None:
     answer = run_demo(tmp_path, "--events", "800")
     assert answer.code == 0, answer.err
@@ -82,6 +83,7 @@ def _all_shown(terminal: int) -> str:
     return shown.decode()
 
 
+@pytest.mark.slow
 def test_a_terminal_shows_one_moving_line(tmp_path: Path) -> None:
     ours, theirs = pty.openpty()
     process = subprocess.Popen(

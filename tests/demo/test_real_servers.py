@@ -42,6 +42,7 @@ def _nothing_is_left_on_the_brokers(kafka: KafkaBroker) -> Iterator[None]:
 @pytest.mark.parametrize(
     "fair", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["skewed", "fair"]
 )
+@pytest.mark.slow
 def test_the_result_is_the_same(
     tmp_path: Path, database_url: str, kafka: KafkaBroker, fair: bool
 ) -> None:

@@ -24,6 +24,7 @@ from tests.hostile.failing_read_model import (
 )
 from tests.hostile.relays import Bridge, Relay, write_config
 from tests.services import KafkaBroker, PostgresServer
+from tests.tiers import slow
 from tests.waiting import wait_until
 
 _LIMIT_S = 180.0
@@ -45,7 +46,7 @@ _SMALL = ("retry", "reset", "kill")
 _FULL = ("kill", "retry", "kill", "kill", "reset", "kill", "retry", "kill", "kill", "retry")
 
 
-@pytest.fixture(params=["postgresql", "mariadb"])
+@pytest.fixture(params=[*slow("postgresql"), "mariadb"])
 def model_url(
     request: pytest.FixtureRequest, postgres: PostgresServer, mysql_database: Callable[..., str]
 ) -> Iterator[str]:

@@ -55,6 +55,7 @@ def outbox(tmp_path, database_url, kafka, app):
         yield _Outbox(tmp_path, db, database_url, kafka.bootstrap_servers, app)
 
 
+@pytest.mark.slow
 def test_a_null_payload_holds_up_only_its_own_aggregate(outbox):
     bridge = outbox.bridge
     outbox.relay(("Order", "1", None), ("Customer", "1", "{}"), ("Customer", "2", "{}"))

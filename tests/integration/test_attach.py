@@ -143,6 +143,7 @@ def _require_backfill_first(stage: ForeignStage, backfill: set[EventId]) -> None
 @pytest.mark.parametrize(
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=_SLOW), ACTOR_TS_COLUMNS], ids=_name
 )
+@pytest.mark.slow
 def test_sequence_numbers_assigned_by_the_writers_own_trigger_stay_in_order(
     target: Target, environment: Environment
 ) -> None:
@@ -243,6 +244,7 @@ def _move_to_and_fro(stage: ForeignStage) -> int:
     return stage.execute(f"{_TO_THE_PRESENT} WHERE {_IN_THE_PAST} AND {_ODD}")
 
 
+@pytest.mark.slow
 def test_a_backfill_row_moved_after_its_publication_is_not_published_again(
     environment: Environment,
 ) -> None:
@@ -263,6 +265,7 @@ def test_a_backfill_row_moved_after_its_publication_is_not_published_again(
 @pytest.mark.parametrize(
     "target", [ACTOR_TS_OUTBOX, pytest.param(ACTOR_TS_COLUMNS, marks=_SLOW)], ids=_name
 )
+@pytest.mark.slow
 def test_rows_written_while_triggers_are_disabled_are_reported_and_recovered(
     target: Target, environment: Environment
 ) -> None:

@@ -12,6 +12,7 @@ from tests.hostile.targets import ACTOR_TS_COLUMNS, ACTOR_TS_OUTBOX, BRIDGE, Tar
 from tests.integration.foreign import Environment, ForeignStage, foreign_stage, insert_at
 from tests.integration.stage import TAG, event_ids, rows
 from tests.services import KafkaBroker
+from tests.tiers import slow
 from tests.waiting import wait_until
 
 _ENTITIES, _EACH = 20, 10
@@ -80,6 +81,7 @@ def test_entities_are_interleaved_by_event_time(target: Target, environment: Env
 @pytest.mark.parametrize(
     "target", [pytest.param(ACTOR_TS_OUTBOX, marks=pytest.mark.slow), ACTOR_TS_COLUMNS], ids=_name
 )
+@pytest.mark.slow
 def test_backfill_goes_entity_by_entity_if_timestamps_decrease(
     target: Target, environment: Environment
 ) -> None:
@@ -91,7 +93,7 @@ def test_backfill_goes_entity_by_entity_if_timestamps_decrease(
         stage.require_sound([event for event, _ in timed])
 
 
-@pytest.mark.parametrize("target", [BRIDGE, ACTOR_TS_OUTBOX, ACTOR_TS_COLUMNS], ids=_name)
+@pytest.mark.parametrize("target", [*slow(BRIDGE, ACTOR_TS_COLUMNS), ACTOR_TS_OUTBOX], ids=_name)
 def test_starting_from_now_publishes_only_rows_not_visible_at_the_first_start(
     target: Target, environment: Environment
 ) -> None:

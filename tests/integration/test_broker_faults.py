@@ -64,6 +64,7 @@ def test_brokers_of_a_cluster_killed_in_turn_lose_and_duplicate_nothing(
     [3, pytest.param(_TRANSACTION_TIMEOUT_S + 7, marks=pytest.mark.slow)],
     ids=["shortly", "beyond-the-transaction-timeout"],
 )
+@pytest.mark.slow
 def test_a_frozen_broker_loses_and_duplicates_nothing(
     pause_s: float, fragile_stage: Stage, fragile_kafka: KafkaBroker
 ) -> None:
@@ -78,6 +79,7 @@ def test_a_frozen_broker_loses_and_duplicates_nothing(
         _expect_all(fragile_stage, relay)
 
 
+@pytest.mark.slow
 def test_a_transaction_that_the_broker_aborted_is_retried(fragile_stage: Stage) -> None:
     """A relay frozen inside a transaction comes back after the broker has aborted it."""
     with fragile_stage.relay() as relay:

@@ -94,6 +94,7 @@ def test_a_broker_whose_disk_is_full_fails_over_to_the_others(
         _expect_all(trio, relay)
 
 
+@pytest.mark.slow
 def test_too_few_replicas_block_the_relay_until_they_are_back(
     make_stage: StageFactory, cluster: KafkaBroker, administrator: Administrator
 ) -> None:
@@ -153,9 +154,10 @@ def test_without_a_quorum_the_relay_waits_and_then_resumes(
 
 @pytest.mark.parametrize(
     ("bytes_per_s", "entities"),
-    [(60_000, 20), pytest.param(25_000, 60, marks=pytest.mark.slow)],
+    [(60_000, 20), (25_000, 60)],
     ids=["slowly", "slower-than-a-transaction-may-be"],
 )
+@pytest.mark.slow
 def test_throttled_by_a_quota_the_relay_is_slow_and_gets_through(
     bytes_per_s: float, entities: int, trio: Stage, cluster: KafkaBroker
 ) -> None:

@@ -5,9 +5,10 @@ import json
 import pytest
 
 from tests.integration.formats import adapted, check_commands, project
+from tests.tiers import slow
 
 
-@pytest.mark.parametrize("name", ["raw", "json"])
+@pytest.mark.parametrize("name", [*slow("raw"), "json"])
 def test_commands_and_projections_work(sqlite_stage, name):
     check_commands(sqlite_stage, {"records": {"format": name, "unwrap": True}})
 

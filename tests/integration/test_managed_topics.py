@@ -12,6 +12,7 @@ from bridge.config import load_config
 from bridge.kafka.factory import kafka_topics
 from tests.integration.administration import Administrator
 from tests.services.kafka_jars import kafka_jars
+from tests.tiers import slow
 from tests.waiting import wait_until
 
 _WEEK_MS = 604_800_000
@@ -41,7 +42,7 @@ def test_settings_reach_tag_topics_but_not_the_relays_state(sqlite_stage):
     assert (cursors["retention.bytes"], cursors["compression.type"]) == ("-1", "producer")
 
 
-@pytest.mark.parametrize("wrong", [{"retention.mss": 1}, {"retention.ms": "a week"}])
+@pytest.mark.parametrize("wrong", [{"retention.mss": 1}, *slow({"retention.ms": "a week"})])
 def test_a_rejected_setting_stops_the_relay_and_parks_nothing(sqlite_stage, wrong):
     stage = sqlite_stage
     assert stage.drain().code == 0  # the internal topics exist

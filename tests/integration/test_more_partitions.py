@@ -118,6 +118,7 @@ def test_shards_accept_growth_one_by_one_and_a_later_projection_keeps_the_order(
     journal.assert_applied(model)
 
 
+@pytest.mark.slow
 def test_retention_of_an_old_partition_explains_the_events_of_entities_that_moved(sqlite_stage):
     journal = _Growing(sqlite_stage, shards=1)
     journal.publish()
@@ -130,6 +131,7 @@ def test_retention_of_an_old_partition_explains_the_events_of_entities_that_move
     assert journal.bridge.verify()["records"] == len(_ENTITIES) * 2
 
 
+@pytest.mark.slow
 def test_running_workers_wait_for_one_that_lags_behind_the_switch(sqlite_stage, database_url):
     journal, model = _Growing(sqlite_stage, shards=1), ReadModel(database_url)
     slow = next(e for e in _ENTITIES if [partition_of(e.encode(), n) for n in (2, 4)] == [0, 2])

@@ -6,6 +6,7 @@ import pytest
 from tests.hostile.targets import BRIDGE
 from tests.integration.conftest import LONG_SESSIONS, StageFactory
 from tests.integration.stage import Stage, event_ids, rows
+from tests.tiers import slow
 from tests.waiting import wait_until
 
 _PROMPT_S = 5.0
@@ -18,7 +19,7 @@ def _undo(stage: Stage, times: int) -> None:
             connection.rollback()
 
 
-@pytest.mark.parametrize("times", [1, 1000])
+@pytest.mark.parametrize("times", [*slow(1), 1000])
 def test_rolled_back_inserts_block_nothing(make_stage: StageFactory, times: int) -> None:
     stage = make_stage(more=LONG_SESSIONS)
     first, second = rows("a", 10), rows("a", 1, start=11)

@@ -74,6 +74,7 @@ def _purge_waits(stage: ForeignStage) -> bool:
         return bool(connection.execute(query.encode()).fetchall())
 
 
+@pytest.mark.slow
 def test_a_relay_killed_during_a_purge_loses_and_duplicates_nothing(
     stage: ForeignStage,
 ) -> None:

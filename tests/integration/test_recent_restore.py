@@ -22,7 +22,10 @@ def _state(file):
         return db.execute("SELECT * FROM bridge_state").fetchall()
 
 
-@pytest.mark.parametrize(("entity", "retention_ms"), [("e", -1), ("other", -1), ("other", 0)])
+@pytest.mark.parametrize(
+    ("entity", "retention_ms"),
+    [("e", -1), pytest.param("other", -1, marks=pytest.mark.slow), ("other", 0)],
+)
 def test_the_relay_stops_and_reanchor_publishes_the_rows_it_would_have_skipped(
     sqlite_stage, tmp_path, entity, retention_ms
 ):

@@ -35,6 +35,7 @@ def append(stage: Stage, nr: int) -> None:
         pytest.param(SWAP, id="swapped", marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.slow
 def test_init_and_reanchor_publish_missed_rows_in_order(stage: Stage, loss: str) -> None:
     append(stage, 1)
     stage.bridge.run("relay", "--until-caught-up")

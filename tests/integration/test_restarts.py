@@ -109,6 +109,7 @@ def _length(stage: Stage, relay: Relay) -> int:
     return stage.reader.log_length(stage.topic(), 1)
 
 
+@pytest.mark.slow
 def test_the_relay_exits_and_names_a_server_that_is_unreachable_at_startup(
     stage: Stage, tmp_path: Path
 ) -> None:

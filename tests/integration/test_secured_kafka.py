@@ -327,6 +327,7 @@ COMMANDS = [
     [("admin", "wrong", "rejected the SCRAM-SHA-512 login"), ("nobody", PASSWORD, "bridge acls")],
     ids=["login", "acl"],
 )
+@pytest.mark.slow
 def test_every_command_exits_with_3(secured_kafka, tmp_path, app, user, password, words):
     secured_kafka.set_password("nobody")
     shop = Shop(tmp_path, app, secured_kafka.address("SASL"), secured_kafka.scram(user, password))
@@ -425,6 +426,7 @@ def test_the_printed_acls_are_enough_for_each_role(secured_kafka, tmp_path, app)
     assert shop.projected() == list(range(1, 21))
 
 
+@pytest.mark.slow
 def test_a_projection_runs_without_any_acl_on_the_cursor_topic(secured_kafka, tmp_path, app):
     """Version 0.1.0 needed none."""
     shop = restricted_shop(secured_kafka, tmp_path, app, "relay")
@@ -465,6 +467,7 @@ def test_check_finds_each_missing_acl(secured_kafka, tmp_path, app):
     assert not [name for name in secured_kafka.admin.list_topics().topics if app in name]
 
 
+@pytest.mark.slow
 def test_check_does_not_disturb_a_running_relay(secured_kafka, tmp_path, app):
     shop = restricted_shop(secured_kafka, tmp_path, app)
     with Relay(shop.bridge) as relay:

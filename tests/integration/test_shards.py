@@ -90,6 +90,7 @@ def test_a_shard_that_is_stuck_stops_no_other(make_stage: StageFactory) -> None:
         assert relay.terminate() == 0
 
 
+@pytest.mark.slow
 def test_a_topic_that_is_gone_stops_only_the_shard_that_wrote_to_it(
     make_stage: StageFactory,
 ) -> None:

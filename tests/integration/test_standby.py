@@ -72,6 +72,7 @@ def _database_of(url: str) -> str:
 @pytest.mark.parametrize(
     "ordering", ["auto", *(pytest.param(one, marks=pytest.mark.slow) for one in ("gaps", "wal"))]
 )
+@pytest.mark.slow
 def test_nothing_is_published_before_the_standby_has_it(
     primary: PostgresServer, stages: Stages, ordering: str
 ) -> None:
@@ -234,6 +235,7 @@ def _after_a_relay(stage: Stage) -> None:
         pytest.param(_after_a_relay, 1, id="after-a-relay"),
     ],
 )
+@pytest.mark.slow
 def test_the_witness_detects_a_restored_database_that_has_new_writes(
     prepare: Callable[[Stage], None], renewals: int, stages: Stages
 ) -> None:

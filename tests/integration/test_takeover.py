@@ -101,6 +101,7 @@ def test_a_frozen_relay_comes_back_stands_by_and_takes_over_again(stage: Stage) 
         ),
     ],
 )
+@pytest.mark.slow
 def test_a_relay_without_its_database_leaves_its_shard_to_one_that_has_it(
     make_stage: StageFactory, harm: Callable[[Forwarder], None], stall_ms: int, words: str
 ) -> None:
@@ -122,6 +123,7 @@ def test_a_relay_without_its_database_leaves_its_shard_to_one_that_has_it(
     stage.judge()
 
 
+@pytest.mark.slow
 def test_a_relay_that_loses_its_database_sessions_reconnects(stage: Stage) -> None:
     _write_backlog(stage)
     with stage.relay() as relay:
@@ -164,6 +166,7 @@ def test_a_relay_until_caught_up_does_not_disturb_one_that_runs(stage: Stage) ->
         relay.check_alive()
 
 
+@pytest.mark.slow
 def test_a_relay_that_is_alone_again_after_a_crash_resumes(stage: Stage) -> None:
     _write_backlog(stage)
     with stage.relay("first") as first:

@@ -54,6 +54,7 @@ def test_the_only_topic_deleted_between_two_relays_is_reported_and_not_auto_crea
     assert stage.topic() not in admin.list_topics(timeout=30).topics
 
 
+@pytest.mark.slow
 def test_too_few_brokers_for_a_new_topic_park_nothing(stage: Stage) -> None:
     """Brokers return the same error while some of them are restarting."""
     stage.bridge.run("relay", "--until-caught-up")
@@ -66,6 +67,7 @@ def test_too_few_brokers_for_a_new_topic_park_nothing(stage: Stage) -> None:
     assert event_ids(stage.records()) == [event.id for event in events]
 
 
+@pytest.mark.slow
 def test_an_oversize_event_optionally_stops_the_relay_and_harms_no_small_one(
     make_stage: StageFactory, administrator: Administrator
 ) -> None:
@@ -98,6 +100,7 @@ def test_an_event_just_within_the_limit_of_its_topic_is_published(
     stage.judge()
 
 
+@pytest.mark.slow
 def test_a_limit_lowered_while_the_relay_runs_is_detected(
     make_stage: StageFactory, administrator: Administrator
 ) -> None:

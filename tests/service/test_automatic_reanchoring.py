@@ -94,6 +94,7 @@ def test_one_relay_reanchors_reports_the_loss_and_all_go_on(diverged, postgres, 
     stage.judge_payloads(late=0)
 
 
+@pytest.mark.slow
 def test_a_standby_whose_url_names_an_old_copy_never_reanchors(diverged):
     stage, copy = diverged
     bridge = stage.bridge.but_for("journals.orders.url", copy, "copy")

@@ -58,6 +58,7 @@ def test_paused_relays_stay_ready_and_publish_nothing_even_after_a_restart(make_
     stage.judge()
 
 
+@pytest.mark.slow
 def test_after_a_command_the_old_relay_waits_unready_and_the_held_one_takes_over(make_stage):
     stage = make_stage({"on_fatal": "exit"}, partitions=2)
     held = stage.bridge.but_for("relay", {"shards": 2, "on_fatal": "hold"}, "two")

@@ -52,6 +52,7 @@ def test_leader_and_standby_are_ready_and_the_standby_takes_over(make_stage):
     assert changes[-1][1] == "leading"
 
 
+@pytest.mark.slow
 def test_held_relay_names_the_cause_measures_its_lag_and_recovers(make_stage):
     stage = make_stage({"on_poison": "stop"})
     stage.append(rows("a", 2) + rows("b", 1, padding=_TOO_LARGE) + rows("c", 4))

@@ -83,8 +83,9 @@ _FIRST_SEEDS = {
     "commits-during-a-reset": 38,
     "cursor-kept-across-producers": 96,
     "cursor-read-up-to-stable-offset": 12,
+    "cut-transaction-not-put-back": 13,
     "ids-given-up-without-second-read": 413,
-    "late-events-forgotten": 38,
+    "late-events-forgotten": 52,
     "late-outcomes-accepted": 15,
     "log-position-not-advanced": 93,
     "lossy-failover-taken-for-a-switch-over": 32,
@@ -93,7 +94,7 @@ _FIRST_SEEDS = {
     "read-ahead-kept-when-starting-over": 15,
     "reset-keeps-dead-letters": 2,
     "stale-cursor-believed": 81,
-    "stale-heads-believed": 45,
+    "stale-heads-believed": 124,
     "unknown-outcome-is-committed": 15,
     "unknown-outcome-is-resent": 15,
     "witness-of-a-successor-driven-out": 95,
@@ -172,6 +173,7 @@ def test_every_fault_is_exercised() -> None:
     assert [name for name, count in counts.items() if count == 0] == []
 
 
+@pytest.mark.slow
 def test_a_failure_shrinks_to_what_it_needs() -> None:
     (no_filter,) = (m for m in MUTATIONS if m.name == "no-duplicate-filter")
     with no_filter.apply():

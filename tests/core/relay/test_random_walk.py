@@ -65,6 +65,7 @@ def test_parked_events_wait_in_order_and_are_released_exactly_once(
 
 
 @pytest.mark.parametrize("seed", _seeds(1, 5))
+@pytest.mark.slow
 def test_a_long_walk_with_poison_parks_releases_and_discards(seed: int) -> None:
     world = _walk(Random(seed), 0.03, 2_000, 0.05)
     broker = world.broker

@@ -189,6 +189,7 @@ def test_a_running_connector_is_detected_before_during_and_after(deleting, monke
     assert len(deleting.consumed()) == len(deleting.written) + 1
 
 
+@pytest.mark.slow
 def test_an_interrupted_command_keeps_relays_out_and_resumes(deleting, monkeypatch):
     deleting.configure(relay={"shards": 2})
     expected = _killed_with_one_partition_behind(deleting)
@@ -329,6 +330,7 @@ def test_verify_still_fails_afterwards_with_json_keys_and_tombstones(keeping, mo
     assert _missing(keeping) == [("x", None)]
 
 
+@pytest.mark.slow
 def test_reanchor_after_a_purge_repeats_neither_producers_events(keeping):
     expected = _killed_with_one_partition_behind(keeping)
     keeping.counts()

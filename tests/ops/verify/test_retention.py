@@ -117,6 +117,7 @@ def test_reanchor_publishes_what_is_certainly_missing_and_asks_about_the_rest(tr
     assert trimmed.differences(0) == {"late": 1}  # a/1, after a/4
 
 
+@pytest.mark.slow
 def test_reanchor_skips_no_event_that_is_written_after_its_comparison(trimmed):
     reanchorer = Reanchorer(load_config(trimmed.file, {}), "orders", if_unknown="skip")
     trimmed.append("c", 1, 1)

@@ -133,6 +133,7 @@ def test_one_rotation_finds_differences_in_old_events(shop: Shop) -> None:
 
 
 @pytest.mark.usefixtures("relay")
+@pytest.mark.slow
 def test_concurrent_relay_and_operator_activity_is_no_difference(
     shop: Shop, kafka: KafkaBroker
 ) -> None:

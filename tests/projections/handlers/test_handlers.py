@@ -212,6 +212,7 @@ SOUND = {
 
 
 @pytest.mark.parametrize("kind", SOUND)
+@pytest.mark.sampled
 def test_each_event_is_applied_once(model: Model, kind: str) -> None:
     project(SOUND[kind], SqlStore(model.url))
     assert model.applied() == ALL
@@ -288,6 +289,7 @@ ENDINGS: dict[str, Mistake] = {
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
+@pytest.mark.sampled
 def test_ending_the_transaction_fails_the_event(model: Model, ending: str) -> None:
     async def hides_it(tx: Any) -> None:
         with suppress(Exception):
@@ -400,6 +402,7 @@ def test_exiting_stops_the_projection_with_an_error(delivery: str) -> None:
 
 @pytest.mark.parametrize("model", SERVERS, indirect=True)
 @pytest.mark.parametrize("afterwards", ["returns", "writes"])
+@pytest.mark.sampled
 def test_idling_at_one_event_is_no_endless_outage(model: Model, afterwards: str) -> None:
     async def idle_too_long(tx: AsyncConnection) -> None:
         session = await session_id(tx)

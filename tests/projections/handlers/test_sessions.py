@@ -73,6 +73,7 @@ def _at(function, lines_below=0):
 @pytest.mark.parametrize(
     ("handler", "lines_below"), [(adds, 0), (adds_plainly, 0), (flushes, 2), (commits, 2)]
 )
+@pytest.mark.sampled
 def test_a_failed_flush_is_attributed_to_its_event(model, handler, lines_below):
     model.assert_stops_at_the_bad_event(handler, _at(handler, lines_below))
 
@@ -141,6 +142,7 @@ def _commits_and_raises(tx):
         (_commits_and_raises, "KeyError"),
     ],
 )
+@pytest.mark.sampled
 def test_a_misused_session_loses_nothing(model, mistake, why):
     async def handler(event, tx: AsyncSession):
         tx.add(Applied(n=event.sequence_nr))

@@ -49,6 +49,7 @@ def running(app: Application) -> Reading:
 
 @pytest.mark.parametrize("loss", LOSSES)
 @pytest.mark.parametrize("how", TRIGGER)
+@pytest.mark.sampled
 def test_bypassed_rows_stop_the_relay_until_a_reanchor(
     application: MakeApplication, how: str, loss: str
 ) -> None:

@@ -17,7 +17,6 @@ from tests.contracts.journal_subject import Reading, keys
 from tests.journals.postgres.application import EVENTS, MakeApplication, payloads, problems
 from tests.ops.verify.content_check import MAX_PAYLOAD, require_same_content
 from tests.services import PostgresServer
-from tests.tiers import sampled
 
 WAYS = ("outbox", "columns", "gaps")
 SMALL = PageLimits(max_rows=7, max_bytes=4_000, event=EventLimits(20_000, 10_000))
@@ -49,7 +48,9 @@ _SCHEMAS = [
 ]
 
 
-@pytest.mark.parametrize(("seed", "how"), sampled(range(len(_SCHEMAS)), WAYS))
+@pytest.mark.parametrize("seed", range(len(_SCHEMAS)))
+@pytest.mark.parametrize("how", WAYS)
+@pytest.mark.sampled
 def test_every_row_is_delivered_once(application: MakeApplication, how: str, seed: int) -> None:
     document, tags, time, columns = _SCHEMAS[seed]
     app = application(
@@ -191,6 +192,7 @@ def test_common_id_types(application: MakeApplication, kind: str, value: str, ho
 
 @pytest.mark.parametrize("kind", ["citext", "text COLLATE anycase"])
 @pytest.mark.parametrize("how", WAYS)
+@pytest.mark.sampled
 def test_ids_that_differ_in_case_stay_apart(
     application: MakeApplication, kind: str, how: str
 ) -> None:
