@@ -16,7 +16,15 @@ from tests.services.kafka_jars import KAFKA_VERSION
 __all__ = []
 
 _ROOT = Path(__file__).parents[2]
-_TOOLS = ("hypothesis", "jsonschema", "pytest", "pytest-timeout", "pytest-xdist", "testcontainers")
+_TOOLS = (
+    "asyncpg",
+    "hypothesis",
+    "jsonschema",
+    "pytest",
+    "pytest-timeout",
+    "pytest-xdist",
+    "testcontainers",
+)
 _QUICK_START = ("tests/versions",)
 # These reach the libraries that the quick start does not use, or uses only in part.
 _LIBRARY_TESTS = (
