@@ -14,7 +14,8 @@ INSTALL = if [ "$$(id -u)" = 0 ]; then apt-get update -q \
   else echo "missing, please install: $$*" >&2; fi
 
 .PHONY: setup python packages upgrade demo quickstart docs lint compiled prepared \
-  test-fast test test-stores test-full test-failover test-versions test-consumers test-mysqlclient simulate chaos benchmark
+  test-fast test test-extended test-stores test-full test-failover test-versions test-consumers test-mysqlclient \
+  simulate chaos benchmark
 
 # In parallel: each keeps one core busy.
 setup: python
@@ -106,10 +107,14 @@ EVERYDAY = PYTHONDONTWRITEBYTECODE= BRIDGE_TEST_FORK=1 $(PYTEST) --hypothesis-se
 
 test-fast: WORKERS = auto
 test-fast: compiled
-	$(EVERYDAY) -m 'not (servers or stores or slow)'
+	$(EVERYDAY) -m 'not (servers or extended or stores or slow)'
 
 test: prepared
-	$(EVERYDAY) -m 'not (stores or slow)'
+	$(EVERYDAY) -m 'not (extended or stores or slow)'
+
+test-extended: setup
+	@$(MAKE) --no-print-directory compiled
+	$(EVERYDAY) -m 'extended and not (stores or slow)'
 
 test-stores: setup
 	@$(MAKE) --no-print-directory compiled

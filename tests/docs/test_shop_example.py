@@ -9,6 +9,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+import pytest
+
 from tests.docs.pages import code_blocks
 from tests.services.ports import reserve_port
 
@@ -24,6 +26,7 @@ done
 """
 
 
+@pytest.mark.extended
 def test_the_readme_runs_as_printed(database_url, kafka, app, tmp_path, request):
     port = reserve_port()
     request.addfinalizer(port.release)

@@ -194,5 +194,6 @@ def outage(cluster: KafkaBroker, app: str) -> RealOutage:
     return RealOutage(cluster, app)
 
 
+@pytest.mark.extended
 class TestOutage(OutageContract):
     """A broker is down while transactions complete."""

@@ -211,6 +211,7 @@ def connections(kafka, folder):
         pytest.param("MSK IAM", "none", marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.extended
 def test_what_works_for_the_relay_works_for_projections(
     secured_kafka, tmp_path, app, connection, codec
 ):
@@ -412,6 +413,7 @@ def without(acls, name, operation):
     ]
 
 
+@pytest.mark.extended
 def test_the_printed_acls_are_enough_for_each_role(secured_kafka, tmp_path, app):
     shop = restricted_shop(secured_kafka, tmp_path, app, "relay")
     with Relay(shop.bridge) as relay:
@@ -448,6 +450,7 @@ def test_the_printed_acls_are_enough_to_reshard_and_reanchor(secured_kafka, tmp_
     assert [topic.partitions for topic in topics.values()] == [2]
 
 
+@pytest.mark.extended
 def test_check_finds_each_missing_acl(secured_kafka, tmp_path, app):
     shop = restricted_shop(secured_kafka, tmp_path, app)
     assert shop.checks() == (0, [])

@@ -121,6 +121,7 @@ def test_a_standby_is_refused_and_identified_as_one(
     assert stage.reader.log_length(stage.topic(), 1) == 0
 
 
+@pytest.mark.extended
 def test_a_promoted_standby_is_accepted_only_on_proof(
     primary: PostgresServer, stages: Stages
 ) -> None:

@@ -112,6 +112,7 @@ def test_a_standby_whose_url_names_an_old_copy_never_reanchors(diverged):
 @pytest.mark.parametrize(
     "events", [pytest.param(0, marks=pytest.mark.slow), 2], ids=["empty", "unrelated"]
 )
+@pytest.mark.extended
 def test_a_lone_relay_does_not_reanchor_onto_another_database(make_stage, postgres, events):
     stage = make_stage(_RELAY)
     stage.append(rows("a", 2))

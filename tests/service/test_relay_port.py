@@ -146,6 +146,7 @@ def test_bypassed_rows_are_counted(make_stage, database_url):
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.extended
 def test_readiness_follows_the_database_and_the_broker_and_liveness_does_not(
     private_postgres, private_kafka, tmp_path, app
 ):

@@ -36,6 +36,7 @@ def test_relays_that_could_not_take_over_stay_unready_and_out_of_the_group(make_
     stage.judge()
 
 
+@pytest.mark.extended
 def test_a_standby_leaves_when_its_database_stops_matching(make_stage, postgres, tmp_path):
     stage, url_file = make_stage(), tmp_path / "url"
     other = postgres.create_database()

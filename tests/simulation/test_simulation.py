@@ -136,6 +136,7 @@ def test_a_hidden_cursor_hides_a_restore_if_any_shard_may_start_first() -> None:
     assert "written to a restored database" in str(result.failure)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.name)
 def test_deliberate_faults_are_found(mutation: Mutation) -> None:
     plans = sorted(mutation.plans(), key=lambda plan: plan.seed != _FIRST_SEEDS.get(mutation.name))

@@ -235,6 +235,21 @@ def test_an_applications_connection_gets_its_settings_back(url: str) -> None:
     asyncio.run(work())
 
 
+async def _await_statistics(connection: Any) -> None:
+    """Wait until PostgreSQL has published the session's counters, which it does when idle."""
+
+    async def scans() -> int:
+        await connection.commit()
+        query = "SELECT pg_stat_get_numscans('pg_transform'::regclass)"
+        return int((await connection.exec_driver_sql(query)).scalar())
+
+    before = await scans()
+    await connection.exec_driver_sql("SELECT * FROM pg_transform")  # nothing else scans it
+    async with asyncio.timeout(60):
+        while await scans() == before:
+            await asyncio.sleep(0.05)
+
+
 async def _work_done(engine: Any, steps: list[int]) -> int:
     """Return a counter that grows with the rows that the engine's only connection has read."""
     async with engine.connect() as connection:
@@ -245,8 +260,7 @@ async def _work_done(engine: Any, steps: list[int]) -> int:
         if engine.dialect.name != "postgresql":
             rows = await connection.exec_driver_sql("SHOW STATUS LIKE 'Handler_read%%'")
             return sum(int(value) for _, value in rows)
-        await connection.exec_driver_sql("SELECT pg_stat_force_next_flush()")
-        await connection.commit()
+        await _await_statistics(connection)
         query = (
             "SELECT (SELECT sum(seq_tup_read) FROM pg_stat_user_tables)"
             " + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes)"

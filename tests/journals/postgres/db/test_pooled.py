@@ -35,6 +35,7 @@ class ThroughPooler:
         assert session_states(url) == before
 
 
+@pytest.mark.extended
 class TestOutbox(ThroughPooler, direct.TestPostgresOutbox):
     pass
 
