@@ -9,10 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from bridge.cli.catching_up import show_catching_up
-from bridge.cli.confirmation import (
-    confirm,
-    yes_option,
-)
+from bridge.cli.confirmation import confirm, yes_option
 from bridge.cli.options import json_option
 from bridge.cli.state import CliState, pass_state
 from bridge.errors import OperatorError

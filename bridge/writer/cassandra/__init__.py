@@ -8,10 +8,7 @@ import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from cassandra import (
-    ConsistencyLevel,
-    RequestValidationException,
-)
+from cassandra import ConsistencyLevel, RequestValidationException
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Session
 from cassandra.query import BatchStatement, BatchType, BoundStatement
 

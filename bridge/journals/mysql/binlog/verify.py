@@ -21,10 +21,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource
 from bridge.journals.ports.verify import RowState, SourceEvent
-from bridge.journals.shared.verify_source import (
-    position_and_origin,
-    state_in_backfill,
-)
+from bridge.journals.shared.verify_source import position_and_origin, state_in_backfill
 
 __all__ = ["BinlogSource"]
 

@@ -16,9 +16,7 @@ from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
 from bridge.journals.postgres.polling.verify import PostgresSource
 from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.slot import reader_of
-from bridge.journals.shared.verify_source import (
-    position_and_origin,
-)
+from bridge.journals.shared.verify_source import position_and_origin
 
 __all__ = ["PostgresWalSource"]
 
