@@ -10,9 +10,11 @@ import logging
 import re
 import socket
 from collections.abc import Sequence
+from concurrent.futures import Future
 from copy import copy
+from typing import Any
 
-from confluent_kafka import KafkaError
+from confluent_kafka import KafkaError, TopicCollection
 from confluent_kafka.admin import AdminClient
 
 from bridge.config.security import MSK_IAM, KafkaSecurity
@@ -38,6 +40,7 @@ _SETTLE_S = 0.5
 
 _POLL_S = 0.05
 _LISTENERS_MAX = 3
+_PROBED_TOPIC = "bridge-connection-test"
 
 _BROKER_ERROR = re.compile(
     r"(?:\w+://)?(?P<address>[^\s/]+:\d+)/\w+: (?P<text>.*?)(?: \(after \d+ms in state .*)?", re.S
@@ -77,7 +80,7 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
         admin = create_client(AdminClient, properties)
     except BridgeError as e:
         return e
-    request = admin.describe_cluster(request_timeout=2 * _LIMIT_S)
+    request = _probe(admin)
     deadline, listeners = Deadline(_LIMIT_S), None
     cause: BridgeError | None = None
     while not deadline.expired:
@@ -85,7 +88,7 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
         if request.done():
             if (failure := request.exception()) is None or failure.args[0].code() > 0:
                 return None
-            request = admin.describe_cluster(request_timeout=2 * _LIMIT_S)
+            request = _probe(admin)
         if listeners is None and deadline.elapsed_s >= _SETTLE_S:
             listeners = in_background(lambda: _listener_error(settings))
         if not isinstance(cause, SetupError):
@@ -95,6 +98,16 @@ def diagnose(settings: KafkaSettings) -> BridgeError | None:
             if isinstance(cause, SetupError):
                 deadline = Deadline(_SETTLE_S)
     return cause
+
+
+def _probe(admin: AdminClient) -> Future[Any]:
+    """Ask for a topic, which need not exist or be permitted: any response will do.
+
+    A cluster that has fenced all its brokers lists none, and librdkafka aborts the process if the
+    response to ``describe_cluster`` is that empty. This response at least names the topic.
+    """
+    topics = TopicCollection([_PROBED_TOPIC])
+    return admin.describe_topics(topics, request_timeout=2 * _LIMIT_S)[_PROBED_TOPIC]
 
 
 def _is_unknown(address: str) -> bool:
