@@ -242,6 +242,9 @@ class KafkaPublisher:
 
     def _checked(self, check: OffsetCheck | None) -> Failed | None:
         failure = check(self._first_offsets) if check else None
+        # A record that was refused has no offset either, and the refusal says more.
+        if failure and (error := self._transaction_error()):
+            failure = to_failure(error, "delivering records")
         return failure and self._abort(failure)
 
     def _flush(self) -> Failed | None:
@@ -261,11 +264,16 @@ class KafkaPublisher:
     def _cause_of(self, refusal: KafkaException) -> KafkaException:
         """Return why the transaction has failed, where `produce` only says that it has."""
         if refusal.args[0].code() == KafkaError._STATE:
-            try:
-                self._live().begin_transaction()  # a failed transaction raises its error here
-            except KafkaException as e:
-                return e
+            return self._transaction_error() or refusal
         return refusal
+
+    def _transaction_error(self) -> KafkaException | None:
+        """Return the error with which the open transaction has failed, if it has."""
+        try:
+            self._live().begin_transaction()  # raises that error, or else that one is open
+        except KafkaException as e:
+            return None if e.args[0].code() == KafkaError._STATE else e
+        return None
 
     def _make_room(self) -> Failed | None:
         """Wait briefly for room in the client's queue. Fencing can also surface here."""
