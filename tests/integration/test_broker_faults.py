@@ -122,7 +122,7 @@ def test_responses_lost_after_the_broker_acted_lose_and_duplicate_nothing(
     losses = 1 if api is Api.INIT_PRODUCER_ID else 5
     with Proxy(kafka.bootstrap_servers) as proxy:
         stage = make_stage(relay_servers=proxy.address)
-        if api is Api.INIT_PRODUCER_ID:
+        if api in (Api.INIT_PRODUCER_ID, Api.FIND_COORDINATOR):
             proxy.lose_answers(api, losses)  # only requested at startup
         with stage.relay() as relay:
             with Load(stage.url, pause_s=_CALM_S):

@@ -142,15 +142,15 @@ def test_a_relay_with_start_now_survives_a_server_restart(rarely_flushing: Mysql
     subject.close()
 
 
-def test_a_server_that_replicates_from_another_is_refused(rarely_flushing: MysqlServer) -> None:
-    subject = MysqlSubject(rarely_flushing.create_database(), BRIDGE)
+def test_a_server_that_replicates_from_another_is_refused(logging_mysql: MysqlServer) -> None:
+    subject = MysqlSubject(logging_mysql.create_database(), BRIDGE)
     subject.installer().install(None)
-    rarely_flushing.follow(port=1)
+    logging_mysql.follow(port=1)
     try:
         with pytest.raises(SetupError, match="is a replica"):
             Reading(subject)
     finally:  # other tests use the server, too
-        rarely_flushing.promote()
+        logging_mysql.promote()
 
 
 def test_ids_in_steps_are_read_and_warned_of(rarely_flushing: MysqlServer) -> None:
