@@ -22,7 +22,11 @@ from bridge.projections.stores.dialects.mysql import MysqlStoreDialect
 from bridge.projections.stores.dialects.postgres import PostgresStoreDialect
 from bridge.projections.stores.dialects.sqlite import SqliteStoreDialect
 from bridge.projections.stores.engines import new_engine
-from bridge.projections.stores.errors import translate_commit_errors, translate_errors
+from bridge.projections.stores.errors import (
+    is_protocol_error,
+    translate_commit_errors,
+    translate_errors,
+)
 from bridge.projections.stores.tables import ProjectionTables
 from bridge.projections.stores.transaction_guard import TransactionGuard
 
@@ -142,6 +146,8 @@ class ReadModelDatabase:
                     yield connection
                 except BaseException as e:
                     failure = e
+                    if is_protocol_error(e):  # SQLAlchemy 2.0 would return it to the pool
+                        await connection.invalidate()
                     raise
         except Exception as e:
             if failure is None or failure is e:

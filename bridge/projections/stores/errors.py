@@ -23,6 +23,7 @@ __all__ = [
     "code_of",
     "is_busy",
     "is_gone",
+    "is_protocol_error",
     "is_transient",
     "translate_commit_errors",
     "translate_errors",
@@ -71,6 +72,11 @@ def is_gone(error: BaseException) -> bool:
     if isinstance(error, DBAPIError) and error.connection_invalidated:
         return True
     return code_of(error).startswith(_SESSION_ENDED)
+
+
+def is_protocol_error(error: BaseException) -> bool:
+    """Return whether asyncpg failed by itself, as it does on an unread notice of disconnection."""
+    return _of_asyncpg(error) and not code_of(error)
 
 
 def is_transient(error: BaseException) -> bool:
@@ -139,7 +145,7 @@ def _translated(error: Exception, doing: str, *, reached: bool) -> BridgeError |
         isinstance(error, OSError | PoolTimeoutError | OperationalError | InterfaceError)
         or is_gone(error)
         or code.startswith(_OUTAGE_CLASSES)
-        or (_of_asyncpg(error) and not code)
+        or is_protocol_error(error)
     )
     return network_error(what, reached=reached) if is_outage else None
 
