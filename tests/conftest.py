@@ -73,6 +73,8 @@ _SHARED_POSTGRES = {
 }
 
 _DEAR_SERVERS = ("apicurio", "cassandra", "fragile_kafka")
+# Each of these tests starts a cluster. Two at once starve every other test on two cores.
+_CLUSTER_TESTS = ("tests/chaos/", "tests/failover/", "tests/integration/test_cassandra_cluster.py")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -96,8 +98,10 @@ def pytest_report_header() -> list[str]:
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     """Group tests on one worker by file, or by server if that is expensive to start."""
     for item in items:
+        file = item.nodeid.partition("::")[0]
         dear = (name for name in _DEAR_SERVERS if name in item.fixturenames)
-        item.add_marker(pytest.mark.xdist_group(next(dear, item.nodeid.partition("::")[0])))
+        group = next(dear, "clusters" if file.startswith(_CLUSTER_TESTS) else file)
+        item.add_marker(pytest.mark.xdist_group(group))
 
 
 def pytest_collection_finish() -> None:

@@ -18,7 +18,7 @@ from tests.services import KafkaBroker, PostgresServer
 from tests.waiting import wait_until
 
 _WRITING_LIMIT_S = 300.0
-_LIFE_LIMIT_S = 60.0
+_LIFE_LIMIT_S = 180.0
 
 Command = tuple[str, ...]
 

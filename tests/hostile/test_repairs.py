@@ -61,7 +61,7 @@ def model_url(
 @pytest.mark.parametrize(
     ("events", "faults"),
     [
-        (3_000, _SMALL),
+        pytest.param(3_000, _SMALL, marks=pytest.mark.timeout(600)),
         pytest.param(100_000, _FULL, marks=[pytest.mark.slow, pytest.mark.timeout(1_200)]),
     ],
     ids=["small", "full"],
