@@ -26,6 +26,11 @@ __all__ = ["cursors"]
 
 # ruff: noqa: PLC0415 - the imports inside functions are slow, and help does without them
 
+_NOT_RECOVERED = (
+    "  not compared: events that are neither in the table nor in the retained log; if the relay "
+    "had not published them, they are lost"
+)
+
 
 @click.group()
 def cursors() -> None:
@@ -232,6 +237,8 @@ def reanchor(
             click.echo(f"journal {name}")
             for line in reanchorer.findings.lines():
                 click.echo(f"  {line}")
+            if state.config.journals[name].capabilities.numbers_events:
+                click.echo(_NOT_RECOVERED)
             if not dry_run:
                 reanchorer.require_decided()
         if dry_run:

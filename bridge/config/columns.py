@@ -7,7 +7,7 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from bridge.config.section import Violation, refuse
-from bridge.config.values import Identifier, JsonPath, OneOrMany
+from bridge.config.values import Identifier, JsonPath, OneOrMany, ValueReference
 from bridge.layouts import (
     BRIDGE,
     THIRD_PARTY_LAYOUTS,
@@ -17,6 +17,7 @@ from bridge.layouts import (
     TagFormat,
     Tags,
     TimeFormat,
+    reference,
 )
 
 __all__ = ["Columns", "layout_of"]
@@ -29,21 +30,26 @@ _CUSTOM: Final = Layout(
     tags=FixedTags(()),
 )
 _SAME: Final = ("sequence_nr", "payload", "timestamp", "event_type", "metadata", "id", "event_id")
+_ABSENT: Final = "none"
+"""In place of a column: the table lacks the layout's."""
 
-Identifiers = Annotated[tuple[Identifier, ...], Field(strict=False), OneOrMany]
+References = Annotated[tuple[ValueReference, ...], Field(strict=False), OneOrMany]
 
 
 class Columns(BaseModel):
     """A journal's column names. Keys that are left out keep the layout's value.
 
+    All but `sequence_nr`, `id` and `deleted` may be paths into JSON, such as ``body$.order.id``.
+
     Attributes:
         persistence_id: the columns that form the id, joined by ``/`` if there are several.
+        optional_key: publish an event whose id is NULL under its `event_id`.
         sequence_nr: the event's sequence number within its entity.
         payload: the event's content.
         payload_format: whether the payload is text (including JSON) or bytes.
         content_type: the media type of all payloads.
         timestamp: the event's own time.
-        timestamp_format: a date and time, or epoch milliseconds or seconds.
+        timestamp_format: a date and time, epoch milliseconds or seconds, or one of them as text.
         event_type: becomes ``ce_type``.
         event_type_path: the path to the type in a JSON payload, which overrides `event_type`.
         headers: scalar columns that become headers of the same names.
@@ -52,34 +58,36 @@ class Columns(BaseModel):
         id: a unique column that increases with every insert into the table.
         event_id: identifies an event that has no sequence number.
         tags: tags that apply to every event.
-        tags_column, tags_format: the column with each event's own tags, and its format.
+        tags_column, tags_format: the column with each event's own tags, and its format. The values
+            of several columns are joined by ``.`` into one tag.
         tags_path: the path to the tags in a JSON column, as ``$.name.name``.
     """
 
     model_config = ConfigDict(frozen=True, strict=True, extra="forbid", hide_input_in_errors=True)
 
-    persistence_id: Identifiers | None = None
+    persistence_id: References | None = None
+    optional_key: bool | None = None
     sequence_nr: Identifier | None = None
-    payload: Identifier | None = None
+    payload: ValueReference | None = None
     payload_format: Literal["text", "bytes"] | None = None
     content_type: str | None = None
-    timestamp: Identifier | None = None
+    timestamp: ValueReference | None = None
     timestamp_format: TimeFormat | None = None
-    event_type: Identifier | None = None
+    event_type: ValueReference | None = None
     event_type_path: JsonPath | None = None
-    headers: Identifiers | None = None
-    metadata: Identifier | None = None
+    headers: References | None = None
+    metadata: ValueReference | None = None
     deleted: Identifier | None = None
     id: Identifier | None = None
-    event_id: Identifier | None = None
+    event_id: ValueReference | None = None
     tags: Annotated[tuple[str, ...], Field(strict=False), OneOrMany] | None = None
-    tags_column: Identifier | None = None
+    tags_column: References | None = None
     tags_format: TagFormat | None = None
     tags_path: JsonPath | None = None
 
     @model_validator(mode="after")
     def _tags_fit_together(self) -> "Columns":
-        refuse(self._tag_problems())
+        refuse([*self._tag_problems(), *self._path_problems()])
         return self
 
     def _tag_problems(self) -> Iterator[Violation]:
@@ -91,10 +99,24 @@ class Columns(BaseModel):
             for key in ("tags_format", "tags_path"):
                 if getattr(self, key) is not None:
                     yield (key,), "needs tags_column, which is missing"
+        elif not self.tags_column:
+            yield ("tags_column",), "names no column"
+        elif len(self.tags_column) > 1 and (self.tags_format or "value") != "value":
+            yield ("tags_format",), "must be value: several columns form one tag"
+        elif self.tags_path and (self.tags_column[1:] or reference(self.tags_column[0]).members):
+            yield ("tags_path",), "needs tags_column to be one column without a path"
+
+    def _path_problems(self) -> Iterator[Violation]:
+        for key in ("sequence_nr", "id", "deleted"):
+            if "$." in (getattr(self, key) or ""):
+                yield (key,), "must be a column, not a path"
 
     def over(self, layout: Layout) -> Layout:
         """Return `layout` with these columns applied."""
         given: dict[str, Any] = {key: value for key in _SAME if (value := getattr(self, key))}
+        given |= {key: None for key in given if given[key] == _ABSENT and key != "payload"}
+        if self.optional_key is not None:
+            given["optional_key"] = self.optional_key
         if self.persistence_id:
             given["persistence_id"] = self.persistence_id
         if self.payload_format:
@@ -114,12 +136,22 @@ class Columns(BaseModel):
             given["skip"] = (self.deleted, True)
         if tags := self._tags():
             given["tags"] = tags
-        return replace(layout, **given)
+        return _completed(replace(layout, **given))
 
     def _tags(self) -> Tags | None:
         if self.tags_column:
-            return TagColumn(self.tags_column, self.tags_format or "value", self.tags_path)
+            *prefixes, last = self.tags_column
+            return TagColumn(last, self.tags_format or "value", self.tags_path, tuple(prefixes))
         return None if self.tags is None else FixedTags(self.tags)
+
+
+def _completed(layout: Layout) -> Layout:
+    """Fill in what follows from the other columns."""
+    if not layout.persistence_id and layout.identity:
+        layout = replace(layout, persistence_id=(layout.identity,))
+    if layout.timestamp and reference(layout.timestamp).members:
+        layout = replace(layout, time_format="text")
+    return layout
 
 
 def layout_of(name: str, columns: Columns | None) -> Layout:

@@ -12,7 +12,8 @@ from bridge.config.journal_keys import JournalKeys, Watermark
 from bridge.config.secret_files import read_secret
 from bridge.config.section import Violation, refuse
 from bridge.errors import ConfigError
-from bridge.layouts import FixedTags, Layout
+from bridge.layouts import FixedTags, Layout, reference
+from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
 
 __all__ = ["Journal", "Watermark"]
 
@@ -33,9 +34,8 @@ class Journal(JournalKeys):
             alone = reads_log or _names_unordered_store(data)
             derived["install"] = None if alone else "outbox"
             columns = data.get("columns")
-            if not layout.sequence_nr and not (
-                isinstance(columns, dict) and "sequence_nr" in columns
-            ):
+            given = columns.get("sequence_nr") if isinstance(columns, dict) else None
+            if (given or layout.sequence_nr or "none") == "none":
                 # bridge assigns their sequence numbers, so a late commit is not an error.
                 derived["on_inversion"] = "late"
         return derived | data
@@ -91,6 +91,8 @@ def _violations(journal: Journal) -> Iterator[Violation]:
             yield ("columns",), "must be absent: layout bridge has fixed columns"
     else:
         yield from _layout_problems(journal, journal.effective_layout)
+    if journal.message_prefix is not None:
+        yield from _message_problems(journal)
     if journal.outbox_retention_ms and journal.install != "outbox":
         yield ("outbox_retention_ms",), "needs install outbox: there is no outbox otherwise"
     if (journal.url is None) == (journal.url_file is None):
@@ -110,15 +112,51 @@ def _violations(journal: Journal) -> Iterator[Violation]:
         yield from journal.backend.violations(journal)
 
 
+def _message_problems(journal: Journal) -> Iterator[Violation]:
+    if journal.ordering != "wal" or journal.layout != "custom":
+        yield ("message_prefix",), "needs `ordering: wal` and `layout: custom`"
+    elif journal.message_prefix == "bridge":
+        yield ("message_prefix",), "is the prefix of the relay's own messages: choose another"
+    elif journal.schema_name or journal.table != journal.effective_layout.table:
+        yield ("message_prefix",), "conflicts with table and schema: messages have neither"
+
+
 def _layout_problems(journal: Journal, layout: Layout) -> Iterator[Violation]:
     for key in ("persistence_id", "payload"):
         if not getattr(layout, key):
             yield ("columns", key), "is required for layout custom"
+    yield from _reference_problems(journal, layout)
+    if layout.identity is None and journal.numbers_events:
+        what = f"is required: with ordering {journal.ordering}, only it identifies an event"
+        yield ("columns", "event_id"), what
+    elif layout.identity is None and layout.optional_key:
+        yield ("columns", "optional_key"), "needs event_id, and a table without sequence numbers"
     if layout.tags == FixedTags(()):
         yield ("columns",), "neither tags nor tags_column is given: no event would have a topic"
     if journal.install == "columns" and layout.sequence_nr is None:
         what = "columns needs a sequence_nr column: use outbox, which assigns sequence numbers"
         yield ("install",), what
+
+
+def _reference_problems(journal: Journal, layout: Layout) -> Iterator[Violation]:
+    if layout.sequence_nr and any(reference(name).members for name in layout.persistence_id):
+        what = "must be columns, not paths; or set `sequence_nr: none` to have events numbered"
+        yield ("columns", "persistence_id"), what
+    if layout.binary and reference(layout.payload).members:
+        yield ("columns", "payload_format"), "must be text: the payload is a path into JSON"
+    headers = [reference(name).header for name in dict.fromkeys(layout.headers)]
+    if repeated := [name for name in headers if headers.count(name) > 1]:
+        yield ("columns", "headers"), f"two values would become the header {repeated[0]}"
+    columns = {reference(name).column for name in layout.references} - {""}
+    if columns & {SCHEMA, TABLE} and not journal.has_many_tables:
+        what = "need a * in `table` or `schema`, ordering wal, and no sequence_nr"
+        yield ("columns",), f"{SCHEMA} and {TABLE} {what}"
+    if journal.message_prefix is None:
+        if MESSAGE in columns:
+            yield ("columns",), "a path without a column needs message_prefix: write column$.name"
+    elif columns - {MESSAGE} or layout.binary:
+        what = "must all be paths such as $.id, or $ for the whole text: a message has no columns"
+        yield ("columns",), what
 
 
 def _names_unordered_store(data: Mapping[str, object]) -> bool:

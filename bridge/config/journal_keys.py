@@ -1,5 +1,6 @@
 """The keys of one journal. `bridge.config.journal` checks that they fit together."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -90,7 +91,8 @@ class JournalKeys(Section):
         ordering: how new rows are found. ``auto`` picks the strongest that the database supports.
         start: whether rows from before the first start are published.
         schema_name: key ``schema``. None means the server's default, ``public``.
-        table: the name of the journal's table.
+        table: the name of the journal's table. See `has_many_tables`.
+        message_prefix: read PostgreSQL's logical decoding messages with this prefix, not a table.
         metadata_table, index_table: a third-party layout's auxiliary tables in Cassandra or
             MongoDB. None uses the layout's names.
         durability: when a row counts as durable.
@@ -112,14 +114,24 @@ class JournalKeys(Section):
         "akka-cassandra",
         "akka-jdbc",
         "akka-r2dbc",
+        "axon",
+        "axon-jdbc",
+        "cap",
         "custom",
         "debezium-outbox",
+        "django-outbox-pattern",
+        "emmett",
         "eventsourcing",
+        "eventuate-tram",
+        "laravel-event-sourcing",
         "marten",
+        "masstransit",
         "message-db",
         "pekko-cassandra",
         "pekko-jdbc",
         "pekko-r2dbc",
+        "spring-modulith",
+        "watermill",
     ]
     install: Install = None
     columns: Columns | None = None
@@ -137,6 +149,7 @@ class JournalKeys(Section):
     start: Literal["beginning", "now"] = "beginning"
     schema_name: Identifier | None = Field(default=None, alias="schema")
     table: Identifier
+    message_prefix: Identifier | None = None
     metadata_table: Identifier | None = None
     index_table: Identifier | None = None
     durability: Durability = "flushed"
@@ -151,7 +164,22 @@ class JournalKeys(Section):
     @property
     def effective_layout(self) -> Layout:
         """The layout with `columns` applied."""
-        return layout_of(self.layout, self.columns)
+        layout = layout_of(self.layout, self.columns)
+        if self.numbers_events and layout.identity and layout.identity not in layout.headers:
+            # Only this header ties a record to its row.
+            return replace(layout, headers=(*layout.headers, layout.identity))
+        return layout
+
+    @property
+    def numbers_events(self) -> bool:
+        """Whether events come from a log without sequence numbers, so that the relay counts."""
+        reads_log = self.ordering in ("wal", "binlog")
+        return reads_log and layout_of(self.layout, self.columns).sequence_nr is None
+
+    @property
+    def has_many_tables(self) -> bool:
+        """Whether `table` and `schema_name` are patterns, in which ``*`` matches anything."""
+        return self.numbers_events and "*" in f"{self.schema_name}{self.table}"
 
     @property
     def standbys(self) -> StandbyCount:

@@ -16,6 +16,8 @@ from pydantic import (
 )
 from pydantic_core import PydanticCustomError
 
+from bridge.layouts import reference
+
 __all__ = [
     "BATCH_BYTES_MAX",
     "BATCH_BYTES_MIN",
@@ -72,6 +74,7 @@ __all__ = [
     "TopicCount",
     "TransactionMs",
     "TransactionPartitions",
+    "ValueReference",
     "problem",
 ]
 
@@ -154,6 +157,18 @@ def _identifier(value: str) -> str:
     return value
 
 
+def _value_reference(value: str) -> str:
+    try:
+        _identifier(reference(value).column)
+    except ValueError:
+        if "$." not in value:
+            raise
+        raise problem("is not a valid path: expected column$.name or column$.name.name") from None
+    if not value.isprintable():
+        raise problem("is not a valid path: it must be printable")
+    return value
+
+
 def _json_path(value: str) -> str:
     if not _JSON_PATH.fullmatch(value):
         raise problem("is not a valid JSON path: expected $.name or $.name.name")
@@ -215,6 +230,7 @@ class Standbys(BaseModel):
 Name = Annotated[str, AfterValidator(_name)]
 SettingValue = Annotated[str, BeforeValidator(_setting)]
 Identifier = Annotated[str, AfterValidator(_identifier)]
+ValueReference = Annotated[str, AfterValidator(_value_reference)]
 JsonPath = Annotated[str, AfterValidator(_json_path)]
 BootstrapServers = Annotated[str, BeforeValidator(_joined), AfterValidator(_servers)]
 SourceUri = Annotated[str, AfterValidator(_source)]

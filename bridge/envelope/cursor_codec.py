@@ -36,7 +36,7 @@ from bridge.envelope.parked_codec import persistence_id_bytes
 __all__ = ["decode_cursor", "encode_cursor"]
 
 _AVRO = AvroObject(
-    "cursor", *(f"cursor-{version}.avsc" for version in (7, 6, 5, 4, 3, 2)), "cursor.avsc"
+    "cursor", *(f"cursor-{version}.avsc" for version in (8, 7, 6, 5, 4, 3, 2)), "cursor.avsc"
 )
 
 
@@ -147,10 +147,10 @@ def _position_record(position: Position) -> tuple[str, Record]:
         case GapsPosition(highest, missing, retired):
             ids = {"missing": _distances(missing), "retired": _distances(retired)}
             return "bridge.cursor.Gaps", {"highest": highest, **ids}
-        case WalPosition(lsn, rows):
-            return "bridge.cursor.Wal", {"lsn": lsn, "rows": rows}
-        case BinlogPosition(taken, rows):
-            return "bridge.cursor.Binlog", {"gtids": str(taken), "rows": rows}
+        case WalPosition(lsn, rows, last):
+            return "bridge.cursor.Wal", {"lsn": lsn, "rows": rows, "last_number": last}
+        case BinlogPosition(taken, rows, last):
+            return "bridge.cursor.Binlog", {"gtids": str(taken), "rows": rows, "last_number": last}
         case WatermarkPosition(after, swept, feed, tally):
             keys = {"looked_after": _list(after), "swept": swept, "feed": feed}
             return "bridge.cursor.Watermark", {**keys, "tally": _stats_record(tally)}
@@ -207,10 +207,11 @@ def _position(record: Record) -> Position:
     if "highest" in record:
         missing, retired = _ranges(record["missing"]), _ranges(record["retired"])
         return GapsPosition(record["highest"], missing, retired)
+    last_number = record.get("last_number", 0)  # earlier schemas lack it
     if "lsn" in record:
-        return WalPosition(record["lsn"], record["rows"])
+        return WalPosition(record["lsn"], record["rows"], last_number)
     if "gtids" in record:
-        return BinlogPosition(GtidState.parse(record["gtids"]), record["rows"])
+        return BinlogPosition(GtidState.parse(record["gtids"]), record["rows"], last_number)
     if "swept" in record:
         after, tally = _sort_key(record["looked_after"]), _stats(record["tally"])
         return WatermarkPosition(after, record["swept"], record["feed"], tally)

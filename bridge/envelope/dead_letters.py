@@ -7,6 +7,7 @@ from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.parking import ParkingChange
 from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import EncodedRow
+from bridge.envelope.event_copies import copy_records
 from bridge.envelope.headers import APPENDED_HEADER_BYTES, HeaderFactory, unreserved_metadata
 from bridge.envelope.parked_codec import (
     discarded_key,
@@ -31,7 +32,7 @@ SIZE_HEADER = "bridge_dlq_size"
 PAYLOAD_HEADER = "bridge_dlq_payload"
 """``whole``, ``null`` (the journal holds NULL) or ``omitted`` (too large to include).
 
-In every case the journal keeps the event, and a release reads it from there.
+A release reads the event from the journal, or from its copy (`bridge.envelope.event_copies`).
 """
 
 
@@ -45,11 +46,19 @@ class ParkingRecords:
         source: the value of ``ce_source``.
         dead_letters: the dead-letter topic.
         parked, partition: the compacted topic of parked entities, and the shard's partition.
+        copies: also write a complete copy of each event, because the journal cannot find it again.
     """
 
     def __init__(
-        self, source: str, dead_letters: TopicFacts, parked: TopicFacts, partition: int
+        self,
+        source: str,
+        dead_letters: TopicFacts,
+        parked: TopicFacts,
+        partition: int,
+        *,
+        copies: bool = False,
     ) -> None:
+        self._copies = copies
         self._headers = HeaderFactory(source)
         self._dead_letters = dead_letters
         self._parked = parked
@@ -86,6 +95,13 @@ class ParkingRecords:
             if letter is None:
                 return row._replace(problem=_too_long(row, self._dead_letters))
             letters = (letter,)
+        if self._copies and row.source is not None:
+            if isinstance(row.source, UnreadableRow) and row.source.is_partial:
+                why = "it cannot be parked before that limit is raised: its row may be gone"
+                return row._replace(problem=f"{row.problem or row.source.reason}; {why}")
+            if not (copy := copy_records(row.source, self._dead_letters)):
+                return row._replace(problem=_too_long(row, self._dead_letters))
+            letters += tuple(copy)
         state = tuple(self._state(change))
         if not all(_fits(record, self._parked) for record in state):
             return row._replace(problem=_too_long(row, self._parked))

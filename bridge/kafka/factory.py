@@ -177,6 +177,6 @@ def _routing_columns(layout: Layout) -> str:
             tags = json.dumps(sorted(fixed))
         case TagTable(table, column, _):
             tags = f"{table}.{column}"
-        case TagColumn(column, kind, path):
-            tags = f"{column} {path or kind}"
+        case TagColumn(column, kind, path, prefixes):
+            tags = f"{'.'.join((*prefixes, column))} {path or kind}"
     return f"id {'/'.join(layout.persistence_id)}, number {layout.sequence_nr or '-'}, tags {tags}"

@@ -2,6 +2,7 @@
 
 from bridge.layouts.builtin import BRIDGE, BRIDGE_COLUMNS, LAYOUTS, THIRD_PARTY_LAYOUTS
 from bridge.layouts.model import FixedTags, Layout, TagColumn, TagFormat, Tags, TagTable, TimeFormat
+from bridge.layouts.references import Reference, reference
 
 __all__ = [
     "BRIDGE",
@@ -10,9 +11,11 @@ __all__ = [
     "THIRD_PARTY_LAYOUTS",
     "FixedTags",
     "Layout",
+    "Reference",
     "TagColumn",
     "TagFormat",
     "TagTable",
     "Tags",
     "TimeFormat",
+    "reference",
 ]

@@ -167,18 +167,173 @@ MESSAGE_DB = Layout(
 Positions start at 0. The tag is the stream's category: `order` for the stream `order-7`.
 """
 
+AXON = Layout(
+    table="domain_event_entry",
+    persistence_id=("aggregate_identifier",),
+    sequence_nr="sequence_number",
+    payload="payload",
+    binary=True,
+    content_type=None,
+    tags=FixedTags(("events",)),
+    timestamp="time_stamp",
+    time_format="text",
+    event_type="payload_type",
+    headers=("event_identifier", "type", "payload_revision"),
+)
+"""Axon Framework 4 with JPA, under Spring Boot's names. Sequence numbers start at 0.
+
+`global_index` is not used: Hibernate allocates it in blocks, so it is not in the order of inserts.
+"""
+
+AXON_JDBC = replace(
+    AXON,
+    table="domainevententry",
+    persistence_id=("aggregateidentifier",),
+    sequence_nr="sequencenumber",
+    timestamp="timestamp",
+    event_type="payloadtype",
+    headers=("eventidentifier", "type", "payloadrevision"),
+    id="globalindex",
+)
+
+CAP = Layout(
+    table="published",
+    persistence_id=("Content$.Headers.cap-kafka-key",),
+    optional_key=True,
+    sequence_nr=None,
+    payload="Content$.Value",
+    tags=TagColumn("Name"),
+    event_type="Content$.Headers.cap-msg-type",
+    metadata="Content$.Headers",
+    id="Id",
+    id_at_insert=False,
+)
+"""CAP, an event bus for .NET. `Added` is not used: it is in the application's time zone."""
+
+DJANGO_OUTBOX_PATTERN = Layout(
+    table="published",
+    persistence_id=("id",),
+    sequence_nr=None,
+    payload="body",
+    tags=TagColumn("destination"),
+    timestamp="added",
+    headers=("id",),
+    metadata="headers",
+    event_id="id",
+)
+
+EMMETT = Layout(
+    table="emt_messages",
+    persistence_id=("stream_id",),
+    sequence_nr="stream_position",
+    payload="message_data",
+    tags=FixedTags(("events",)),
+    timestamp="created",
+    event_type="message_type",
+    headers=("message_id",),
+    metadata="message_metadata",
+    skip=("message_kind", "C"),
+    id="global_position",
+    id_at_insert=False,
+    updates_rows=True,
+)
+"""Emmett, an event store for TypeScript. It stores commands too, and archives by partition."""
+
+EVENTUATE_TRAM = Layout(
+    table="message",
+    persistence_id=("headers$.PARTITION_ID",),
+    optional_key=True,
+    sequence_nr=None,
+    payload="payload",
+    tags=TagColumn("destination"),
+    timestamp="creation_time",
+    time_format="ms",
+    event_type="headers$.event-type",
+    headers=("id",),
+    metadata="headers",
+    event_id="id",
+)
+
+LARAVEL_EVENT_SOURCING = Layout(
+    table="stored_events",
+    persistence_id=("aggregate_uuid",),
+    optional_key=True,
+    sequence_nr=None,
+    payload="event_properties",
+    tags=FixedTags(("events",)),
+    timestamp="created_at",
+    event_type="event_class",
+    headers=("id", "aggregate_version"),
+    metadata="meta_data",
+    id="id",
+)
+"""spatie/laravel-event-sourcing. An event outside an aggregate has neither its id nor a version."""
+
+MASSTRANSIT = Layout(
+    table="OutboxMessage",
+    persistence_id=("CorrelationId",),
+    optional_key=True,
+    sequence_nr=None,
+    payload="Body$.message",
+    tags=FixedTags(("messages",)),
+    timestamp="SentTime",
+    event_type="MessageType",
+    headers=("MessageId", "DestinationAddress"),
+    metadata="Headers",
+    id="SequenceNumber",
+    event_id="MessageId",
+)
+
+SPRING_MODULITH = Layout(
+    table="event_publication",
+    persistence_id=("id",),
+    sequence_nr=None,
+    payload="serialized_event",
+    tags=TagColumn("listener_id"),
+    timestamp="publication_date",
+    event_type="event_type",
+    headers=("id",),
+    event_id="id",
+)
+"""Spring Modulith writes an event once for each listener, so each listener gets a topic."""
+
+WATERMILL = Layout(
+    table="watermill_events",
+    persistence_id=("uuid",),
+    sequence_nr=None,
+    payload="payload",
+    tags=FixedTags(("events",)),
+    timestamp="created_at",
+    event_type="metadata$.name",
+    headers=("uuid",),
+    metadata="metadata",
+    id="offset",
+    event_id="uuid",
+)
+"""Watermill's SQL publisher for Go, which has one such table for each topic."""
+
 THIRD_PARTY_LAYOUTS: Final[Mapping[str, Layout]] = {
     "actor-ts": ACTOR_TS,
     "akka-cassandra": AKKA_CASSANDRA,
     "akka-jdbc": AKKA_JDBC,
     "akka-r2dbc": AKKA_R2DBC,
+    "axon": AXON,
+    "axon-jdbc": AXON_JDBC,
+    "cap": CAP,
     "debezium-outbox": DEBEZIUM_OUTBOX,
+    "django-outbox-pattern": DJANGO_OUTBOX_PATTERN,
+    "emmett": EMMETT,
     "eventsourcing": EVENTSOURCING,
+    "eventuate-tram": EVENTUATE_TRAM,
+    "laravel-event-sourcing": LARAVEL_EVENT_SOURCING,
     "marten": MARTEN,
+    "masstransit": MASSTRANSIT,
     "message-db": MESSAGE_DB,
     "pekko-cassandra": AKKA_CASSANDRA,
     "pekko-jdbc": PEKKO_JDBC,
     "pekko-r2dbc": AKKA_R2DBC,
+    "spring-modulith": SPRING_MODULITH,
+    "watermill": WATERMILL,
 }
 """Every built-in layout except `bridge`."""
 

@@ -2,17 +2,22 @@
 
 All code that reads a third-party table derives its statements from a `Layout`: the backends, the
 outbox triggers, `verify`, and the WAL and binlog readers. Names are unquoted, and nothing here is
-executed.
+executed. Most names may also be paths into JSON: see `bridge.layouts.references`.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
+from bridge.layouts.references import SCHEMA, TABLE, reference
+
 __all__ = ["FixedTags", "Layout", "TagColumn", "TagFormat", "TagTable", "Tags", "TimeFormat"]
 
-TimeFormat = Literal["ms", "s", "time"]
-"""Milliseconds or seconds since 1970-01-01 UTC, or a timestamp (UTC unless it has a zone)."""
+TimeFormat = Literal["ms", "s", "time", "text"]
+"""Milliseconds or seconds since 1970-01-01 UTC, or a timestamp (UTC unless it has a zone).
+
+``text``: a string in ISO 8601, or of seconds (10 digits) or milliseconds (13 digits).
+"""
 
 TagFormat = Literal["value", "json", "commas", "category"]
 """How a column holds tags. ``value``: one tag or a native array. ``json``: a string or a list of
@@ -26,11 +31,13 @@ class TagColumn:
 
     Attributes:
         path: their location in a JSON column, as ``$.name.name``; None for the whole value.
+        prefixes: columns whose values precede a single tag, each followed by a dot.
     """
 
     column: str
     format: TagFormat = "value"
     path: str | None = None
+    prefixes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +88,8 @@ class Layout:
         binary_payload: an optional column of bytes that replaces `payload` unless it is NULL.
         updates_rows: the framework updates or moves rows after it has written them.
         content_type_column: a column with each event's media type, in place of `content_type`.
+        optional_key: an event whose persistence id is NULL is an entity of its own, whose id is
+            the value of `identity`.
         is_own: `bridge init` creates the table, with a commit order of its own.
     """
 
@@ -105,6 +114,7 @@ class Layout:
     updates_rows: bool = False
     content_type_column: str | None = None
     is_own: bool = False
+    optional_key: bool = False
 
     @property
     def key(self) -> tuple[str, ...]:
@@ -113,7 +123,7 @@ class Layout:
 
     @property
     def tag_column(self) -> str | None:
-        """The journal's column with the tags, if they are in one."""
+        """The reference to the tags, if they are in the journal's table."""
         return self.tags.column if isinstance(self.tags, TagColumn) else None
 
     @property
@@ -136,9 +146,22 @@ class Layout:
         return None if self.sequence_nr else self.event_id or self.id
 
     @property
-    def names(self) -> tuple[str, ...]:
-        """The distinct columns that are read, except `binary_payload`."""
+    def references(self) -> tuple[str, ...]:
+        """The distinct values that are read, except `binary_payload`."""
         single = (self.sequence_nr, self.payload, self.tag_column, self.timestamp, self.event_type)
         more = (self.metadata, self.skip[0] if self.skip else None, self.id, self.identity)
-        named = (*self.persistence_id, *single, *self.headers, *more)
+        prefixes = self.tags.prefixes if isinstance(self.tags, TagColumn) else ()
+        named = (*self.persistence_id, *single, *self.headers, *more, *prefixes)
         return tuple(dict.fromkeys(name for name in named if name is not None))
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The table's distinct columns that are read, except `binary_payload`."""
+        columns = (reference(name).column for name in self.references)
+        return tuple(dict.fromkeys(name for name in columns if name not in (SCHEMA, TABLE)))
+
+    @property
+    def parses_text(self) -> bool:
+        """Whether a value is a path into JSON, or the time is a string."""
+        has_paths = any(reference(name).members for name in self.references)
+        return has_paths or (self.timestamp is not None and self.time_format == "text")

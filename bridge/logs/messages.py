@@ -53,6 +53,9 @@ MESSAGES: Final[Mapping[str, str]] = {
     "transactions_hidden": "Open transactions cannot be listed, so missing ids do not expire.",
     "install_warning": "`bridge init` continues despite a risk; `what` and `hint` name it.",
     "purged_rows_left_out": "Rows of the table are not published: their copies were purged.",
+    "older_rows_left_out": "A new cursor starts inside the log; older rows are not published.",
+    "table_joined_late": "A table was renamed into the journal; its older rows are not published.",
+    "message_not_transactional": "A non-transactional logical decoding message is not published.",
     "event_deleted_while_read": "An event was deleted before its payload was read.",
     # Stores without a commit order
     "ordering_chosen": "The journal is read by this ordering.",

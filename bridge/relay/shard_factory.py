@@ -14,7 +14,7 @@ from bridge.envelope.published_heads import HeadRecords
 from bridge.envelope.records import OutboundRecord, RowEncoder, TopicFacts
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_health, open_journal
-from bridge.kafka.admin.topics import cursor_topic_name, parked_topic_name
+from bridge.kafka.admin.topics import cursor_topic_name, dead_letter_topic_name, parked_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.membership import GroupMembership
 from bridge.kafka.factory import (
@@ -29,6 +29,7 @@ from bridge.kafka.produce.publisher import KafkaPublisher
 from bridge.kafka.record_formats import formatter_of, schema_ids_of
 from bridge.kafka.schema_registry.schema_ids import MAX_WAITING_EVENTS
 from bridge.kafka.state.cursors import KafkaSiblings
+from bridge.kafka.state.event_copies import KafkaEventCopies
 from bridge.kafka.state.heads import KafkaHeads
 from bridge.relay.process.instance import Gate
 from bridge.relay.process.standby import ShardClients, Standby
@@ -206,7 +207,8 @@ class KafkaShardFactory:
         config, journal = self._config, self._journal
         names = topic_names(config, journal)
         source = config.journals[journal].source.format(app=config.app, journal=journal)
-        parking = ParkingRecords(source, *self._internal_topics(), shard)
+        copies = config.journals[journal].capabilities.numbers_events
+        parking = ParkingRecords(source, *self._internal_topics(), shard, copies=copies)
         schema_ids = schema_ids_of(config, journal, self._may_park())
         encoder = RowEncoder(
             names,
@@ -251,10 +253,14 @@ class KafkaShardFactory:
         )
 
     def _state_readers(self, shard: int) -> StateReaders:
-        settings = self._brokers.settings
+        settings, copies = self._brokers.settings, None
+        if self._config.journals[self._journal].capabilities.numbers_events:
+            name = dead_letter_topic_name(self._config.app, self._journal)
+            copies = KafkaEventCopies(settings, self._brokers.topics, name)
         return StateReaders(
             KafkaSiblings(settings, self._cursor_topic, shard, self._shards),
             parked_store(self._config, self._journal, shard, settings),
+            copies,
         )
 
     def _wrapped(self, journal: JournalReader) -> JournalReader:
@@ -339,6 +345,8 @@ def _has_aggregate_types(journal: Journal) -> bool:
 
 def _stored_in(journal: Journal) -> str | None:
     """Name the copy to correct, where a release does not read the application's own row."""
+    if journal.capabilities.numbers_events:
+        return "its copy in the dead-letter topic"
     if journal.install != "outbox":
         return None
     return "its copy in table bridge_outbox, or from the journal if it has no copy"

@@ -6,12 +6,12 @@ names: A caused B caused C must also hold in a partition that has A and C but no
 
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, fields
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, fields, replace
 
 from tests.hostile.events import Event, EventId, Record
 
-__all__ = ["Findings", "check"]
+__all__ = ["Findings", "check", "with_writers_numbers"]
 
 _EXAMPLES = 5
 
@@ -143,6 +143,20 @@ def _malformed(event: Event, record: Record) -> Iterable[str]:
         yield f"ce_tags {headers.get('ce_tags')!r}"
     if "bridge_late" in headers:
         yield "marked late, though no event of this run is"
+
+
+def with_writers_numbers(records: Iterable[Record]) -> Iterator[Record]:
+    """Replace the relay's sequence numbers in ``ce_id``, if they rise, by those in the payloads.
+
+    `check` then reports a record whose number does not rise as malformed.
+    """
+    last: dict[tuple[str, bytes | None], int] = {}
+    for record in records:
+        headers, entity = dict(record.headers), (record.topic, record.key)
+        number = int(headers["ce_sequence"] or b"")
+        if number > last.get(entity, 0) and headers["ce_id"] == b"%b/%d" % (record.key, number):
+            last[entity], headers["ce_id"] = number, str(_event_id(record)).encode()
+        yield replace(record, headers=tuple(headers.items()))
 
 
 def _tags(header: bytes | None) -> object:

@@ -9,7 +9,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from tests.hostile.checker import Findings, check
+from tests.hostile.checker import Findings, check, with_writers_numbers
 from tests.hostile.consumer import TopicReader
 from tests.hostile.events import Event, Record
 from tests.hostile.plans import ALL_EVENTS
@@ -95,11 +95,14 @@ class Scenario:
             writers = HostileWriters(writer_url, self.target, self.rows, seed=self.seed)
             written, writing_s = _Killer(self, bridge, reader, app, on_start).accompany(writers)
             bridge.run("relay", "--until-caught-up", timeout_s=_CATCHING_UP_LIMIT_S)
+            records = map(as_raw, reader.read())
+            if self.target.journal.get("columns", {}).get("sequence_nr") == "none":
+                records = with_writers_numbers(records)
             return Outcome(
                 written=len(written),
                 hostilities=writers.done,
                 writing_s=writing_s,
-                findings=check(written, map(as_raw, reader.read()), lambda tag: f"{app}.{tag}"),
+                findings=check(written, records, lambda tag: f"{app}.{tag}"),
                 verified=bridge.verify(),
             )
 

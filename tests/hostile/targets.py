@@ -23,6 +23,7 @@ __all__ = [
     "BRIDGE_WAL",
     "COUNTED",
     "GENERIC",
+    "UNNUMBERED_WAL",
     "Connection",
     "HostileTarget",
     "StoredJournal",
@@ -253,3 +254,20 @@ ACTOR_TS_OUTBOX, ACTOR_TS_COLUMNS, ACTOR_TS_WAL = (
     )
     for key, how in (("install", "outbox"), ("install", "columns"), ("ordering", "wal"))
 )
+UNNUMBERED_WAL = replace(
+    ACTOR_TS_WAL,
+    name="unnumbered-wal",
+    journal={
+        "layout": "actor-ts",
+        "table": "outbox",
+        "ordering": "wal",
+        "columns": {"sequence_nr": "none", "event_id": "sequence_nr"},
+    },
+    foreign_tables=(*_FOREIGN_TABLES, "CREATE TABLE outbox (LIKE events)"),
+    insert=(
+        *_ACTOR_TS_INSERT,
+        _ACTOR_TS_INSERT[0].replace("events", "outbox"),
+        "DELETE FROM outbox WHERE persistence_id = %(pid)s AND sequence_nr %% 2 = 0",
+    ),
+)
+"""An outbox beside the writers' own table. Every other row is deleted in its own transaction."""

@@ -24,6 +24,7 @@ from tests.hostile.targets import (
     BRIDGE_GAPS,
     COUNTED,
     GENERIC,
+    UNNUMBERED_WAL,
 )
 from tests.services import KafkaBroker, MysqlFactory
 from tests.services.mysql import READABLE_LOG
@@ -55,6 +56,9 @@ def _name(value: object) -> str | None:
             Scenario(ACTOR_TS_OUTBOX, rows=3_000, kills=3, partitions=6), marks=pytest.mark.slow
         ),
         Scenario(ACTOR_TS_WAL, rows=3_000, kills=3, partitions=1),
+        pytest.param(
+            Scenario(UNNUMBERED_WAL, rows=3_000, kills=3, partitions=1), marks=pytest.mark.extended
+        ),
     ],
     ids=_name,
 )
@@ -134,6 +138,7 @@ def test_every_event_arrives_once_and_in_order_from_a_binary_log(
         Scenario(ACTOR_TS_OUTBOX, rows=20_000, kills=20, partitions=1, seed=2),
         Scenario(ACTOR_TS_COLUMNS, rows=20_000, kills=20, partitions=1, seed=2),
         Scenario(ACTOR_TS_WAL, rows=20_000, kills=20, partitions=6, seed=2),
+        Scenario(UNNUMBERED_WAL, rows=20_000, kills=20, partitions=1, seed=2),
     ],
     ids=_name,
 )

@@ -8,7 +8,7 @@ from random import Random
 from tests.simulation.cluster import SimBroker, SimDatabase
 from tests.simulation.coordinator import Coordinator
 from tests.simulation.oracle import Oracle
-from tests.simulation.plan import Plan, RandomStreams
+from tests.simulation.plan import UNNUMBERED, Plan, RandomStreams
 from tests.simulation.processes import ProcessSlots, SimProcess
 from tests.simulation.projections import ProjectionProcess
 from tests.simulation.relays import RelayProcess, Relays
@@ -38,7 +38,7 @@ _STEPS_BETWEEN = {
 _AT_PROJECTIONS = ("crash", "zombie", "stop", "rebalance", "cut_off")
 _RARER_AT_PROJECTIONS = 10
 
-_WITH_STANDBYS = ("snapshot", "gaps", "wal", "binlog")
+_WITH_STANDBYS = ("snapshot", "gaps", "wal", "binlog", *UNNUMBERED)
 
 _TRANSACTION_MS = 15_000.0
 

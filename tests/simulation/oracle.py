@@ -73,6 +73,7 @@ class Oracle:
         inversions: writers may commit an entity's events out of order.
         shards: the journal's number of shards.
         ordered: the journal's ordering puts causes before effects.
+        counts_events: a row's sequence number is its position among all rows of the log.
 
     Attributes:
         failure: the first violated guarantee.
@@ -82,8 +83,15 @@ class Oracle:
     """
 
     def __init__(
-        self, counts: Counter[str], *, inversions: bool, shards: int, ordered: bool
+        self,
+        counts: Counter[str],
+        *,
+        inversions: bool,
+        shards: int,
+        ordered: bool,
+        counts_events: bool = False,
     ) -> None:
+        self._logged: dict[int, int] | None = {} if counts_events else None
         self._ordered = ordered
         self._counts = counts
         self._shards = shards
@@ -142,6 +150,10 @@ class Oracle:
         """A transaction is committed; `place`: its number in the log."""
         for in_transaction, row in enumerate(stored, start=1):
             number = number_of(row.row)
+            if self._logged is not None:  # a crash or a failover may have cut the log short
+                self._logged = {at: rows for at, rows in self._logged.items() if at < place}
+                self._logged[place] = in_transaction
+                self.rows[number].key = (row.row.persistence_id, sum(self._logged.values()))
             if number not in self.pending:
                 self._places[number] = (place, in_transaction)
             if self.rows[number].topics - self.rows[number].published:
@@ -228,6 +240,8 @@ class Oracle:
     def _check_order(self, row: ExpectedRow, record: OutboundRecord, where: str) -> None:
         pid, number = row.key
         entity = (record.topic, record.partition, pid)
+        sent = int(dict(record.headers)["ce_sequence"])
+        self.require(sent == number, f"{where}: has sequence number {sent}")
         late = LATE_HEADER in record.headers
         head = self._heads.get(entity, 0)
         self.require(late or number > head, f"{where}: after sequence number {head} of its entity")

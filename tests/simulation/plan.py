@@ -4,7 +4,15 @@ import os
 from dataclasses import dataclass, replace
 from random import Random
 
-__all__ = ["BY_HEADS", "FAULTS", "PROJECTION_FAULTS", "SWITCH_OVERS", "Plan", "RandomStreams"]
+__all__ = [
+    "BY_HEADS",
+    "FAULTS",
+    "PROJECTION_FAULTS",
+    "SWITCH_OVERS",
+    "UNNUMBERED",
+    "Plan",
+    "RandomStreams",
+]
 
 FAULTS = (
     "crash",
@@ -55,6 +63,9 @@ _APART = {"lost_marks": "marks", "prepared": "prepared", "stale_leader": "stale"
 BY_HEADS = ("watermark", "change_stream")
 """The orderings that use published heads."""
 
+UNNUMBERED = {"unnumbered_wal": "wal", "unnumbered_binlog": "binlog"}
+"""Those orderings for a journal without sequence numbers."""
+
 _ORDERINGS = ("snapshot", "snapshot", "gaps", "wal", "watermark")
 _WITHOUT_HORIZON = ("generic", "counter")
 
@@ -69,7 +80,7 @@ class Plan:
         shards: the number of shards; 0 means one shard and no group.
         projections: processes that build the read model together.
         ordering: ``snapshot``, ``gaps``, ``wal``, ``binlog``, ``watermark``, ``change_stream``,
-            ``counter``, or ``generic`` (by id, without a transaction horizon).
+            ``counter``, or ``generic`` (by id, without a transaction horizon); or one of `UNNUMBERED`.
         handler: the projection's kind of handler, ``event`` or ``batch``.
     """
 
@@ -98,6 +109,8 @@ class Plan:
             ordering = Random(f"{seed}:feed").choice(BY_HEADS)
         elif ordering == "wal":
             ordering = Random(f"{seed}:log").choice(("wal", "binlog"))
+            if Random(f"{seed}:numbers").random() < 0.4:
+                ordering = f"unnumbered_{ordering}"
         projections = rng.choice((0, 0, 0, 1, 2))
         return cls(
             seed,

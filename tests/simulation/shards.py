@@ -36,7 +36,8 @@ from tests.simulation.cluster import CURSORS, HEADS, PARKED, SimDatabase
 from tests.simulation.generic_link import GenericLink
 from tests.simulation.membership import SimMembership
 from tests.simulation.network import BrokerLink, GapsLink, JournalLink, NetworkModel, StoreLink
-from tests.simulation.plan import BY_HEADS
+from tests.simulation.numbering import MemoryEventCopies, WithoutNumbers
+from tests.simulation.plan import BY_HEADS, UNNUMBERED
 from tests.simulation.scheduler import SimRuntime
 
 __all__ = ["LETTERS", "SimShards"]
@@ -95,7 +96,8 @@ class SimShards:
 
     def driver(self, shard: int) -> RelayDriver:
         names = TopicNames(app="shop", journal="orders", template="{app}.{tag}")
-        parking = ParkingRecords("/shop/orders", self.facts[LETTERS], self.facts[PARKED], shard)
+        letters, copies = self.facts[LETTERS], self.ordering in UNNUMBERED
+        parking = ParkingRecords("/shop/orders", letters, self.facts[PARKED], shard, copies=copies)
         machine: RelayMachine[OutboundRecord] = RelayMachine(
             self._settings(shard), parking, _BATCH_BYTES, self.runtime.clock_ms()
         )
@@ -113,7 +115,9 @@ class SimShards:
                 _BATCH_BYTES,
                 heads=None if heads is None else heads.identity,
             ),
-            StateReaders(siblings, parked),
+            StateReaders(
+                siblings, parked, MemoryEventCopies(self.link, letters) if copies else None
+            ),
             Shard(shard, self.shards),
             HangingTransactionDetector(
                 MemoryTails(self.link), Shard(shard, self.shards), self.runtime, _LEFT_OPEN_MS
@@ -157,8 +161,8 @@ class SimShards:
             counted = self.ordering == "counter"
             generic = GenericLink(self.database, self.network, token, shard, counted=counted)
             return GapsJournal(generic, limits, clock_ms=self.runtime.clock_ms)
-        kind = _BY_LOG.get(self.ordering, MemoryJournal)
-        return kind(
+        kind = _BY_LOG.get(UNNUMBERED.get(self.ordering, self.ordering), MemoryJournal)
+        journal = kind(
             app="shop",
             name="orders",
             database=self.database,
@@ -166,6 +170,7 @@ class SimShards:
             limits=limits,
             token=token,
         )
+        return WithoutNumbers(journal) if self.ordering in UNNUMBERED else journal
 
     def _heads_partitions(self, shard: int) -> range:
         return range(shard, self.facts[HEADS].partitions, self.shards)

@@ -10,7 +10,7 @@ from tests.simulation.handlers import Handlers
 from tests.simulation.nemesis import FaultTargets, Nemesis
 from tests.simulation.network import NetworkModel
 from tests.simulation.oracle import InvariantError, Oracle
-from tests.simulation.plan import BY_HEADS, PROJECTION_FAULTS, Plan, RandomStreams
+from tests.simulation.plan import BY_HEADS, PROJECTION_FAULTS, UNNUMBERED, Plan, RandomStreams
 from tests.simulation.processes import ProcessSlots, SimProcess
 from tests.simulation.projections import Projections, places
 from tests.simulation.relays import PARTITIONS, Relays
@@ -56,9 +56,10 @@ class World:
         shards = max(1, plan.shards)
         self.oracle = Oracle(
             self.counts,
-            inversions="inversion" in plan.faults,
+            inversions="inversion" in plan.faults and plan.ordering not in UNNUMBERED,
             shards=shards,
             ordered=plan.ordering not in BY_HEADS,
+            counts_events=plan.ordering in UNNUMBERED,
         )
         self._broker = SimBroker(self.oracle, streams.of("markers"), self.counts)
         self._database = (CountingDatabase if plan.ordering == "counter" else SimDatabase)(

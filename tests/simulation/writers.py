@@ -24,6 +24,9 @@ _LOCK_PAUSE_MS = 200.0
 _IMPOSSIBLE = {
     "counter": {"inversion", "repeated_row"},  # one writer waits for the other
     "binlog": {"prepared"},  # the relay stops at such an event
+    # Each insert is a new event, and its number is that of its commit.
+    "unnumbered_wal": {"inversion", "repeated_row"},
+    "unnumbered_binlog": {"inversion", "repeated_row", "prepared"},
     **{ordering: {"prepared"} for ordering in BY_HEADS},
 }
 """The faults that writers do not cause, by ordering."""

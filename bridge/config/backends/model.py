@@ -19,6 +19,8 @@ class Capabilities:
             entity's published head in a topic, and the journal cannot be re-anchored.
         reads_log: events come from the transaction log, so their rows may be gone.
         has_slot: a replication slot retains that log.
+        numbers_events: the cursor counts the log's events, which have no sequence numbers. No row
+            can be found by its number, so a parked event is copied to the dead-letter topic.
         replays_since_init: a new reader finds every event since `bridge init` in commit order, as a
             cut-over from Debezium requires.
     """
@@ -26,17 +28,20 @@ class Capabilities:
     has_commit_order: bool
     reads_log: bool
     has_slot: bool
+    numbers_events: bool
     replays_since_init: bool
 
     @classmethod
     def of(cls, journal: JournalKeys, ordering: str) -> Self:
         """Return what a journal gets with its effective ordering and its install mode."""
         polls_outbox = journal.install == "outbox" and ordering in ("snapshot", "gaps")
+        replays_wal = ordering == "wal" and journal.start == "beginning"
         return cls(
             has_commit_order=ordering != "watermark",
             reads_log=ordering in ("wal", "binlog"),
             has_slot=ordering == "wal",
-            replays_since_init=polls_outbox or (ordering == "wal" and journal.start == "beginning"),
+            numbers_events=journal.numbers_events,
+            replays_since_init=polls_outbox or replays_wal or journal.numbers_events,
         )
 
 

@@ -17,12 +17,14 @@ from bridge.config.backends.rules import (
 from bridge.config.journal_keys import JournalKeys
 from bridge.config.section import Violation
 from bridge.drivers.extras import mysql_driver
-from bridge.layouts import TagTable
+from bridge.layouts import THIRD_PARTY_LAYOUTS, TagTable
 
 __all__ = ["GENERIC", "GENERIC_PREFIX", "MYSQL", "POSTGRES", "SQLITE", "has_dialect"]
 
 GENERIC_PREFIX: Final = "generic+"
 """A URL prefix that selects the generic backend for a database that has a backend of its own."""
+
+_CASSANDRA_LAYOUTS: Final = frozenset({"akka-cassandra", "pekko-cassandra"})
 
 
 def _postgres_url_problem(url: str, backend: Backend) -> str | None:
@@ -43,9 +45,8 @@ def _postgres_rules(journal: JournalKeys, backend: Backend) -> Iterator[Violatio
         if journal.ordering == "wal":
             yield ("install",), "must be none: ordering wal adds nothing to the table"
     elif journal.ordering == "wal":
-        if layout.sequence_nr is None or isinstance(layout.tags, TagTable):
-            what = "wal needs sequence numbers and tags in the journal's table: use install outbox"
-            yield ("ordering",), what
+        if isinstance(layout.tags, TagTable):
+            yield ("ordering",), "wal needs the tags in the journal's table: use install outbox"
     elif journal.ordering == "snapshot":
         yield ("install",), "none is not possible with ordering snapshot: use outbox"
     elif layout.id is None or layout.sequence_nr is None:
@@ -61,19 +62,7 @@ POSTGRES: Final = Backend(
     schemes=("postgres", "postgresql", "postgresql+psycopg"),
     example_url="postgresql://user@host/database",
     orderings=("snapshot", "gaps", "wal", "counter"),
-    layouts=(
-        "bridge",
-        "actor-ts",
-        "akka-jdbc",
-        "akka-r2dbc",
-        "custom",
-        "debezium-outbox",
-        "eventsourcing",
-        "marten",
-        "message-db",
-        "pekko-jdbc",
-        "pekko-r2dbc",
-    ),
+    layouts=("bridge", *sorted({"custom", *THIRD_PARTY_LAYOUTS} - _CASSANDRA_LAYOUTS)),
     extra="postgres",
     drivers=lambda _: ["psycopg"],
     url_rule=_postgres_url_problem,

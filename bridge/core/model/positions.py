@@ -195,14 +195,16 @@ class WalPosition:
     Attributes:
         lsn: everything committed before this LSN has been read.
         rows: the number of rows read of the transaction that committed at this LSN.
+        last_number: see `bridge.core.model.numbering`; 0 if events have their own numbers.
     """
 
     lsn: int
     rows: int = 0
+    last_number: int = field(default=0, compare=False)
 
     def after_row(self, place: SortKey) -> "WalPosition":
         """Return the position after the row whose sort key is (commit LSN, row number)."""
-        return WalPosition(int(place[0]), int(place[1]))
+        return WalPosition(*map(int, place))
 
     def took(self, place: SortKey) -> bool:
         """Return whether the row with this sort key has been read."""
@@ -222,14 +224,16 @@ class BinlogPosition:
     Attributes:
         taken: the transactions that have been read completely.
         rows: the number of rows read of the next transaction.
+        last_number: see `bridge.core.model.numbering`; 0 if events have their own numbers.
     """
 
     taken: GtidState
     rows: int = 0
+    last_number: int = field(default=0, compare=False)
 
     def after_row(self, place: SortKey) -> "BinlogPosition":
         """Return the position after the row whose sort key is (preceding GTIDs, row number)."""
-        return BinlogPosition(GtidState.parse(str(place[0])), int(place[1]))
+        return BinlogPosition(GtidState.parse(str(place[0])), *map(int, place[1:]))
 
     def took(self, place: SortKey) -> bool:
         """Return whether the row with this sort key has been read."""

@@ -56,11 +56,13 @@ class UnreadableRow(JournalRow):
         reason: which value is wrong, worded to follow "cannot be sent: ".
         payload_bytes: size of the stored payload, which may not have been fetched.
         tags_known: False if the tags could not be read, so that the event may belong in any topic.
+        is_partial: values over a limit were not fetched.
     """
 
     reason: str
     payload_bytes: int
     tags_known: bool
+    is_partial = False
 
     @classmethod
     def of(
@@ -72,15 +74,17 @@ class UnreadableRow(JournalRow):
         marked.payload_bytes = payload_bytes or len(row.payload or b"")
         return marked
 
+    def with_values(self, row: JournalRow) -> "UnreadableRow":
+        """Return another row that is unreadable in the same way."""
+        marked = UnreadableRow(*row)
+        vars(marked).update(vars(self))
+        return marked
+
 
 def with_sort_key(row: JournalRow, place: SortKey) -> JournalRow:
     """Return the row with another sort key; unlike `_replace`, keep an unreadable row's reason."""
     moved = JournalRow(*row[:-1], place)
-    if not isinstance(row, UnreadableRow):
-        return moved
-    return UnreadableRow.of(
-        moved, row.reason, payload_bytes=row.payload_bytes, tags_known=row.tags_known
-    )
+    return row.with_values(moved) if isinstance(row, UnreadableRow) else moved
 
 
 @dataclass(frozen=True, slots=True)

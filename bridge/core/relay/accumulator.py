@@ -1,12 +1,12 @@
 """Turns pages into transactions: drops duplicates, handles out-of-order and unsendable rows."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
-from bridge.core.model.rows import RowKey
+from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.batching import Batch, Batcher, BatchStep, EncodedBlock, EncodedRow
 from bridge.core.relay.dedupe import DedupeResult, DedupeWindow
 from bridge.core.relay.effects import PageRead, ParkedRead
@@ -65,6 +65,10 @@ class Accumulator(Generic[R]):
     def parking_counts(self) -> ParkingCounts:
         """The totals so far."""
         return ParkingCounts(self._parking.parked, self._parking.released)
+
+    def uncommitted(self, persistence_id: str) -> Sequence[JournalRow]:
+        """Return an entity's events that the queue parks."""
+        return self._parking.uncommitted(persistence_id)
 
     def load(self, parked: Iterable[ParkedEntity], lost: Mapping[str, int] = _NOTHING_LOST) -> None:
         """Load the committed parked entities.

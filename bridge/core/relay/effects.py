@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 from bridge.core.model.cursor import Cursor, JournalIdentity, TopicIdentity
 from bridge.core.model.parking import ParkedEntity, ReleaseRequest
 from bridge.core.model.positions import Position
-from bridge.core.model.rows import RowKey
+from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.batching import Batch, Encoded, EncodedRow
 from bridge.errors import BridgeError
 
@@ -112,11 +112,16 @@ class ReadPage:
 
 @dataclass(frozen=True, slots=True)
 class ReadParked:
-    """Read and re-encode up to one page of an entity's first waiting events."""
+    """Read and re-encode up to one page of an entity's first waiting events.
+
+    Attributes:
+        uncommitted: the entity's events whose dead letters are not committed yet.
+    """
 
     generation: int
     entity: ParkedEntity
     request: ReleaseRequest
+    uncommitted: Sequence[JournalRow] = ()
 
 
 @dataclass(frozen=True, slots=True)

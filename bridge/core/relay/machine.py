@@ -305,7 +305,8 @@ class RelayMachine(Generic[R]):
         reads = not self._is_caught_up() and now_ms >= self._timers.poll_at_ms
         if request := self._releases.next(self.accumulator.parked, page_due=reads):
             entity = self.accumulator.parked[request.key]
-            return ReadParked(self._generation, entity, request)
+            uncommitted = self.accumulator.uncommitted(entity.persistence_id)
+            return ReadParked(self._generation, entity, request, uncommitted)
         if not reads:
             return None
         position = self._read_position or cursor.position

@@ -13,7 +13,7 @@ from bridge.core.model.parking import (
     joined_runs,
 )
 from bridge.core.model.positions import Position
-from bridge.core.model.rows import UnreadableRow
+from bridge.core.model.rows import JournalRow, UnreadableRow
 from bridge.core.relay.batching import BatchStep, EncodedRow
 from bridge.core.relay.effects import PageRead, ParkedRead
 from bridge.core.relay.settings import RelaySettings
@@ -63,6 +63,7 @@ class ParkedEntities(Generic[R]):
         self._parks_separately = settings.parks_separately
         self._committed: dict[ParkingKey, ParkedEntity] = {}
         self._changed = False
+        self._uncommitted: dict[tuple[str, int], JournalRow] = {}
         self.entities: dict[ParkingKey, ParkedEntity] = {}
         self.keys: dict[str, set[ParkingKey]] = {}
         self.parked = self.released = 0
@@ -79,6 +80,7 @@ class ParkedEntities(Generic[R]):
         for key, entity in self.entities.items():
             self.keys.setdefault(entity.persistence_id, set()).add(key)
         self._changed = False
+        self._uncommitted.clear()
 
     def committed(self, steps: Iterable[BatchStep[R]]) -> None:
         """Record that these steps are committed."""
@@ -88,6 +90,12 @@ class ParkedEntities(Generic[R]):
                     _apply(self._committed, step.parking)
                     self.parked += not step.parking.released
                     self.released += step.parking.released
+                    if isinstance(step.row, EncodedRow):
+                        self._uncommitted.pop(step.row[:2], None)
+
+    def uncommitted(self, persistence_id: str) -> Sequence[JournalRow]:
+        """Return an entity's events whose steps of parking are not committed."""
+        return [row for (pid, _), row in self._uncommitted.items() if pid == persistence_id]
 
     def holds(self, row: EncodedRow[R]) -> bool:
         """Return whether the row's event is waiting already."""
@@ -139,6 +147,8 @@ class ParkedEntities(Generic[R]):
         parked = row._replace(problem=problem) if problem else self._encoder.park(row, change)
         if parked.problem is None:
             self._apply(change)
+            if row.source is not None:
+                self._uncommitted[pid, number] = row.source
         return BatchStep(parked, page.window, None, change)
 
     def release(

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from bridge.core.model.cursor import Cursor, JournalIdentity, Resharding, TopicIdentity
 from bridge.core.model.gtids import NO_GTIDS
+from bridge.core.model.numbering import last_number
 from bridge.core.model.pg_snapshot import GENESIS
 from bridge.core.model.positions import (
     BackfillPosition,
@@ -45,6 +46,8 @@ def reanchor_origin(
     Raises:
         OperatorError: the position cannot be determined.
     """
+    if last_number(start):  # the log begins there, and the table's rows have no numbers before it
+        return start
     if known is None:
         if _is_beginning(start):
             return start

@@ -14,6 +14,7 @@ __all__ = [
     "SourceEvent",
     "SourceRow",
     "VerifySource",
+    "identified_event",
     "source_event",
     "state_by_id",
     "text_of",
@@ -73,9 +74,11 @@ class SourceEvent(SourceRow):
     Attributes:
         content: None if it was not requested, or could not be read.
         tags_known: False if the tags could not be read, so that the event may be in any topic.
+        event_id: in place of a sequence number, if the relay numbers the events of a log.
     """
 
     content: RowContent | None = None
+    event_id: str | None = None
     tags_known = True
 
 
@@ -91,6 +94,21 @@ def source_event(
     pid = key[0].encode("utf-8", "surrogatepass")
     event = tuple.__new__(SourceEvent, (pid, key[1], tags or (), state, gone))
     event.content, event.tags_known = content, tags is not None
+    return event
+
+
+def identified_event(
+    persistence_id: str,
+    event_id: str,
+    tags: tuple[str, ...] | None,
+    content: RowContent | None,
+    *,
+    is_new: bool,
+) -> SourceEvent:
+    """Return a row that has no sequence number; `is_new` if it cannot predate the start."""
+    state = RowState.EXPECTED if is_new else RowState.BEFORE_START
+    event = source_event((persistence_id, 0), tags, state, content)
+    event.event_id = event_id
     return event
 
 

@@ -6,9 +6,17 @@ Databases differ only in the fragments of their `source.sql`, and in how they qu
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
+from bridge.journals.shared.row_mapper import PROBLEM_PREFIX
+from bridge.layouts import FixedTags, Layout, TagColumn, TagTable, reference
 
-__all__ = ["ColumnSql"]
+__all__ = ["ColumnSql", "missing_payload"]
+
+
+def missing_payload(layout: Layout) -> str:
+    """Return the metadata of an event whose payload path leads nowhere, which parks it."""
+    return (
+        f"{PROBLEM_PREFIX}its row has no valid JSON at {layout.payload}; the payload is that column"
+    )
 
 
 @dataclass(frozen=True)
@@ -41,7 +49,7 @@ class ColumnSql:
         """
 
         def column(name: str) -> str:
-            return f"{raw}.{self.quoted(name)}"
+            return self.value(raw, name)
 
         def part(name: str, of: str | None, **values: str) -> str:
             return self._fill(name, column=column(of), **values) if of else "NULL"
@@ -49,16 +57,36 @@ class ColumnSql:
         time = part(f"time_{layout.time_format}", layout.timestamp)
         *first, last = layout.persistence_id
         ids = [*(part("id_part", name) for name in first), part("id", last)]
+        persistence_id = self._fill("joined", parts=self.fragments["join"].join(ids))
+        if layout.optional_key:
+            persistence_id = f"coalesce({persistence_id}, {part('id', layout.identity)})"
+        payload = part("payload_bytes" if layout.binary else "payload_text", layout.payload)
+        metadata = self._metadata(layout, column)
+        if (path := reference(layout.payload)).members:
+            problem = self.literal(missing_payload(layout))
+            metadata = f"CASE WHEN {payload} IS NULL THEN {problem} ELSE {metadata} END"
+            payload = f"coalesce({payload}, {part('payload_text', path.column)})"
         return {
-            "persistence_id": self._fill("joined", parts=self.fragments["join"].join(ids)),
+            "persistence_id": persistence_id,
             "sequence_nr": part("number", layout.sequence_nr),
-            "payload": part("payload_bytes" if layout.binary else "payload_text", layout.payload),
+            "payload": payload,
             "tags": self._tags(layout, column, beside or self.quoted),
             "timestamp": time if layout.timestamp else self.fragments["time_none"],
             "event_type": part("text", layout.event_type),
-            "metadata": self._metadata(layout, column),
+            "metadata": metadata,
             "moment": column(layout.id) if layout.id else time if layout.timestamp else "0",
         }
+
+    def value(self, raw: str, name: str) -> str:
+        """Return a column of the row aliased `raw`; for a path, a string or NULL."""
+        column, members = reference(name)
+        found = f"{raw}.{self.quoted(column)}"
+        return self._member(found, members) if members else found
+
+    def _member(self, document: str, members: tuple[str, ...]) -> str:
+        for name in members:
+            document = self._fill("member", document=document, path=self.literal(f'$."{name}"'))
+        return document
 
     def wanted(self, layout: Layout, raw: str) -> str:
         """Return the condition that a row is an event."""
@@ -85,18 +113,27 @@ class ColumnSql:
                 )
             case TagColumn(name, _, str() as path):
                 return self._fill("tags_path", column=column(name), path=self.literal(path))
+            case TagColumn(name, _, _, (_, *_) as prefixes):
+                texts = (self._fill("text", column=column(one)) for one in (*prefixes, name))
+                joined = " || '.' || ".join(texts)
+                return self._fill("tags_value", column=f"({joined})")
+            case TagColumn(name) if reference(name).members:  # the row mapper follows the path
+                return self._fill("tags_unparsed", column=column(reference(name).column))
             case TagColumn(name, kind):
                 return self._fill(f"tags_{kind}", column=column(name))
 
     def _metadata(self, layout: Layout, column: Callable[[str], str]) -> str:
-        if not layout.headers and layout.metadata is None:
-            return "NULL"
+        if not layout.headers:
+            return self._fill("text", column=column(layout.metadata)) if layout.metadata else "NULL"
         pairs = [
-            f"{self.literal(name)}, {self._fill('header', column=column(name))}"
+            f"{self.literal(reference(name).header)}, {self._fill('header', column=column(name))}"
             for name in layout.headers
         ]
-        found = column(layout.metadata) if layout.metadata else "NULL"
-        return self._fill("metadata", object=found, headers=", ".join(pairs))
+        headers = self._fill("metadata", headers=", ".join(pairs))
+        if layout.metadata is None:
+            return headers
+        text = self._fill("text", column=column(layout.metadata))
+        return self._fill("headers_and_metadata", headers=headers, metadata=text)
 
     def _fill(self, name: str, **values: str) -> str:
         return self.fragments[name].format(**values)

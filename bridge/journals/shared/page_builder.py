@@ -88,4 +88,6 @@ def _checked(raw: RawRow, content: Content, make: RowMaker, limits: PageLimits) 
         return row
     if isinstance(row, UnreadableRow):
         tags_known &= row.tags_known
-    return UnreadableRow.of(row, problem, payload_bytes=payload_bytes, tags_known=tags_known)
+    partial = UnreadableRow.of(row, problem, payload_bytes=payload_bytes, tags_known=tags_known)
+    partial.is_partial = True
+    return partial

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bridge.journals.ports.findings import Finding, error
-from bridge.layouts import Layout, TagColumn, TagFormat, TimeFormat
+from bridge.layouts import Layout, TagColumn, TagFormat, TimeFormat, reference
 
 __all__ = ["ColumnTypes", "Required", "check_journal", "differences"]
 
@@ -40,6 +40,8 @@ class ColumnTypes:
             (layout.id, self.id),
         ]
         types = dict(reversed(uses))
+        paths = (found for found in map(reference, layout.references) if found.members)
+        types |= {path.column: self.json for path in paths}
         return {name: types.get(name, ()) for name in layout.names}
 
     def _tag_column(self, layout: Layout) -> Iterator[tuple[str, Sequence[str]]]:

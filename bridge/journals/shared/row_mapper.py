@@ -20,9 +20,11 @@ from typing import Any
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.core.model.rows import JournalRow, UnreadableRow, new_row
 from bridge.errors import shortened
-from bridge.layouts import Layout, TagColumn
+from bridge.layouts import Layout, TagColumn, TagFormat, reference
+from bridge.layouts.references import member_at
 
 __all__ = [
+    "PROBLEM_PREFIX",
     "RAW_PREFIX",
     "SORT_KEY",
     "RawRow",
@@ -45,6 +47,9 @@ RAW_PREFIX = "raw:"
 In tags with a path, the whole column follows. In metadata of a layout with both header columns and
 a metadata column, a JSON object of the headers follows, and then the metadata column.
 """
+
+PROBLEM_PREFIX = "problem:"
+"""In place of metadata: SQL could not read the event, for the reason that follows."""
 
 _Tags = tuple[str, ...]
 _Metadata = tuple[tuple[str, str], ...]
@@ -120,7 +125,10 @@ def _checked_row(
     try:
         metadata = metadata_of(raw[8]) if raw[8] else ()
     except _BAD_VALUE as e:
-        problems.append(f"its metadata {_quoted(raw[8])} cannot be read: {_cause(e)}")
+        if isinstance(raw[8], str) and raw[8].startswith(PROBLEM_PREFIX):
+            problems.insert(0, raw[8].removeprefix(PROBLEM_PREFIX))
+        else:
+            problems.append(f"its metadata {_quoted(raw[8])} cannot be read: {_cause(e)}")
     row = row._replace(
         persistence_id=pid,
         sequence_nr=number,
@@ -185,10 +193,12 @@ def distinct_tags(layout: Layout, texts: Iterable[str | None], limit: int) -> li
 
 
 def _tag_parser(layout: Layout) -> Callable[[str], _Tags]:
-    if isinstance(layout.tags, TagColumn) and layout.tags.path:
-        return partial(_tags_at, layout.tags.path.split(".")[1:])
-    is_joined = isinstance(layout.tags, TagColumn) and layout.tags.format == "commas"
-    return _joined_tags if is_joined else _json_tags
+    tags = layout.tags
+    if not isinstance(tags, TagColumn) or tags.prefixes:
+        return _json_tags
+    if members := reference(f"{tags.column}{tags.path or ''}").members:
+        return partial(_tags_at, members, "value" if tags.path else tags.format)
+    return _joined_tags if tags.format == "commas" else _json_tags
 
 
 def _joined_tags(text: str) -> _Tags:
@@ -199,13 +209,15 @@ def _json_tags(text: str) -> _Tags:
     return _tag_list(json.loads(text))
 
 
-def _tags_at(path: list[str], text: str) -> _Tags:
+def _tags_at(members: tuple[str, ...], form: TagFormat, text: str) -> _Tags:
     if not text.startswith(RAW_PREFIX):
         return _json_tags(text)  # the database has followed the path
-    found = json.loads(text.removeprefix(RAW_PREFIX) or "null")
-    for name in path:
-        found = found.get(name) if isinstance(found, dict) else None
-    return _tag_list(found)
+    found = member_at(text.removeprefix(RAW_PREFIX), members)
+    if not isinstance(found, str) or form == "value":
+        return _tag_list(found)
+    if form == "category":
+        return _tag_list(found.partition("-")[0])
+    return _joined_tags(found) if form == "commas" else _json_tags(found)
 
 
 def _tag_list(found: object) -> _Tags:
@@ -245,7 +257,8 @@ def _headers_and_metadata(text: str) -> _Metadata:
 
 def _json_object(text: str) -> dict[str, Any]:
     found = json.loads(text)
-    if found is not None and not isinstance(found, dict):
+    # PHP and Ruby write an empty map as [].
+    if found not in (None, []) and not isinstance(found, dict):
         raise ValueError("it is no JSON object")
     return found or {}
 

@@ -6,6 +6,7 @@ from bridge.journals.ports.heads import HeadsView
 from bridge.journals.ports.verify import VerifySource
 from bridge.journals.registry import open_verify_source
 from bridge.kafka.factory import kafka_topics, published_heads
+from bridge.ops.audit.numbered_source import NumberedSource
 
 __all__ = ["open_source"]
 
@@ -13,9 +14,12 @@ __all__ = ["open_source"]
 def open_source(
     config: Config, name: str, cursor: Cursor | None, *, contents: bool = False
 ) -> VerifySource:
-    """Call `open_verify_source` with the published heads that Kafka holds."""
+    """Call `open_verify_source`, and add what only Kafka holds: published heads, or numbers."""
 
     def heads() -> HeadsView:
         return published_heads(config, name, kafka_topics(config))
 
-    return open_verify_source(config, name, cursor, heads, contents=contents)
+    if not config.journals[name].capabilities.numbers_events:
+        return open_verify_source(config, name, cursor, heads, contents=contents)
+    table = open_verify_source(config, name, None, heads, contents=contents)
+    return NumberedSource(config, name, table, cursor)

@@ -36,7 +36,8 @@ class TopicRecord(NamedTuple):
         content: see :func:`bridge.envelope.digest.content_digest`; 0 unless requested.
         parts: the content as `verify` compares it; None unless requested.
         other_key: the record's key, if its format does not use the persistence id.
-        event_id: the digest of the header ``id``, if a Debezium connector wrote the record.
+        event_id: the digest of the header ``id``, if a Debezium connector wrote the record; of
+            a relay's record, that of the header that was requested.
     """
 
     topic: str
@@ -71,6 +72,7 @@ def read_records(
     *,
     contents: bool = False,
     parts: bool = False,
+    id_header: str | None = None,
 ) -> Iterator[TopicRecord]:
     """Yield the committed records in the ranges, in offset order within each partition.
 
@@ -79,6 +81,7 @@ def read_records(
     Args:
         wants: filters by topic, partition and key; None accepts all.
         contents, parts: whether to fill these fields of the records.
+        id_header: the header with the event id of a relay's records.
 
     Raises:
         UnavailableError: the brokers are unreachable, or return nothing for a minute.
@@ -94,7 +97,7 @@ def read_records(
                 for (topic, partition), offset, message in messages:
                     key = message.key()
                     if wants is None or wants(topic, partition, key):
-                        record = _record(message, (topic, partition, offset), key, parts)
+                        record = _record(message, (topic, partition, offset), key, parts, id_header)
                         yield _with_content(record, message) if contents else record
     except KafkaException as e:
         error = e.args[0]
@@ -115,7 +118,11 @@ def _hidden(tp: PartitionId, _reached: int, end: int) -> UnavailableError:
 
 
 def _record(
-    message: Message, at: tuple[str, int, int], key: bytes | None, parts: bool
+    message: Message,
+    at: tuple[str, int, int],
+    key: bytes | None,
+    parts: bool,
+    id_header: str | None,
 ) -> TopicRecord:
     headers = dict(headers_of(message))
     if is_connector_record(headers):
@@ -125,7 +132,9 @@ def _record(
     number, problem = _number(pid, headers)
     late = int("bridge_late" in headers)
     content = record_content(message.value(), headers) if parts else None
-    return TopicRecord(*at, pid, number, late, problem, 0, content, None if key == pid else key)
+    other_key = None if key == pid else key
+    own_id = event_id_digest(headers.get(id_header) or b"") if id_header else None
+    return TopicRecord(*at, pid, number, late, problem, 0, content, other_key, own_id)
 
 
 def _with_content(record: TopicRecord, message: Message) -> TopicRecord:

@@ -131,8 +131,10 @@ def _reading_everything(config: Config, name: str) -> Config:
         raise SetupError(
             f"journal {name}: a cut-over needs every event that was written since `bridge init`",
             "use `install: outbox` on PostgreSQL, MariaDB or MySQL; or `ordering: wal` with "
-            "`start: beginning`",
+            "`start: beginning`; a table without sequence numbers may also use `wal` or `binlog`",
             code="unsupported",
         )
+    if journal.capabilities.numbers_events:  # its `start` applies to `bridge init`
+        return config
     journals = {**config.journals, name: journal.model_copy(update={"start": "beginning"})}
     return config.model_copy(update={"journals": journals})

@@ -18,6 +18,7 @@ from bridge.journals.registry import open_health
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.factory import topic_names
+from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.audit.placement import Placement
 from bridge.ops.audit.retention import CLOCK_SKEW_MS
 from bridge.ops.audit.topics import read_records
@@ -26,7 +27,6 @@ from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, PartitionEvi
 from bridge.ops.cut_over.report import CutOverReport, EventKind
 from bridge.ops.reanchor.diff import tag_topics
 from bridge.ops.reanchor.filter import MissingRecordFilter
-from bridge.ops.reanchor.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.reanchor.report import IfUnknown
 from bridge.ops.reanchor.topic_index import TopicIndex
 
@@ -166,8 +166,8 @@ class CutOverPlan:
                 yield JournalEvent(row_index, topic, pid, number, event_id, partition, *rest)
 
     def _copied_by_init(self, start: Cursor) -> int | None:
-        """Return the last number of an event from before `bridge init`, if bridge numbers them."""
-        layout = self._config.journals[self._journal].effective_layout
+        """Return the last number from before `bridge init`, if a trigger numbers the events."""
+        journal = self._config.journals[self._journal]
         with closing(open_health(self._config, self._journal)) as health:
             if why := health.purge_problem(start.position):
                 raise refusal(
@@ -176,7 +176,7 @@ class CutOverPlan:
                     "if it is this app's, keep the connector stopped and start the relay; else "
                     f"stop it, and {_REINSTALL}",
                 )
-            if layout.sequence_nr:
+            if journal.effective_layout.sequence_nr or journal.capabilities.numbers_events:
                 return None
             if (copied := health.copied_by_init()) is None:
                 raise refusal(

@@ -40,7 +40,9 @@ class AutomaticReanchoring:
 
     def __call__(self, config: Config, error: BridgeError) -> None:
         journal, brokers = self._journal, brokers_of(config)
-        if not config.journals[journal].capabilities.has_commit_order:
+        capabilities = config.journals[journal].capabilities
+        # Of events that the relay numbers, nothing shows whether some were lost with a log.
+        if not capabilities.has_commit_order or capabilities.numbers_events:
             raise error
         cursors = cursors_in_use(config, journal, brokers)
         if error.code == "change-unfinished" and not self._may_finish(config, cursors):

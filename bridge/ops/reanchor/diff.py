@@ -18,12 +18,13 @@ from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import read_parked, topic_names
+from bridge.ops.audit.event_numbers import EventNumbers
+from bridge.ops.audit.journal_rows import id_column, rows_from
 from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import read_offset_ranges, read_records
 from bridge.ops.reanchor.filter import MissingRecordFilter, MissingRecords
-from bridge.ops.reanchor.journal_rows import id_column, rows_from
 from bridge.ops.reanchor.report import DiffReport, IfUnknown
 from bridge.ops.reanchor.start_point import StartPoint
 from bridge.ops.reanchor.topic_index import LostRecord, TopicIndex
@@ -100,17 +101,27 @@ class TopicDiff:
         )
         self._index = TopicIndex(records)
         self.findings = DiffReport(report)
+        renumbers = config.journals[journal].capabilities.numbers_events
+        self._numbers = EventNumbers(config, journal) if renumbers else None
         try:
+            if self._numbers is not None:
+                self._numbers.add_published(brokers)
             if cut_over is not None:
                 self._add_connector_events(cut_over, topics)
             elif not cursors and (topic := self._index.connector_topic()):
                 raise self._needs_cut_over(f"topic {topic} holds records of Debezium")
             names, column = topic_names(config, journal), id_column(config, journal)
             self.row_filter = MissingRecordFilter(
-                self._index, names, ledger, by_number=by_number, id_column=column
+                self._index,
+                names,
+                ledger,
+                by_number=by_number,
+                id_column=column,
+                renumbered=self._numbers,
             )
             self._read_from(start)
-            self._find_lost()
+            if not renumbers:  # else a lost row looks like one that the application has deleted
+                self._find_lost()
         except BaseException:
             self.close()
             raise
@@ -127,6 +138,8 @@ class TopicDiff:
     def close(self) -> None:
         """Delete the temporary index."""
         self._index.close()
+        if self._numbers is not None:
+            self._numbers.close()
 
     def _needs_cut_over(self, why: str) -> OperatorError:
         return OperatorError(

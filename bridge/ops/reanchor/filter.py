@@ -9,7 +9,8 @@ from bridge.envelope.digest import RowDigests
 from bridge.envelope.parked_codec import ParkedLedger, persistence_id_bytes
 from bridge.envelope.records import OutboundRecord, mark_late
 from bridge.envelope.topic_names import TopicNames
-from bridge.ops.reanchor.journal_rows import event_id_of
+from bridge.ops.audit.event_numbers import EventNumbers
+from bridge.ops.audit.journal_rows import event_id_of
 from bridge.ops.reanchor.topic_index import Presence, TopicIndex
 
 __all__ = ["MissingRecordFilter", "MissingRecords"]
@@ -39,6 +40,7 @@ class MissingRecordFilter:
         ledger: the parked and discarded events.
         by_number: match events by sequence number alone, ignoring their content.
         id_column: also match events with a connector's by this column.
+        renumbered: also match events by their ids, because they have new sequence numbers.
     """
 
     def __init__(
@@ -49,7 +51,9 @@ class MissingRecordFilter:
         *,
         by_number: bool,
         id_column: str | None = None,
+        renumbered: EventNumbers | None = None,
     ) -> None:
+        self._renumbered = renumbered
         self._id_column = id_column if index.connector_topic() else None
         self._index = index
         self._names = names
@@ -68,11 +72,15 @@ class MissingRecordFilter:
         lacking = [(name, how) for name, how in held if how is not Presence.YES]
         if lacking and self._id_column and (event_id := event_id_of(row, self._id_column)):
             lacking = [one for one in lacking if not self._index.has_event_id(one[0], event_id)]
+        lacking = [one for one in lacking if not self._has_other_number(row, one[0])]
         if not lacking:
             return _NOTHING
         others = tuple(name for name, how in lacking if how is Presence.OTHER)
         late = any(how is not Presence.NO for _, how in lacking)
         return MissingRecords(tuple(name for name, _ in lacking), others, late)
+
+    def _has_other_number(self, row: JournalRow, topic: str | None) -> bool:
+        return self._renumbered is not None and self._renumbered.is_published(row, topic)
 
     def _was_discarded(self, row: JournalRow) -> bool:
         """Return whether the event was discarded. A row newer than the request reuses its
@@ -94,7 +102,8 @@ class MissingRecordFilter:
         if row.source is None:
             raise ValueError("a row of the journal has a source")
         if isinstance(row.source, UnreadableRow) and not row.source.tags_known:
-            return None if self._was_discarded(row.source) else row  # any topic may lack it
+            is_known = self._was_discarded(row.source) or self._has_other_number(row.source, None)
+            return None if is_known else row  # any topic may lack it
         missing = self.missing(row.source)
         if not missing.topics:
             return None

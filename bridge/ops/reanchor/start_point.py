@@ -8,6 +8,7 @@ from typing import Protocol
 
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, furthest_behind
+from bridge.core.model.numbering import last_number
 from bridge.core.model.positions import Position
 from bridge.core.relay.effects import Attached
 from bridge.core.relay.reanchoring import begin_reanchoring, reanchor_origin, skips_events
@@ -88,8 +89,10 @@ def find_start_point(
         committed_at_ms=time.time_ns() // 1_000_000,
     )
     history = config.journals[journal].install is not None
-    unproven = skips_events(position, history=history) and _may_predate(
-        config, journal, cursors, position, ids
+    unproven = (
+        not last_number(position)  # such a position was found in this database
+        and skips_events(position, history=history)
+        and _may_predate(config, journal, cursors, position, ids)
     )
     cursor = begin_reanchoring(known or first, position, attached.identity, owner, ids)
     return StartPoint(cursor, ids, unproven)

@@ -30,6 +30,7 @@ from bridge.config import Config
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import topic_names
+from bridge.ops.audit.numbered_source import NumberedSource
 from bridge.ops.audit.placement import Placement
 from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
 from bridge.ops.audit.retention import Retention
@@ -161,7 +162,10 @@ def compare(
             for finding in chain(findings, comparison.missing(later), comparison.stand_ins()):
                 corrected = source.has_outbox and _is_corrected(finding, dead_letters, spill)
                 kind = FindingKind.CORRECTED if corrected else finding.kind
-                report.add(kind, comparison.example(finding))
+                example = comparison.example(finding)
+                if isinstance(source, NumberedSource):
+                    example = source.named(example)
+                report.add(kind, example)
 
 
 def _is_corrected(finding: VerifyFinding, dead_letters: _DeadLetters, spill: Spill) -> bool:

@@ -62,7 +62,8 @@ class VerifyWatcher:
         self._keys_only = keys_only
         self._config = config
         self._journal = journal
-        self._sample = sample
+        # Without numbers in the table, nothing less than a full comparison finds a row's record.
+        self._sample = 1.0 if config.journals[journal].capabilities.numbers_events else sample
         self._progress = progress
         self._brokers = brokers or brokers_of(config)
         self._incremental = IncrementalCheck(config, journal, self._brokers)

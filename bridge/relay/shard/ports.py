@@ -3,11 +3,12 @@
 Unless a method returns `Failed`, it reports failures by raising `BridgeError`.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
 from bridge.core.model.cursor import Cursor
+from bridge.core.model.rows import JournalRow
 from bridge.core.relay.batching import EncodedRow
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.headers import Header
@@ -20,6 +21,7 @@ from bridge.kafka.produce.publisher import OffsetCheck
 
 __all__ = [
     "CursorStore",
+    "EventCopies",
     "Ownership",
     "ParkedStore",
     "PartitionTails",
@@ -109,12 +111,24 @@ class ParkedStore(Protocol):
         """Return the state that is visible now, without waiting for open transactions."""
 
 
+class EventCopies(Protocol):
+    """The port to the copies of parked events in the dead-letter topic."""
+
+    def events(self, persistence_id: str, first: int) -> Iterator[JournalRow]:
+        """Yield an entity's committed copies from a sequence number on, in their order."""
+
+
 @dataclass(frozen=True, slots=True)
 class StateReaders:
-    """Reads the state topics for one thread of a shard; two threads must not share them."""
+    """Reads the state topics for one thread of a shard; two threads must not share them.
+
+    Attributes:
+        copies: None if parked events are read from the journal.
+    """
 
     siblings: SiblingCursors
     parked: ParkedStore
+    copies: EventCopies | None = None
 
 
 class Purger(Protocol):

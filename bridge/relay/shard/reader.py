@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 
 from bridge.core.model.cursor import Cursor, Routing, TopicIdentity
-from bridge.core.model.parking import REGISTRY_UNAVAILABLE, ReleaseRequest
+from bridge.core.model.parking import REGISTRY_UNAVAILABLE, ParkedEntity, ReleaseRequest
 from bridge.core.model.rows import JournalRow
 from bridge.core.model.sharding import Shard
 from bridge.core.relay.batching import Encoded, single_rows
@@ -33,11 +34,15 @@ from bridge.journals.ports.journal import JournalReader
 from bridge.journals.shared.restore_digests import require_last_events
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.relay.shard.hanging_transactions import HangingTransactionDetector
-from bridge.relay.shard.ports import RowFilter, StateReaders, failed
+from bridge.relay.shard.ports import EventCopies, RowFilter, StateReaders, failed
 from bridge.relay.shard.runtime import Runtime
 from bridge.relay.shard.topic_catalog import TopicCatalog
 
 __all__ = ["ShardOutput", "ShardReader"]
+
+_COPIED_PAGE_BYTES = 8_388_608
+_COPIED_ROW_BYTES = 1_000
+"""Counted for a copied event in addition to its payload."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +104,7 @@ class ShardReader:
         self._schema_ids = output.schema_ids
         self._parked = state.parked
         self._siblings = state.siblings
+        self._copies = state.copies
         self._shard = shard
         self._hanging = hanging
         self._wall_ms = runtime.wall_ms
@@ -231,13 +237,40 @@ class ShardReader:
         found: Sequence[JournalRow] = ()
         more, problem = False, None
         try:
-            found, more = self._journal.read_entity(
-                entity.persistence_id, entity.first, entity.last
-            )
+            if self._copies is not None:
+                found, more = _copied_page(self._copies, effect)
+            else:
+                found, more = self._journal.read_entity(
+                    entity.persistence_id, entity.first, entity.last
+                )
         except OperatorError as e:  # the entity stays parked, and the others continue
             problem = e.what
         rows, topics, batch_bytes = self._output.encode(found, self._wall_ms())
         return ParkedRead(single_rows(rows), more, problem, topics, batch_bytes)
+
+
+def _copied_page(copies: EventCopies, effect: ReadParked) -> tuple[list[JournalRow], bool]:
+    """Return a page of an entity's waiting events from their copies, and whether more follow."""
+    entity = effect.entity
+    waiting: dict[int, JournalRow] = {}
+    room = _COPIED_PAGE_BYTES
+    for row in chain(copies.events(entity.persistence_id, entity.first), effect.uncommitted):
+        if entity.holds(row.sequence_nr):
+            waiting[row.sequence_nr] = row
+            room -= len(row.payload or b"") + _COPIED_ROW_BYTES
+            if room < 0:
+                break
+    page: list[JournalRow] = []
+    rest: ParkedEntity | None = entity
+    while rest is not None and rest.first in waiting:
+        page.append(waiting[rest.first])
+        rest = rest.without_first()
+    if not page:
+        event = f"{entity.persistence_id!r}/{entity.first}"
+        raise OperatorError(
+            f"the dead-letter topic has lost the only copy of event {event}", code="state-lost"
+        )
+    return page, rest is not None
 
 
 def _own_requests(ledger: ParkedLedger, now_ms: int) -> Iterator[ReleaseRequest]:

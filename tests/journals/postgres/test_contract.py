@@ -3,10 +3,13 @@
 import pytest
 
 from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.wal.installer import WalInstaller
+from bridge.journals.shared.factories import SqlTarget
 from tests.contracts.journal import JournalContract
 from tests.contracts.journal_id_reuse import IdReuseContract
 from tests.contracts.journal_inspected import InspectionContract
 from tests.contracts.journal_subject import APP, NAME, JournalSubject, Reading, keys
+from tests.contracts.journal_unnumbered import UNNUMBERED, UnnumberedContract, WithWritersNumbers
 from tests.journals.postgres.subject import OUTBOX, PostgresSubject
 
 
@@ -61,6 +64,27 @@ class TestPostgresWal(JournalContract):
         subject.commit(("new", 1))
         reading.restart()
         assert keys(reading.poll()) == [("new", 1)]
+
+
+class UnnumberedSubject(ActorTsSubject):
+    def make_journal(self, limits, start):
+        return WithWritersNumbers(super().make_journal(limits, start))
+
+
+@pytest.mark.usefixtures("whole_pages")
+class TestPostgresWalUnnumbered(UnnumberedContract):
+    @pytest.fixture
+    def subject(self, database_url: str) -> PostgresSubject:
+        table = JournalTable(
+            "actor-ts", None, "public", "events", columns=UNNUMBERED, reader=(APP, NAME)
+        )
+        return UnnumberedSubject(database_url, table)
+
+    def reinstall(self, subject, start):
+        subject.close()
+        installer = WalInstaller(SqlTarget((APP, NAME), subject.url, subject.table, start))
+        installer.uninstall(None, drop_events=True)
+        installer.install(None)
 
 
 class TestPostgresOutbox(JournalContract):

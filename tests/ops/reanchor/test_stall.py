@@ -7,7 +7,7 @@ from structlog.testing import capture_logs
 from bridge.core.model.positions import GapsPosition, Position
 from bridge.core.model.rows import Page
 from bridge.journals.ports.journal import JournalReader
-from bridge.ops.reanchor.journal_rows import all_pages
+from bridge.ops.audit.journal_rows import all_pages
 from tests.envelope.rows import row
 
 

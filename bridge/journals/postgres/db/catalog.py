@@ -19,6 +19,7 @@ __all__ = [
     "SequenceSettings",
     "Trigger",
     "columns",
+    "has_parsers",
     "indexes",
     "may_create_schema",
     "may_read",
@@ -125,6 +126,11 @@ def schema(conn: Connection, name: str) -> Schema | None:
 def relation(conn: Connection, schema: str, table: str) -> CatalogRelation | None:
     """Return the table, view or other relation of that name, if it exists."""
     return _one(conn, CatalogRelation, "relation", schema=schema, table=table)
+
+
+def has_parsers(conn: Connection, schema: str) -> bool:
+    """Return whether a schema has bridge's functions for JSON paths and times in strings."""
+    return conn.execute(load("catalog")["has_parsers"], {"schema": schema}).fetchone() == (True,)
 
 
 def may_create_schema(conn: Connection) -> bool:

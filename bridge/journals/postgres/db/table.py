@@ -66,6 +66,9 @@ class JournalTable:
         reader: the (app, journal) that reads the WAL instead of the table.
         own_schema: the schema of bridge's objects; None if they are in the table's schema. Only
             the database knows it: see `home.located`.
+        message_prefix: events are logical decoding messages, and there is no table.
+        members: schema and name of the readable tables, if the names above are patterns. Only the
+            database knows them.
 
     Raises:
         ConfigError: `install` does not fit the layout, or a name is invalid.
@@ -79,6 +82,8 @@ class JournalTable:
     columns: Layout | None = None
     reader: tuple[str, str] | None = None
     own_schema: str | None = None
+    message_prefix: str | None = None
+    members: tuple[tuple[str, str], ...] = ()
 
     def __post_init__(self) -> None:
         if self.layout.is_own:
@@ -122,6 +127,23 @@ class JournalTable:
     def untouched(self) -> bool:
         """Whether this is a third-party table that is read from the WAL, and so never altered."""
         return not self.layout.is_own and self.reader is not None
+
+    @property
+    def numbers_events(self) -> bool:
+        """Whether events come from the WAL without sequence numbers."""
+        return self.reader is not None and self.layout.sequence_nr is None
+
+    @property
+    def is_pattern(self) -> bool:
+        """Whether `schema` and `table` are patterns for many tables."""
+        return self.numbers_events and "*" in self.schema + self.table
+
+    @property
+    def tables(self) -> tuple[tuple[str, str], ...]:
+        """Schema and name of each table with events; none for messages."""
+        if self.is_pattern or self.message_prefix:
+            return self.members
+        return ((self.schema, self.table),)
 
     @property
     def own_schema_name(self) -> str:
@@ -174,6 +196,8 @@ class JournalTable:
     @property
     def display_name(self) -> str:
         """The journal's name in messages."""
+        if self.message_prefix:
+            return f"messages {self.message_prefix}"
         return f"{self.schema}.{self.table}"
 
 

@@ -18,9 +18,10 @@ from psycopg import sql
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX
 from bridge.journals.postgres.db.encoding import VALID_TEXT
 from bridge.journals.postgres.db.statements import load
-from bridge.journals.postgres.db.table import PURGED_TABLE, JournalTable
+from bridge.journals.postgres.db.table import BEFORE_TABLE, PURGED_TABLE, JournalTable
 from bridge.journals.shared.column_sql import ColumnSql
-from bridge.layouts import Layout
+from bridge.layouts import Layout, reference
+from bridge.layouts.references import SCHEMA, TABLE
 
 __all__ = [
     "event_columns",
@@ -32,6 +33,7 @@ __all__ = [
     "logged_source",
     "marked_source",
     "read_source",
+    "row_age",
     "stored_bytes",
     "stored_source",
     "usable_id",
@@ -46,6 +48,7 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
     """Return the events in the application's table.
 
     An event without a sequence number is included once its copy is purged, with that copy's number.
+    If the WAL is read, only the backfill has numbers.
 
     Args:
         more: further columns of a third-party table with sequence numbers.
@@ -53,6 +56,12 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
     name = _quoted(table.schema, table.table)
     if table.layout.is_own:
         return sql.SQL(_fill("own_source", journal=name, usable_id=usable_id("raw.persistence_id")))
+    if table.reader is not None and table.numbers_events:
+        app, journal = map(_literal, table.reader)
+        source, before = stored_source(table).as_string(None), _quoted(table.home, BEFORE_TABLE)
+        return sql.SQL(
+            _fill("backfill_source", source=source, before=before, app=app, journal=journal)
+        )
     if table.layout.sequence_nr is None:
         keys = _optional(_fill("purged_keys", purged=_purged(table)), "purged_key")
         source = stored_source(table).as_string(None)
@@ -68,7 +77,7 @@ def journal_source(table: JournalTable, *more: str) -> sql.Composable:
 def stored_source(table: JournalTable, *more: str) -> sql.Composable:
     """Return the events in a third-party table as the trigger copies them, with `event_key`."""
     further = _LOCATION | {column: column for column in more}
-    return sql.SQL(_source(table, table.layout, _quoted(table.schema, table.table), further))
+    return sql.SQL(_source(table, table.layout, _relation(table), further))
 
 
 def read_source(table: JournalTable) -> sql.Composable:
@@ -119,13 +128,13 @@ def marked_source(table: JournalTable) -> sql.Composable:
 
 def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
     """Return SQL for each of bridge's columns but `binary_payload`; `raw` is the row's alias."""
-    layout = table.layout
-    found = _DIALECT.columns(layout, raw, lambda name: _quoted(table.schema, name))
+    layout, dialect = table.layout, _dialect(table.home)
+    found = dialect.columns(layout, raw, lambda name: _quoted(table.schema, name))
     columns = {name: "NULL::text" if text == "NULL" else text for name, text in found.items()}
     stored_id = columns["persistence_id"]
     stored_nr = columns["sequence_nr"] if layout.sequence_nr else "NULL::bigint"
     payload = columns["payload"] if layout.binary else stored_bytes(columns["payload"])
-    event_id = f"{raw}.{_quoted(layout.identity)}::text" if layout.identity else None
+    event_id = f"{dialect.value(raw, layout.identity)}::text" if layout.identity else None
     rising = f"{raw}.{_quoted(layout.id)}" if layout.id else None
     time = columns["timestamp"] if layout.timestamp else None
     # Derived from the content, so that a row and its copy get the same stand-in.
@@ -137,6 +146,14 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
         stand_in=_stand_in(_fill("row_digest", values=content, payload=payload)),
         usable_id=usable_id(stored_id),
     )
+    if table.numbers_events:  # a row without a key would be left out of the backfill
+        event_id = f"coalesce({event_id}, '')"
+        columns["event_id"] = event_id
+        if table.is_pattern:
+            event_id = ", ".join(
+                (event_id, *(dialect.value(raw, name) for name in (SCHEMA, TABLE)))
+            )
+            event_id = f"json_build_array({event_id})::text"
     return columns | {
         "persistence_id": usable,
         "stored_id": stored_id,
@@ -147,9 +164,16 @@ def event_columns(table: JournalTable, raw: str) -> dict[str, str]:
     }
 
 
+def row_age(table: JournalTable) -> sql.Composable:
+    """Return the number that rises with each row of `stored_source`; 0 if there is none."""
+    if table.is_pattern and table.layout.id:  # each table has its own ids
+        return sql.SQL('coalesce("timestamp", 0)' if table.layout.timestamp else "0::bigint")
+    return sql.SQL("moment::bigint")
+
+
 def is_event(layout: Layout, raw: str) -> str:
     """Return the condition that the row aliased `raw` is an event."""
-    return _DIALECT.wanted(layout, raw)
+    return _dialect("").wanted(layout, raw)
 
 
 def event_key(event_id: str, persistence_id: str, payload: str) -> str:
@@ -195,6 +219,26 @@ def _source(table: JournalTable, layout: Layout, raw: str, more: Mapping[str, st
     return _optional(source, binary) if binary else source
 
 
+def _relation(table: JournalTable) -> str:
+    """Return the application's table, or all of them as one."""
+    if table.message_prefix:
+        return _fill("no_messages")
+    if not table.is_pattern:
+        return _quoted(table.schema, table.table)
+    columns = ", ".join(map(_quoted, table.layout.names))
+    selects = (
+        _fill(
+            "member_rows",
+            columns=columns,
+            schema=_literal(schema),
+            table_text=_literal(name),
+            table=_quoted(schema, name),
+        )
+        for schema, name in table.members
+    )
+    return f"({' UNION ALL '.join(selects)})"
+
+
 def _optional(source: str, *columns: str) -> str:
     nulls = ", ".join(f"{_NO_BYTES} AS {_quoted(name)}" for name in columns)
     return _fill("optional", source=source, nulls=nulls)
@@ -228,8 +272,13 @@ def _literal(value: str | bool | list[str]) -> str:
 class _PostgresDialect(ColumnSql):
     """Never parses the metadata column: a cast to jsonb can fail."""
 
+    def _member(self, document: str, members: tuple[str, ...]) -> str:
+        return self._fill("member", document=document, members=_literal(list(members)))
+
     def _metadata(self, layout: Layout, column: Callable[[str], str]) -> str:
-        pairs = (f"{_literal(name)}, {column(name)}::text" for name in layout.headers)
+        pairs = (
+            f"{_literal(reference(name).header)}, {column(name)}::text" for name in layout.headers
+        )
         headers = _fill("headers", pairs=", ".join(pairs))
         if layout.metadata is None:
             return f"{headers}::text" if layout.headers else "NULL"
@@ -238,4 +287,9 @@ class _PostgresDialect(ColumnSql):
         return _fill("headers_and_metadata", column=column(layout.metadata), headers=headers)
 
 
-_DIALECT = _PostgresDialect(load("source"), _quoted, _literal)
+@cache
+def _dialect(home: str) -> ColumnSql:
+    """Return the dialect whose functions are in this schema."""
+    schema = _quoted(home).replace("{", "{{").replace("}", "}}")
+    fragments = {name: text.replace("{home}", schema) for name, text in load("source").items()}
+    return _PostgresDialect(fragments, _quoted, _literal)

@@ -14,6 +14,9 @@ from bridge.journals.shared.factories import SqlFactories, SqlTarget
 
 __all__ = ["FACTORIES", "table_of"]
 
+_MESSAGES = "logical_messages"
+"""Stands for a table in the name of bridge's schema."""
+
 
 def table_of(target: Target) -> JournalTable:
     """Describe the journal's table and the objects installed for it."""
@@ -22,10 +25,11 @@ def table_of(target: Target) -> JournalTable:
         journal.layout,
         journal.install,
         schema=journal.schema_name or "public",
-        table=journal.table,
+        table=_MESSAGES if journal.message_prefix else journal.table,
         by_id=journal.effective_ordering == "gaps",
         columns=journal.effective_layout,
         reader=target.relay if journal.capabilities.has_slot else None,
+        message_prefix=journal.message_prefix,
     )
 
 

@@ -19,6 +19,7 @@ from bridge.journals.postgres.db.table_expressions import (
     invalid_text,
     journal_source,
     read_source,
+    stored_source,
     with_parameters,
 )
 from bridge.journals.shared.factories import SqlTarget
@@ -51,7 +52,9 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
         """Valid within `_session`, which finds the schema of bridge's objects."""
         table = self._table
         return {
-            "table": with_parameters(read_source(table)),
+            "table": with_parameters(
+                (stored_source if table.numbers_events else read_source)(table)
+            ),
             "journal": with_parameters(journal_source(table)),
             "txid": parameter_safe(table.txid_column),
             "ordering": parameter_safe(table.ordering_column),

@@ -40,6 +40,7 @@ __all__ = [
 ]
 
 _DEFAULT_TRAITS = TableTraits()
+_PARSERS = ("create_json_member", "create_text_time")
 _TRIGGER_TYPES = {"AFTER INSERT": 5, "BEFORE INSERT": 7, "BEFORE UPDATE": 19}
 """pg_trigger.tgtype of row triggers."""
 
@@ -102,8 +103,9 @@ def installation(
     last = [names.install("renumbering"), names.install("renumber")] if table.is_changed else []
     last += repairs(names, traits, damage, partitioned=partitioned)
     schema = [names.install("create_schema")] if table.own_schema else []
+    parsers = map(names.install, _PARSERS if layout.parses_text else ())
     return [
-        transaction([*schema, names.install("create_state"), *body, *grants]),
+        transaction([*schema, names.install("create_state"), *parsers, *body, *grants]),
         *indexes,
         *([transaction(last)] if last else []),
     ]
@@ -269,14 +271,15 @@ def _revokes(names: Names, relay_role: str) -> list[str]:
 
 
 def _schemas(table: JournalTable) -> list[sql.Identifier]:
-    return [sql.Identifier(name) for name in dict.fromkeys((table.schema, table.home))]
+    schemas = [schema for schema, _ in table.tables]
+    return [sql.Identifier(name) for name in dict.fromkeys((*schemas, table.home))]
 
 
 def _application_relations(table: JournalTable) -> list[sql.Identifier]:
     """Return the relations that the relay reads in the table's schema."""
     tags = table.layout.tag_table
-    names = [table.table, *([tags.table] if tags else [])]
-    return [sql.Identifier(table.schema, name) for name in names + [table.sequence] * table.by_id]
+    beside = [*([tags.table] if tags else []), *[table.sequence] * table.by_id]
+    return [sql.Identifier(*one) for one in (*table.tables, *((table.schema, n) for n in beside))]
 
 
 def _drops(names: Names, drop_events: bool) -> list[str]:

@@ -29,7 +29,13 @@ KEY_HINT = (
     "or let the application add a unique index"
 )
 
-_JSONB_BY_DESIGN = ("marten", "message-db")
+_JSONB_BY_DESIGN = (
+    "django-outbox-pattern",
+    "emmett",
+    "laravel-event-sourcing",
+    "marten",
+    "message-db",
+)
 """These frameworks read their own events from jsonb, so it loses nothing that they would see."""
 
 

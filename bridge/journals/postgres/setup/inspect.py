@@ -53,11 +53,12 @@ def inspect(conn: Connection, table: JournalTable) -> Inspection:
 
 def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     yield from server_preconditions(conn, table)
-    if is_too_old(conn) or catalog.schema(conn, table.schema) is None:
+    is_table = not (table.is_pattern or table.message_prefix)
+    if is_too_old(conn) or (is_table and catalog.schema(conn, table.schema) is None):
         return
     if not any(check_primary(conn)):
         yield from check_switch_over(conn)
-    for name in (table.schema, table.home):
+    for name in (table.schema, table.home) if is_table else filter(None, [table.own_schema]):
         schema = catalog.schema(conn, name)
         if schema is None or not schema.may_use:
             hint = "run `bridge init` with this role as the relay's role" if schema else "create it"
@@ -67,6 +68,12 @@ def _findings(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     yield from state
     is_installed = not state
     problems = list(table_preconditions(conn, table))
+    if is_installed and table.layout.parses_text and not catalog.has_parsers(conn, table.home):
+        problems.append(error(f"schema {table.home} lacks the functions that parse JSON", _INIT))
+    if not is_table:
+        yield from problems
+        yield from check_log(conn, table) if is_installed else ()
+        return
     journal = catalog.relation(conn, table.schema, table.table)
     if journal is None:
         yield from problems or [error(f"table {table.display_name} does not exist", _INIT)]

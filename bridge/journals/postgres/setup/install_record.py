@@ -183,8 +183,8 @@ def _mapping(table: JournalTable) -> dict[str, Any]:
             tags: object = {"fixed": list(fixed)}
         case TagTable(name, column, keys):
             tags = {"table": name, "column": column, "keys": dict(keys)}
-        case TagColumn(column, kind, path):
-            tags = {"column": column, "format": kind, "path": path}
+        case TagColumn(column, kind, path, prefixes):
+            tags = {"column": ".".join((*prefixes, column)), "format": kind, "path": path}
     return mapping | {
         "payload": [layout.payload, layout.binary, layout.binary_payload],
         "tags": tags,
@@ -195,6 +195,7 @@ def _mapping(table: JournalTable) -> dict[str, Any]:
         "deleted": list(layout.skip or ()),
         "id": layout.id,
         "event_id": layout.identity,
+        "optional_key": layout.optional_key or None,  # earlier records lack it
     }
 
 

@@ -35,6 +35,7 @@ class PostgresInstaller(Installer):
         self._relay = target.relay
         self._url = target.url
         self._table = target.table
+        self._start = target.start
         self._pause = random_pause(time.sleep, random.Random())
 
     def plan(self, relay_role: str | None) -> Sequence[str]:

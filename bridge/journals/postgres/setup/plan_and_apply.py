@@ -151,6 +151,8 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
     require_same_name(conn, table)
     refuse(table_preconditions(conn, table))
     journal = catalog.relation(conn, table.schema, table.table)
+    if table.is_pattern or table.message_prefix:
+        return _Survey()
     if journal is None:
         return _Survey(damage=_damage(conn, table, []))
     _require_owner(table, journal)
@@ -171,9 +173,11 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
         _require_all_rows(conn, table, journal)
     risks = [*check_key(conn, table, journal), *_missed_rows(table, damage)]
     if is_new:
+        risks += check_copy(table)
+    if is_new and not layout.parses_text:  # else these queries need functions that come later
         if layout.sequence_nr and not traits.unique_key:
             _require_distinct_keys(conn, table)
-        risks += [*check_copy(table), *_uncertain_order(conn, table)]
+        risks += _uncertain_order(conn, table)
     for risk in risks:
         _log.warning("install_warning", what=risk.what, hint=risk.hint)
     return _Survey(members, traits, damage)
@@ -266,7 +270,7 @@ def _require_all_rows(
 
 def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
     """Limit the events without sequence numbers: a first install copies them while writers wait."""
-    if table.layout.sequence_nr or table.table in installed(conn, table):
+    if table.layout.sequence_nr or table.untouched or table.table in installed(conn, table):
         return
     statement = compose(
         "state",

@@ -9,9 +9,12 @@ from bridge.journals.postgres.db.connection import check_primary
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.checks import check_foreign_triggers
 from bridge.journals.postgres.setup.required_columns import wrong_columns
+from bridge.journals.postgres.wal.member_watch import check_members
 from bridge.journals.shared.required_columns import check_journal
 
 __all__ = ["is_too_old", "server_preconditions", "table_preconditions"]
+
+_MESSAGES_VERSION = 140_000
 
 
 def is_too_old(conn: Connection) -> bool:
@@ -25,14 +28,19 @@ def server_preconditions(conn: Connection, table: JournalTable) -> Iterator[Find
         what = f"PostgreSQL {conn.info.server_version // 10000} is too old, 13 is needed"
         yield error(what, "upgrade the server", code="database-settings")
     yield from check_primary(conn)
-    if catalog.schema(conn, table.schema) is None:
+    if table.message_prefix and conn.info.server_version < _MESSAGES_VERSION:
+        what = "before PostgreSQL 14, pgoutput does not send logical decoding messages"
+        yield error(what, "upgrade the server, or use a table", code="database-settings")
+    if not table.is_pattern and catalog.schema(conn, table.schema) is None:
         yield error(f"schema {table.schema} does not exist", "create it first")
 
 
 def table_preconditions(conn: Connection, table: JournalTable) -> Iterator[Finding]:
     """Check the kind, the columns and the application's triggers of the journal's table."""
     journal = catalog.relation(conn, table.schema, table.table)
-    if journal is None:
+    if table.is_pattern or table.message_prefix:
+        yield from check_members(conn, table) if table.is_pattern else ()
+    elif journal is None:
         yield from check_journal(table.display_name, table.layout, None)
     elif not journal.is_table:
         yield error(f"{table.display_name} is not a table", "name the table that is written to")

@@ -22,6 +22,7 @@ _TYPES = ColumnTypes(
         "ms": _COUNT,
         "s": (*_COUNT, "numeric", "double precision", "real"),
         "time": ("timestamp with time zone", "timestamp without time zone"),
+        "text": _WORDS,
     },
     tags={
         "value": (*_WORDS, "text[]", "character varying[]", "jsonb"),

@@ -182,3 +182,21 @@ UNION
 SELECT t.relid FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace,
        pg_catalog.pg_partition_tree(c.oid) t
 WHERE n.nspname = %(schema)s AND c.relname = ANY(%(names)s) AND c.relkind = 'p'
+
+-- name: matching_tables
+SELECT c.oid, nspname::text, relname::text,
+       count(*) FILTER (WHERE attgenerated = '') = cardinality(%(columns)s::name[]),
+       relpersistence = 'p',
+       has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')
+         AND NOT row_security_active(c.oid)
+FROM pg_catalog.pg_class AS c
+JOIN pg_catalog.pg_namespace AS n ON n.oid = relnamespace
+JOIN pg_catalog.pg_attribute ON attrelid = c.oid AND attname = ANY (%(columns)s::name[])
+WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence <> 't'
+  AND nspname LIKE %(schema)s AND relname LIKE %(table)s
+GROUP BY c.oid, n.oid, nspname, relname, relpersistence
+ORDER BY 2, 3
+
+-- name: has_parsers
+SELECT count(*) = 2 FROM pg_catalog.pg_proc JOIN pg_catalog.pg_namespace AS n ON n.oid = pronamespace
+WHERE nspname = %(schema)s AND proname IN ('bridge_json_member', 'bridge_text_time')

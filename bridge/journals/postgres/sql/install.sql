@@ -265,3 +265,39 @@ BEGIN
   END IF;
 END
 $bridge$
+
+-- name: create_json_member
+-- A cast to json can fail, and only PL/pgSQL can catch that. `->>` leaves an object as it is written.
+CREATE OR REPLACE FUNCTION {home}.bridge_json_member(document text, members text[]) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp AS $bridge$
+DECLARE
+  member text;
+BEGIN
+  IF starts_with(document COLLATE "C", '"') THEN
+    document := document::json #>> ARRAY[]::text[];
+  END IF;
+  FOREACH member IN ARRAY members LOOP
+    document := document::json ->> member;
+  END LOOP;
+  RETURN document;
+EXCEPTION WHEN data_exception OR program_limit_exceeded OR feature_not_supported THEN
+  RETURN NULL;
+END
+$bridge$
+
+-- name: create_text_time
+-- Returns milliseconds. The pattern keeps out words such as 'now', and formats that need DateStyle.
+CREATE OR REPLACE FUNCTION {home}.bridge_text_time(value text) RETURNS bigint
+LANGUAGE plpgsql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp SET TimeZone = 'UTC' AS $bridge$
+DECLARE
+  written text COLLATE "C" := value;
+BEGIN
+  RETURN CASE
+    WHEN written ~ '^[0-9]{{13}}$' THEN written::bigint
+    WHEN written ~ '^[0-9]{{10}}([.][0-9]+)?$' THEN floor(written::numeric * 1000)::bigint
+    WHEN written ~ '^[0-9]{{4}}-[0-9][0-9]-[0-9][0-9]' THEN round(extract(epoch FROM
+      regexp_replace(written, '([.][0-9]{{3}})[0-9]+', '\1')::timestamptz) * 1000)::bigint END;
+EXCEPTION WHEN data_exception THEN
+  RETURN NULL;
+END
+$bridge$

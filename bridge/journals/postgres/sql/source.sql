@@ -37,6 +37,22 @@ NOT EXISTS (SELECT FROM {purged} WHERE purged_key = event_key OFFSET 0)
         binary_payload, tags, "timestamp", event_type, metadata, first_nr AS moment, location
  FROM {source} AS unnumbered JOIN {keys} AS noted ON purged_key = event_key)
 
+-- name: backfill_source
+-- Rows without sequence numbers from before the log's start, with the numbers that `init` gave them.
+-- The first condition spares a scan of the table if there are none.
+(SELECT source.persistence_id, stored_id, first_nr AS sequence_nr, first_nr AS stored_nr, payload,
+        binary_payload, tags, "timestamp", event_type, metadata, first_nr AS moment, location
+ FROM {source} AS source JOIN {before} AS noted ON noted.persistence_id = encode(event_key, 'hex')
+ WHERE EXISTS (SELECT FROM {before} WHERE app = {app} AND journal = {journal})
+   AND noted.app = {app} AND noted.journal = {journal})
+
+-- name: member_rows
+SELECT {columns}, {schema}::text AS "$schema", {table_text}::text AS "$table", ctid, xmin, cmin
+FROM {table}
+
+-- name: no_messages
+(SELECT NULL::text AS "$", NULL::tid AS ctid, NULL::xid AS xmin, NULL::cid AS cmin WHERE false)
+
 -- name: stored_bytes
 convert_to({text}, getdatabaseencoding())
 
@@ -80,6 +96,9 @@ replace(replace({column}::text COLLATE "default", '~', '~0'), '/', '~1')
 -- name: text
 {column}::text
 
+-- name: member
+{home}.bridge_json_member({document}::text, {members}::text[])
+
 -- name: payload_text
 {column}::text
 
@@ -98,6 +117,9 @@ CASE WHEN {column} IS NULL THEN 0
 CASE WHEN {column} IS NULL THEN 0
      WHEN isfinite({column})
      THEN round(extract(epoch FROM date_trunc('milliseconds', {column})) * 1000)::bigint END
+
+-- name: time_text
+CASE WHEN {column} IS NULL THEN 0 ELSE {home}.bridge_text_time({column}::text) END
 
 -- name: time_none
 floor(extract(epoch FROM now()) * 1000)::bigint
@@ -119,6 +141,9 @@ to_json({column})::text
 CASE WHEN pg_typeof({column}) = 'jsonb'::regtype
      THEN jsonb_path_query_first(to_jsonb({column}), {path}, silent => true)::text
      ELSE 'raw:' || {column}::text END
+
+-- name: tags_unparsed
+'raw:' || {column}::text
 
 -- name: tags_category
 to_json(split_part({column}::text COLLATE "default", '-', 1))::text

@@ -52,6 +52,7 @@ BEGIN
       OR ({with_outbox} AND (key = 'outbox' OR (app, journal) = ('', 'bridge_outbox')));
     IF NOT EXISTS (SELECT FROM {state}) THEN
       DROP TABLE {state};
+      DROP FUNCTION IF EXISTS {home}.bridge_json_member, {home}.bridge_text_time;
     END IF;
   END IF;
 END

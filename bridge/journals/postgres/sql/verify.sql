@@ -27,6 +27,10 @@ SELECT persistence_id::text, sequence_nr, {state}, false, {compared}
 FROM {journal} AS placed
 WHERE {stored} AND {since}
 
+-- name: identified_rows
+SELECT persistence_id::text, event_id, {floor}::bigint IS NULL OR {age} > {floor}, {compared}
+FROM {stored} AS journal
+
 -- name: rows_outbox
 -- A copy without a journal row was committed too: the application deleted the row, perhaps before
 -- it was relayed.

@@ -102,7 +102,7 @@ SELECT convert_to(attname::text, getdatabaseencoding()),
        CASE WHEN attname = ANY ({read_columns}::name[]) THEN attname::text END,
        NOT attisdropped AND attgenerated = ''
 FROM pg_catalog.pg_attribute
-WHERE attrelid = to_regclass({table_text}) AND attnum > 0
+WHERE attrelid = {oid}::oid AND attnum > 0
 ORDER BY attnum
 
 -- name: cast_types
@@ -161,7 +161,7 @@ CREATE TABLE IF NOT EXISTS {before} (
 GRANT SELECT, INSERT, DELETE ON TABLE {before} TO {role}
 
 -- name: create_publication
-CREATE PUBLICATION {slot_id} FOR TABLE {table}
+CREATE PUBLICATION {slot_id} {published}
 WITH (publish = 'insert', publish_via_partition_root = true)
 
 -- name: drop_publication
@@ -231,6 +231,23 @@ FROM (SELECT persistence_id, sequence_nr,
      ) AS numbered
 GROUP BY persistence_id, run
 
+-- name: clock_us
+SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint * 1000
+
+-- name: floor
+SELECT max({age}) FROM {stored} AS journal
+
+-- name: number_before
+-- For events without sequence numbers: lists each one's key with its number. Without a rising column
+-- or a time, transaction and command ids give the order.
+INSERT INTO {before}
+SELECT {app}, {journal}, key, number, number
+FROM (SELECT key, {base} + row_number() OVER (ORDER BY moment, age DESC, command, location) AS number
+      FROM (SELECT DISTINCT ON (1) encode(event_key, 'hex') AS key, moment, age(xmin) AS age,
+                   cmin::text::bigint AS command, location
+            FROM {stored} AS journal WHERE {floor}::bigint IS NULL OR {age} > {floor}
+            ORDER BY 1, 2) AS distinct_events) AS numbered
+
 -- Samples entities for one whose first events were deleted before the start position.
 -- name: cut_before
 SELECT persistence_id, min(first_nr)
@@ -238,8 +255,8 @@ FROM (SELECT persistence_id, first_nr FROM {before} WHERE app = {app} AND journa
       ORDER BY persistence_id, first_nr LIMIT {limit}) AS looked_at
 GROUP BY persistence_id HAVING min(first_nr) > 1 LIMIT 1
 
--- name: slot
-SELECT value FROM {state} WHERE app = {app} AND journal = {journal} AND key = 'slot'
+-- name: noted
+SELECT value FROM {state} WHERE app = {app} AND journal = {journal} AND key = {key}
 
 -- name: note
 INSERT INTO {state} AS noted (app, journal, key, value) VALUES ({app}, {journal}, {key}, {value})
@@ -281,3 +298,9 @@ SELECT current_setting('wal_level'),
        current_setting('max_replication_slots')::int
          - (SELECT count(*) FROM pg_catalog.pg_replication_slots),
        nullif(current_setting('idle_replication_slot_timeout', true), '0')
+
+-- name: is_superuser
+SELECT EXISTS (SELECT FROM pg_catalog.pg_roles
+               WHERE rolname = current_user AND rolsuper
+                  OR rolname ~ '^(rds_superuser|cloudsqlsuperuser|azure_pg_admin)$'
+                     AND pg_has_role(oid, 'USAGE'))

@@ -45,7 +45,9 @@ def pending_rows(
         barrier.wait_for_current(conn)
         until = slot_status(conn, names).flushed
         reader = WalReader(
-            lambda begin: WalStream(url, label, names.slot, begin),
+            lambda begin: WalStream(
+                url, label, names.slot, begin, messages=bool(table.message_prefix)
+            ),
             Decoder(conn, table, names, _BLOCK.event),
             _BLOCK,
             lambda: barrier.wait_for_current(conn),

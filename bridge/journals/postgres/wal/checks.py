@@ -7,6 +7,7 @@ from psycopg import sql
 from bridge.journals.ports.findings import Finding, error, warning
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.table import JournalTable
+from bridge.journals.postgres.wal.member_watch import check_renamed
 from bridge.journals.postgres.wal.publication_watch import tables_of
 from bridge.journals.postgres.wal.slot import WalNames, damage, recorded, slot_name, slot_status
 from bridge.journals.shared.messages import SAMPLED_ENTITIES
@@ -46,7 +47,10 @@ def check_log(conn: Connection, table: JournalTable) -> Iterator[Finding]:
         yield error(f"{table.display_name}: {why}", hint)
     else:
         yield from _check_failover(conn, names)
-        yield from _check_compaction(conn, table, names)
+        if table.numbers_events:
+            yield from check_renamed(conn, names)
+        else:
+            yield from _check_compaction(conn, table, names)
 
 
 def _check_failover(conn: Connection, names: WalNames) -> Iterator[Finding]:

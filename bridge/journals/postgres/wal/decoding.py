@@ -8,13 +8,25 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+import structlog
 from psycopg import Connection, sql
 
 from bridge.core.model.limits import EventLimits, stand_in_id
 from bridge.errors import OperatorError
 from bridge.journals.postgres.db.table import JournalTable
-from bridge.journals.postgres.wal.pgoutput import Insert, RelationMessage, values_of
+from bridge.journals.postgres.db.table_set import is_member_name
+from bridge.journals.postgres.wal.member_watch import warn_of_renamed
+from bridge.journals.postgres.wal.pgoutput import (
+    MESSAGES,
+    Insert,
+    RelationMessage,
+    is_transactional,
+    message_of,
+    values_of,
+)
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
+from bridge.layouts import reference
+from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
 
 __all__ = ["Decoder", "Types", "WalRow"]
 
@@ -23,6 +35,8 @@ Types = tuple[str, ...] | str
 
 _KEY_BYTES = 1_024
 """Longer values, except ids, are skipped if only keys and times are needed."""
+
+_log = structlog.get_logger("bridge.journals")
 
 _HEX_PREFIX = 2
 _NOTHING: Mapping[str, int] = {}
@@ -37,6 +51,7 @@ class WalRow:
         values: as the server prints them, in the order of `read_columns`; None for NULL.
         left_out: sizes of the values that are over the limits, by column. They count as NULL.
         size: bytes of the other values, roughly as stored.
+        committed_ms: the time of its commit.
     """
 
     sort_key: tuple[int, int]
@@ -44,6 +59,7 @@ class WalRow:
     values: list[bytes | None]
     left_out: Mapping[str, int]
     size: int
+    committed_ms: int = 0
 
 
 class _Plan(NamedTuple):
@@ -52,11 +68,19 @@ class _Plan(NamedTuple):
     Attributes:
         slots: for each logged column, its index among those that are read; None if it is not.
         binary: indexes of the columns that are printed in hexadecimal.
+        names: the schema and the table, as the last two values of a journal of many tables.
     """
 
     slots: Sequence[int | None]
     types: Types
     binary: Sequence[int]
+    names: Sequence[bytes] = ()
+
+
+_FOREIGN = _Plan((), (), ())
+"""Of a table that is not part of the journal."""
+
+_TEXT = _Plan((), ("text",), ())
 
 
 class _Attribute(NamedTuple):
@@ -80,6 +104,9 @@ class Decoder:
         self._columns = read_columns(table)
         layout = table.layout
         self._ids = layout.persistence_id
+        self._prefix = (table.message_prefix or "").encode()
+        self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
+        self._foreign: set[int] = set()
         self._optional = {layout.binary_payload}
         # Rows from before such a column was added have no value in it.
         addable = {layout.metadata, layout.event_type, layout.id, *layout.headers}
@@ -93,11 +120,23 @@ class Decoder:
             self._relations[relation.oid] = relation
             self._plans.pop(relation.oid, None)
 
-    def decode(self, sort_key: tuple[int, int], row: Insert, *, keys_only: bool = False) -> WalRow:
-        """Return the columns that are read; a huge value is not even copied."""
-        plan = self._plans.get(row.relation) or self._plan(self._relations[row.relation])
+    def decode(
+        self, sort_key: tuple[int, int], row: Insert, *, keys_only: bool = False
+    ) -> WalRow | None:
+        """Return the columns that are read; None for a row that is not the journal's.
+
+        A huge value is not even copied.
+        """
         max_bytes = _KEY_BYTES if keys_only else self._max_bytes
+        if row.relation == MESSAGES:
+            return self._message(sort_key, row, max_bytes)
+        plan = self._plans.get(row.relation) or self._plan(self._relations[row.relation])
+        if plan is _FOREIGN:
+            self._foreign.add(row.relation)
+            return None
         values, size = values_of(row, plan.slots, len(self._columns))
+        if plan.names:
+            values[-2:] = plan.names
         left_out = _NOTHING
         if size > max_bytes or type(row.message) is memoryview:
             left_out = self._copy_within(values, plan, max_bytes)
@@ -105,6 +144,21 @@ class Decoder:
         for slot in plan.binary:
             size -= len(values[slot] or b"") // 2
         return WalRow(sort_key, plan.types, values, left_out, size)
+
+    def _message(self, sort_key: tuple[int, int], row: Insert, max_bytes: int) -> WalRow | None:
+        content = message_of(row, self._prefix)
+        if content is None:
+            return None
+        if not is_transactional(row):
+            _log.warning("message_not_transactional", prefix=self._table.message_prefix)
+            return None
+        if len(content) > max_bytes:
+            return WalRow(sort_key, _TEXT.types, [None], {MESSAGE: len(content)}, 0)
+        # The server takes only text. These escapes are invalid in JSON, so the event is parked.
+        text = bytes(content).replace(b"\0", rb"\x00")
+        if self._is_utf8:
+            text = text.decode("utf-8", "backslashreplace").encode()
+        return WalRow(sort_key, _TEXT.types, [text], _NOTHING, len(text))
 
     def _copy_within(self, values: list[Any], plan: _Plan, max_bytes: int) -> dict[str, int]:
         """Replace each value by a copy, or drop it; return the sizes of the dropped ones."""
@@ -123,12 +177,16 @@ class Decoder:
         return left_out
 
     def _plan(self, relation: RelationMessage) -> _Plan:
-        self._require_journal(relation)
         logged = [name for name, _ in relation.columns]
+        if not self._table.is_pattern:
+            self._require_journal(relation)
+        elif not self._is_member(relation, logged):
+            self._plans[relation.oid] = _FOREIGN
+            return _FOREIGN
         oids = ",".join(str(oid) for _, oid in relation.columns)
         casts = self._names.statement("cast_types", oids=sql.Literal(f"{{{oids}}}"))
         logged_types = [name for (name,) in self._conn.execute(casts.encode())]
-        statement = self._names.statement("attributes").encode()
+        statement = self._names.statement("attributes", oid=sql.Literal(relation.oid)).encode()
         now = [_Attribute(*row) for row in self._conn.execute(statement)]
         slots: list[int | None] = [None] * len(logged)
         types, problem = [], None
@@ -136,15 +194,28 @@ class Decoder:
             index = _find(name, logged, now)
             if index is not None:
                 slots[index] = slot
-            elif not self._may_lack(name, logged, now):
+            elif name not in (SCHEMA, TABLE) and not self._may_lack(name, logged, now):
                 had = ", ".join(column.decode(errors="replace") for column in logged)
-                problem = f"when rows were written its columns were {had}, without {name}"
+                of = (
+                    f"the columns of {_name(relation)}" if self._table.is_pattern else "its columns"
+                )
+                problem = f"when rows were written {of} were {had}, without {name}"
             absent = "bytea" if name in self._optional else "text"
             types.append(absent if index is None else logged_types[index])
         binary = [slot for slot, name in enumerate(types) if name == "bytea"]
-        plan = _Plan(slots, problem or self._payload_problem(types) or tuple(types), binary)
+        names = (relation.schema, relation.name) if self._table.is_pattern else ()
+        plan = _Plan(slots, problem or self._payload_problem(types) or tuple(types), binary, names)
         self._plans[relation.oid] = plan
         return plan
+
+    def _is_member(self, relation: RelationMessage, logged: Sequence[bytes]) -> bool:
+        is_alike = any(name.encode() in logged for name in self._table.layout.names)
+        if not (is_alike and is_member_name(self._table, relation.schema, relation.name)):
+            return False
+        if relation.oid in self._foreign:
+            self._foreign.remove(relation.oid)
+            warn_of_renamed(self._table, _name(relation))
+        return True
 
     def _may_lack(self, name: str, logged: Sequence[bytes], now: Sequence[_Attribute]) -> bool:
         """Whether the column did not exist yet, and is not needed; it may also be a renamed one."""
@@ -155,7 +226,7 @@ class Decoder:
         return exists and all_known and name in self._addable | self._optional
 
     def _payload_problem(self, types: Sequence[str]) -> str | None:
-        name, binary = self._table.layout.payload, self._table.layout.binary
+        name, binary = reference(self._table.layout.payload).column, self._table.layout.binary
         logged = types[self._columns.index(name)]
         if (logged == "bytea") == binary:
             return None
@@ -170,6 +241,10 @@ class Decoder:
                 "drop the publication, then run `bridge init` and `bridge cursors reanchor`",
                 code="log-lost",
             )
+
+
+def _name(relation: RelationMessage) -> str:
+    return (relation.schema + b"." + relation.name).decode(errors="replace")
 
 
 def _find(name: str, logged: Sequence[bytes], now: Sequence[_Attribute]) -> int | None:

@@ -5,7 +5,7 @@ from bridge.journals.postgres.wal.health import PostgresWalHealth
 from bridge.journals.postgres.wal.installer import WalInstaller
 from bridge.journals.postgres.wal.journal import WalJournal
 from bridge.journals.postgres.wal.retention import WalRetention
-from bridge.journals.postgres.wal.verify import PostgresWalSource
+from bridge.journals.postgres.wal.verify import open_wal_source
 from bridge.journals.shared.factories import SqlFactories
 
 __all__ = ["FACTORIES"]
@@ -17,5 +17,5 @@ FACTORIES = SqlFactories(
     new_installer=WalInstaller,
     new_health=PostgresWalHealth,
     new_outbox=WalRetention,
-    new_source=PostgresWalSource,
+    new_source=open_wal_source,
 )

@@ -10,11 +10,11 @@ from psycopg import Connection, sql
 from psycopg.rows import TupleRow
 
 from bridge.core.model.positions import Position, WalPosition
-from bridge.journals.ports.findings import Inspection, refuse
+from bridge.journals.ports.findings import Finding, Inspection, error, refuse
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.connection import connect, is_pooled
 from bridge.journals.postgres.db.home import located
-from bridge.journals.postgres.db.statements import compose
+from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import STATE_TABLE, JournalTable
 from bridge.journals.postgres.db.table_expressions import journal_source, with_parameters
 from bridge.journals.postgres.setup import ddl
@@ -24,6 +24,7 @@ from bridge.journals.postgres.setup.installer import PostgresInstaller
 from bridge.journals.postgres.setup.placement import placed
 from bridge.journals.postgres.wal.backlog import pending_rows
 from bridge.journals.postgres.wal.checks import check_server
+from bridge.journals.postgres.wal.member_watch import accept_members
 from bridge.journals.postgres.wal.publication_watch import tables_of
 from bridge.journals.postgres.wal.rows import LoggedKey
 from bridge.journals.postgres.wal.slot import WalNames, damage, recorded, slot_name, slot_status
@@ -57,7 +58,7 @@ class WalInstaller(PostgresInstaller):
         with self._with_slot(placed) as (conn, names):
             self._require_replication(conn)
             unfit = tables_of(conn, names).problem(self._table.display_name)
-            refuse([*check_server(conn, names), unfit])
+            refuse([*check_server(conn, names), unfit, *_check_publisher(conn, self._table)])
             self._install(conn, relay_role)
             for statement in _tables(names, relay_role):
                 conn.execute(statement.encode())
@@ -65,8 +66,10 @@ class WalInstaller(PostgresInstaller):
                 enable_failover(conn, self._url, names)
             else:
                 create_publication(conn, names)
-                create_slot(conn, self._url, names)
+                create_slot(conn, self._url, names, self._start)
                 conn.execute(names.statement("forget_witnesses").encode())
+            if self._table.is_pattern:
+                accept_members(conn, self._table, names)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
         with self._with_slot() as (_, names):
@@ -102,6 +105,8 @@ class WalInstaller(PostgresInstaller):
             retained = WalPosition(slot_status(conn, names).confirmed or 0)
             start = max(position, retained) if isinstance(position, WalPosition) else retained
             blocks = pending_rows(self._url, "bridge install", self._table, start)
+            if self._table.numbers_events:  # no row can be found by its number
+                return sum(map(len, blocks))
             return sum(_deleted(conn, self._table, keys) for keys in blocks if keys)
 
     def _require_replication(self, conn: Connection[TupleRow]) -> None:
@@ -116,6 +121,16 @@ class WalInstaller(PostgresInstaller):
         with self._connection() as conn:
             self._table = locate(conn, self._table)
             yield conn, WalNames(self._table, slot_name(conn, self._table))
+
+
+def _check_publisher(conn: Connection[TupleRow], table: JournalTable) -> Iterator[Finding]:
+    if table.is_pattern and conn.execute(load("wal")["is_superuser"]).fetchone() != (True,):
+        yield error(
+            f"{table.display_name} needs a publication FOR ALL TABLES, which role "
+            f"{conn.info.user} may not create",
+            "run `bridge init --relay-role …` as a superuser, or the provider's administrator",
+            code="database-privilege",
+        )
 
 
 def _tables(names: WalNames, relay_role: str | None) -> tuple[str, ...]:

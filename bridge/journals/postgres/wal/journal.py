@@ -6,11 +6,13 @@ the cursor, and is never ahead of it.
 
 import time
 from dataclasses import dataclass, replace
+from functools import partial
 
 from psycopg import Connection
 from psycopg.rows import TupleRow
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
+from bridge.core.model.numbering import numbered
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
@@ -24,6 +26,7 @@ from bridge.journals.postgres.db.row_fetcher import read_rows
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.setup.inspect import inspect
 from bridge.journals.postgres.wal.decoding import Decoder
+from bridge.journals.postgres.wal.member_watch import MemberWatch
 from bridge.journals.postgres.wal.publication_watch import TableWatch
 from bridge.journals.postgres.wal.reader import WalReader
 from bridge.journals.postgres.wal.retention import KEPT_BYTES
@@ -32,6 +35,7 @@ from bridge.journals.postgres.wal.slot import (
     Slot,
     WalNames,
     keep_alive,
+    numbering_of,
     require_retained,
     require_slot,
     require_undamaged,
@@ -41,8 +45,11 @@ from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
+from bridge.journals.shared.numbering import Numbering, warn_of_older_rows
 
 __all__ = ["WalJournal"]
+
+_Watch = TableWatch | MemberWatch
 
 _KEEP_ALIVE_SHARE = 0.25
 """The share of `idle_replication_slot_timeout` after which the slot is used again."""
@@ -53,6 +60,8 @@ class WalJournal(PostgresReader):
 
     ``start: now`` means the slot's start. A slot that has advanced past the backfill's snapshot is
     recreated. Without `writes_checkpoint` it is left alone, and the whole table is read instead.
+    That does not apply to events without sequence numbers, whose only copy may be in the slot: a
+    new cursor starts where the slot is.
     """
 
     def __init__(self, target: SqlTarget[JournalTable], options: ReaderOptions) -> None:
@@ -75,7 +84,7 @@ class WalJournal(PostgresReader):
                 raise
             names, slot = require_slot(conn, self._table)
             # Before the inspection, which would only ask to undo the cause of missed rows.
-            watch = TableWatch(conn, self._table, names) if self._renews else None
+            watch = self._watch(conn, names)
             if watch is not None:
                 watch.check()
             self._require_intact_slot(conn)
@@ -95,7 +104,7 @@ class WalJournal(PostgresReader):
         with self._errors():
             match position:
                 case BackfillPosition():
-                    then = WalPosition(session.slot.began)
+                    then = WalPosition(session.slot.began, 0, session.last_number)
                     page = read_backfill(session.conn, session.pages, self._barrier, position, then)
                 case WalPosition():
                     page = self._read_log(session, position, settle=settle)
@@ -108,6 +117,8 @@ class WalJournal(PostgresReader):
         self, persistence_id: str, first: int, last: int
     ) -> tuple[list[JournalRow], bool]:
         session = self._live()
+        if self._table.numbers_events:
+            return [], False
         with self._errors():
             query = self._queries.entity(persistence_id, first, last)
             return read_rows(session.conn, self._queries, self._limits, query)
@@ -126,6 +137,11 @@ class WalJournal(PostgresReader):
         self._session = None
         super().close()
 
+    def _watch(self, conn: Connection[TupleRow], names: WalNames) -> _Watch | None:
+        if not self._renews or self._table.message_prefix:
+            return None
+        return (MemberWatch if self._table.is_pattern else TableWatch)(conn, self._table, names)
+
     def _require_intact_slot(self, conn: Connection[TupleRow]) -> None:
         names, slot = require_slot(conn, self._table)
         require_undamaged(self.display_name, slot, slot_status(conn, names))
@@ -143,26 +159,40 @@ class WalJournal(PostgresReader):
         from_table = (
             isinstance(cursor.position, BackfillPosition) if cursor else self._start != "now"
         )
-        if from_table and (now.confirmed or 0) > slot.began:
+        numbering = numbering_of(conn, names)
+        if from_table and (now.confirmed or 0) > slot.began and numbering is None:
             if not self._renews:
                 queries = ReadQueries(self._table, self._limits, all_is_backfill=True).on(conn)
                 slot = replace(slot, began=now.flushed)
             elif cursor is None:
-                slot = create_slot(conn, self._url, names)
+                slot = create_slot(conn, self._url, names, self._start)
         rows = WalRowConverter(conn, self._table, names, self._queries, self._limits)
+        messages = bool(self._table.message_prefix)
         reader = WalReader(
-            lambda begin: WalStream(self._url, f"{self._label} log", names.slot, begin),
+            partial(WalStream, self._url, f"{self._label} log", names.slot, messages=messages),
             Decoder(conn, self._table, names, self._limits.event),
             self._limits,
             lambda: self._barrier.wait_for_current(conn),
         )
         pages = PostgresPageReader(conn, catch_up, queries, self._limits)
-        return _Session(conn, names, slot, pages, rows, reader)
+        return _Session(conn, names, slot, pages, rows, reader, numbering)
 
     def _first_position(self, session: "_Session") -> Position:
+        if session.numbering is not None:
+            return self._first_numbered(session, session.numbering)
         if self._start == "now":
             return WalPosition(session.slot.began)
         return self._backfill_beginning(session.conn)
+
+    def _first_numbered(self, session: "_Session", numbering: Numbering) -> Position:
+        confirmed = slot_status(session.conn, session.names).confirmed or 0
+        if confirmed <= session.slot.began:
+            numbering.require_start(self.display_name, self._start)
+            return BackfillPosition(by_entity=False)
+        if self._renews:
+            warn_of_older_rows(self.display_name)
+        [(now_us,)] = session.conn.execute(session.names.statement("clock_us").encode())
+        return WalPosition(confirmed, 0, now_us)
 
     def _begin(self, session: "_Session", position: Position) -> list[RowKey]:
         now = slot_status(session.conn, session.names)
@@ -170,6 +200,9 @@ class WalJournal(PostgresReader):
         if not isinstance(position, WalPosition):
             return []
         session.at = position
+        if self._table.numbers_events:  # each number is new, so the dedupe window needs no keys
+            session.reader.begin(position, position.lsn)
+            return []
         passed = session.reader.begin(position, max(now.confirmed or 0, position.lsn - KEPT_BYTES))
         keys = session.rows.keys(passed, published=True)
         return [RowKey(key.persistence_id, key.sequence_nr) for key in keys]
@@ -195,7 +228,8 @@ class WalJournal(PostgresReader):
                 session.reader.put_back(found[taken:])
                 end, reached = WalPosition(*found[taken - 1].sort_key), False
         session.at = end
-        return Page(rows, position, end, drained=reached, log=str(log))
+        page = Page(rows, position, end, drained=reached, log=str(log))
+        return numbered(page) if self._table.numbers_events else page
 
     def _require_complete(self, session: "_Session", position: Position, *, moves: bool) -> None:
         """Raise if anything may have hidden rows from a page that has just been read."""
@@ -225,6 +259,12 @@ class _Session:
     pages: PostgresPageReader
     rows: WalRowConverter
     reader: WalReader
+    numbering: Numbering | None
     at: WalPosition | None = None
-    watch: TableWatch | None = None
+    watch: _Watch | None = None
     kept_alive: float = float("-inf")
+
+    @property
+    def last_number(self) -> int:
+        """The backfill's last number, if events are numbered here."""
+        return self.numbering.last if self.numbering else 0

@@ -10,12 +10,15 @@ from struct import Struct
 from typing import Any
 
 __all__ = [
+    "MESSAGES",
     "Begin",
     "Commit",
     "Insert",
     "Keepalive",
     "Message",
     "RelationMessage",
+    "is_transactional",
+    "message_of",
     "parse",
     "status_update",
     "values_of",
@@ -32,9 +35,10 @@ class Keepalive:
 
 @dataclass(slots=True)
 class Begin:
-    """The start of a transaction that was committed at `lsn`."""
+    """The start of a transaction that was committed at `lsn`, and at `time_ms`."""
 
     lsn: int
+    time_ms: int = 0
 
 
 @dataclass(slots=True)
@@ -50,19 +54,28 @@ class RelationMessage:
 
     Attributes:
         columns: the name of each, in the database's encoding, and the oid of its type.
+        schema, name: in the database's encoding.
     """
 
     oid: int
     columns: tuple[tuple[bytes, int], ...]
+    schema: bytes = b""
+    name: bytes = b""
 
 
 @dataclass(slots=True)
 class Insert:
-    """A row of a relation; `values_of` reads it from the whole message."""
+    """A row of a relation; `values_of` reads it from the whole message.
+
+    A logical decoding message counts as a row of `MESSAGES`, which `message_of` reads.
+    """
 
     relation: int
     message: bytes | memoryview
 
+
+MESSAGES = 0
+"""No relation has this oid."""
 
 Message = Keepalive | Begin | Commit | RelationMessage | Insert
 
@@ -70,6 +83,9 @@ _KEEPALIVE = Struct("!cqqb")  # kind, LSN, clock, reply requested
 _STATUS_UPDATE = Struct("!cqqqqb")  # kind, LSN written, flushed and applied, clock, reply requested
 _HEADER = 25  # before the plugin's message: kind, two LSNs, clock
 _LSN = Struct("!q")
+_BEGIN = Struct("!qq")
+_EPOCH_MS = 946_684_800_000  # the server counts from the year 2000
+_PREFIX = _HEADER + 10  # of a logical decoding message, after its flags and LSN
 _COUNT = Struct("!h")
 _length_at = Struct("!xi").unpack_from  # after the kind of a value
 _OID = Struct("!I")
@@ -92,17 +108,20 @@ def parse(view: memoryview) -> Message | None:
     if kind == _IS_INSERT:
         return Insert(_OID.unpack_from(data, _KIND + 1)[0], data)
     if kind == _IS_BEGIN:
-        return Begin(_LSN.unpack_from(data, _KIND + 1)[0])
+        lsn, time_us = _BEGIN.unpack_from(data, _KIND + 1)
+        return Begin(lsn, time_us // 1000 + _EPOCH_MS)
     if kind == _IS_COMMIT:
         return Commit(_LSN.unpack_from(data, _KIND + 10)[0])
     return _rare(bytes([kind]), view)
 
 
-def _rare(kind: bytes, view: memoryview) -> RelationMessage | None:
+def _rare(kind: bytes, view: memoryview) -> RelationMessage | Insert | None:
     match kind:
         case b"R":
             return _relation(bytes(view))
-        case b"O" | b"Y" | b"M":  # origin, type, logical decoding message
+        case b"M":
+            return Insert(MESSAGES, view)
+        case b"O" | b"Y":  # origin, type
             return None
         case b"U" | b"D" | b"T":  # the publication was changed, which its catalog entry shows
             return None
@@ -144,9 +163,21 @@ def values_of(row: Insert, slots: Sequence[int | None], width: int) -> tuple[lis
     return values, size
 
 
+def is_transactional(row: Insert) -> bool:
+    """Return False for a logical decoding message that is sent outside its transaction."""
+    return row.relation != MESSAGES or bool(row.message[_KIND + 1] & 1)
+
+
+def message_of(row: Insert, prefix: bytes) -> bytes | memoryview | None:
+    """Return the content of a logical decoding message; None if it has another prefix."""
+    end = _PREFIX + len(prefix) + 1
+    return row.message[end + 4 :] if row.message[_PREFIX:end] == prefix + b"\0" else None
+
+
 def _relation(data: bytes) -> RelationMessage:
     """Parse a Relation message, which starts with oid, schema, name and replica identity."""
-    at = data.index(0, data.index(0, _KIND + 5) + 1) + 2
+    schema, name, _ = data[_KIND + 5 :].split(b"\0", 2)
+    at = _KIND + 5 + len(schema) + len(name) + 3
     [count] = _COUNT.unpack_from(data, at)
     at += 2
     columns = []
@@ -154,4 +185,4 @@ def _relation(data: bytes) -> RelationMessage:
         end = data.index(0, at + 1)
         columns.append((data[at + 1 : end], _OID.unpack_from(data, end + 1)[0]))
         at = end + 9
-    return RelationMessage(_OID.unpack_from(data, _KIND + 1)[0], tuple(columns))
+    return RelationMessage(_OID.unpack_from(data, _KIND + 1)[0], tuple(columns), schema, name)

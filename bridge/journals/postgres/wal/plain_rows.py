@@ -18,7 +18,7 @@ from typing import Any
 from bridge.core.model.limits import MAX_ID_BYTES
 from bridge.journals.postgres.wal.decoding import WalRow
 from bridge.journals.shared.row_mapper import RawRow
-from bridge.layouts import FixedTags, Layout, TagColumn
+from bridge.layouts import FixedTags, Layout, TagColumn, reference
 
 __all__ = ["PlainRows"]
 
@@ -44,12 +44,13 @@ class _Page:
 
     def __init__(self, names: Sequence[str], rows: Sequence[WalRow]) -> None:
         self.count = len(rows)
+        self.rows = rows
         self._types = dict(zip(names, rows[0].types, strict=True))
         values = zip(*[row.values for row in rows], strict=True)
         self._values = dict(zip(names, values, strict=True))
 
     def printed(self, name: str, types: Collection[str]) -> Sequence[Any]:
-        if self._types[name] not in types:
+        if self._types.get(name) not in types:  # a path has none
             raise _NotPlainError(name)
         return self._values[name]
 
@@ -94,16 +95,12 @@ class PlainRows:
     Args:
         names: of the columns in a `WalRow`.
         max_bytes: the size of the largest plain row.
-        now_ms: returns the server's time, for a layout without a timestamp.
     """
 
-    def __init__(
-        self, layout: Layout, names: Sequence[str], max_bytes: int, now_ms: Callable[[], int]
-    ) -> None:
+    def __init__(self, layout: Layout, names: Sequence[str], max_bytes: int) -> None:
         self._layout = layout
         self._names = names
         self._max_bytes = max_bytes
-        self._now_ms = now_ms
 
     def raw_rows(self, rows: Sequence[WalRow]) -> list[RawRow] | None:
         """Return a raw row for each of these rows of the same types; None unless all are plain."""
@@ -129,21 +126,18 @@ class PlainRows:
     def _third_party(self, page: _Page, layout: Layout) -> list[Sequence[Any]]:
         """Return the columns of raw rows, except for the size and the sort key."""
         merges = len(layout.persistence_id) > 1 or (layout.headers and layout.metadata)
-        if merges or layout.skip or layout.binary_payload or layout.sequence_nr is None:
+        if merges or layout.skip or layout.binary_payload:
             raise _NotPlainError
         return [
             page.ids(layout.persistence_id[0]),
-            page.integers(layout.sequence_nr),
+            page.integers(layout.sequence_nr) if layout.sequence_nr else [0] * page.count,
             page.payloads(layout.payload, binary=layout.binary),
             _tags(page, layout),
-            _times(page, layout.timestamp, layout) if layout.timestamp else self._now(page),
+            _times(page, layout),
             page.texts(layout.event_type),
             page.texts(None),
             _headers(page, layout.headers) if layout.headers else page.texts(layout.metadata),
         ]
-
-    def _now(self, page: _Page) -> list[int]:
-        return [self._now_ms()] * page.count
 
 
 def _own(page: _Page) -> list[Sequence[Any]]:
@@ -165,7 +159,7 @@ def _tags(page: _Page, layout: Layout) -> _Texts:
             return [json.dumps(tags, ensure_ascii=False)] * page.count
         case TagColumn(name, "commas" | "json", None):
             return page.converted(name, _PRINTED_AS_CAST, str)
-        case TagColumn(name, "value", None):
+        case TagColumn(name, "value", None, ()):
             return page.converted(name, _STRINGS, json_string)
         case _:
             raise _NotPlainError
@@ -179,7 +173,9 @@ def _json_array(printed: str) -> str:
     return f"[{','.join(map(json_string, tags))}]"
 
 
-def _times(page: _Page, name: str, layout: Layout) -> list[int]:
+def _times(page: _Page, layout: Layout) -> list[int]:
+    if (name := layout.timestamp) is None:
+        return [row.committed_ms for row in page.rows]
     if layout.time_format == "ms":
         return page.integers(name)
     if layout.time_format != "time":
@@ -192,8 +188,9 @@ def _times(page: _Page, name: str, layout: Layout) -> list[int]:
 def _headers(page: _Page, names: Sequence[str]) -> list[str]:
     """Return JSON objects as jsonb prints them: with short names first, and here without NULL."""
     members = []
-    for name in sorted(set(names), key=lambda name: (len(name.encode()), name)):
-        key, texts = json_string(name), page.texts(name)
+    columns = {reference(name).header: name for name in names}
+    for name in sorted(columns, key=lambda name: (len(name.encode()), name)):
+        key, texts = json_string(name), page.texts(columns[name])
         members.append(["" if text is None else f", {key}: {json_string(text)}" for text in texts])
     return [f"{{{joined[2:]}}}" for joined in map("".join, zip(*members, strict=True))]
 

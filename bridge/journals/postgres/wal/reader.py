@@ -17,12 +17,14 @@ from bridge.errors import UnavailableError
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 from bridge.journals.postgres.wal.decoding import Decoder, WalRow
 from bridge.journals.postgres.wal.pgoutput import (
+    MESSAGES,
     Begin,
     Commit,
     Insert,
     Keepalive,
     Message,
     RelationMessage,
+    is_transactional,
 )
 from bridge.journals.postgres.wal.stream import WalStream
 
@@ -77,7 +79,7 @@ class WalReader:
         self._keys_only = keys_only
         self._stream: WalStream | None = None
         self._end = (0, 0)  # the fields of a `WalPosition`, which is slow to create
-        self._commit = self._number = 0
+        self._commit = self._number = self._committed_ms = 0
         self._buffer: list[WalRow] = []
         self._stopped = Event()
 
@@ -92,11 +94,12 @@ class WalReader:
         while not reached:
             message = self._next(self._stream)
             match message:
-                case Insert():
+                case Insert() if is_transactional(message):
                     sort_key = self._commit, self._number + 1
                     if position.took(sort_key):
                         self._number += 1
-                        passed.append(self._decoder.decode(sort_key, message, keys_only=True))
+                        if row := self._decoder.decode(sort_key, message, keys_only=True):
+                            passed.append(row)
                     else:
                         self._add(message)
                         reached = True
@@ -143,14 +146,14 @@ class WalReader:
         room = self._limits.max_bytes - sum(row.size for row in buffer)
         while room >= 0 and len(buffer) <= max_rows:
             message = stream.next(0.0) or self._await(stream, until)
-            if type(message) is Insert:
-                room -= self._add(message)
-                del message  # frees a large one before the next arrives
+            if type(message) is Insert and (row := self._add(message)):
+                room -= row.size
+                del message, row  # frees a large one before the next arrives
                 continue
             if message is not None:
                 self._take(stream, message)
-                if not buffer and time.monotonic() > began + READ_S:
-                    return  # before version 15, empty transactions are sent too
+                if time.monotonic() > began + READ_S and (not buffer or type(message) is Insert):
+                    return  # other tables' rows are sent too, and before version 15 empty commits
                 continue
             reached = self._end[0] >= until
             if reached or time.monotonic() >= began + (HELD_S if buffer else READ_S):
@@ -181,7 +184,7 @@ class WalReader:
 
     def _take(self, stream: WalStream, message: Message) -> None:
         if type(message) is Begin:
-            self._commit, self._number = message.lsn, 0
+            self._commit, self._number, self._committed_ms = message.lsn, 0, message.time_ms
         elif type(message) is Commit:
             self._reach((message.lsn, 0))
         elif type(message) is Keepalive:
@@ -190,14 +193,18 @@ class WalReader:
         elif type(message) is RelationMessage:
             self._decoder.describe(message)
 
-    def _add(self, row: Insert) -> int:
-        """Buffer the next row of the transaction, and return its size."""
-        self._number += 1
+    def _add(self, row: Insert) -> WalRow | None:
+        """Count the next row of the transaction, and buffer it if it is the journal's."""
+        counts = row.relation != MESSAGES or is_transactional(row)
+        self._number += counts
         sort_key = self._commit, self._number
         logged = self._decoder.decode(sort_key, row, keys_only=self._keys_only)
-        self._buffer.append(logged)
-        self._reach(sort_key)
-        return logged.size
+        if logged is not None:
+            logged.committed_ms = self._committed_ms
+            self._buffer.append(logged)
+        if counts:
+            self._reach(sort_key)
+        return logged
 
     def _reach(self, end: tuple[int, int]) -> None:
         if end > self._end:  # noqa: PLR1730 - `max` takes three times as long

@@ -20,7 +20,7 @@ from bridge.core.model.rows import JournalRow
 from bridge.errors import OperatorError, shortened
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.postgres.db.read_queries import INFINITE_BYTES, ReadQueries
-from bridge.journals.postgres.db.statements import compose, load, parameter_safe
+from bridge.journals.postgres.db.statements import compose, parameter_safe
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.db.table_expressions import logged_source
 from bridge.journals.postgres.wal.decoding import Types, WalRow
@@ -28,10 +28,11 @@ from bridge.journals.postgres.wal.plain_rows import PlainRows
 from bridge.journals.postgres.wal.slot import WalNames, read_columns
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow
+from bridge.layouts import reference
 
 __all__ = ["LoggedKey", "WalRowConverter"]
 
-_PAYLOAD, _SIZE = 2, 3
+_PAYLOAD, _SIZE, _TIME = 2, 3, 5
 _STRINGS = (4, 6, 7, 8)
 _BYTEA = builtin_types["bytea"]
 _ARRAY_HEADER = Struct("!5i")  # dimensions, may hold NULL, element type, length, lower bound
@@ -92,11 +93,13 @@ class WalRowConverter:
         self._limits = limits
         self._statements: dict[tuple[str, Types], bytes] = {}
         layout = table.layout
-        self._payloads = [name for name in (layout.binary_payload, layout.payload) if name]
-        self._tags = layout.tag_column
+        self._payloads = [*filter(None, [layout.binary_payload]), reference(layout.payload).column]
+        self._tags = reference(layout.tag_column or "").column
+        # An event without a sequence number is in the log or in the backfill, never in both.
+        self._is_backfill = sql.SQL("false") if table.numbers_events else queries.is_backfill
         self._small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
-        self._plain = PlainRows(layout, read_columns(table), self._small, self._now_ms)
+        self._plain = PlainRows(layout, read_columns(table), self._small)
         conn.adapters.register_dumper(_Column, _ColumnDumper)
 
     def rows(self, found: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
@@ -114,7 +117,7 @@ class WalRowConverter:
         raws = self._plain.raw_rows(alike) if self._is_utf8 else None
         if raws is None:
             raws, contents = self._evaluated(alike)
-        elif self._has_backfill:
+        elif not self._table.numbers_events and self._has_backfill:
             raws = self._without_backfill(raws)
         make = self._queries.row_maker
         rows, used = take_page(raws, make, lambda raw: contents[raw[SORT_KEY:]], self._limits)
@@ -137,7 +140,11 @@ class WalRowConverter:
                 if published:
                     continue
                 raise
-            keys += [LoggedKey(alike[number - 1].sort_key, *key) for *key, number in selected]
+            for pid, sequence_nr, time_ms, is_backfill, number in selected:
+                row = alike[number - 1]
+                known = self._table.layout.timestamp and not self._table.numbers_events
+                at_ms = time_ms if known else row.committed_ms
+                keys.append(LoggedKey(row.sort_key, pid, sequence_nr, at_ms, is_backfill))
         return keys
 
     def _evaluated(
@@ -148,6 +155,8 @@ class WalRowConverter:
         contents: dict[tuple[int, ...], Content] = {}
         for *raw, number in self._select("streamed", alike):
             row = alike[number - 1]
+            if self._table.layout.timestamp is None:
+                raw[_TIME] = row.committed_ms
             if row.left_out or raw[_PAYLOAD] is None or raw[_SIZE] > self._small:
                 contents[row.sort_key] = self._content(raw, row.left_out)
                 raw[_PAYLOAD] = None
@@ -167,10 +176,6 @@ class WalRowConverter:
         statement = compose("wal", "in_backfill", is_backfill=self._queries.is_backfill).encode()
         listed = {number for (number,) in self._conn.execute(statement, params)}
         return [raw for number, raw in enumerate(raws, start=1) if number not in listed]
-
-    def _now_ms(self) -> int:
-        [(now_ms,)] = self._conn.execute(f"SELECT {load('source')['time_none']}".encode())
-        return int(now_ms)
 
     def _content(self, raw: Sequence[Any], left_out: Mapping[str, int]) -> Content:
         strings = [raw[index] for index in _STRINGS]
@@ -224,7 +229,7 @@ class WalRowConverter:
             logged=logged_source(self._table, raw),
             columns=self._queries.columns,
             time=sql.Identifier(self._table.layout.time_alias),
-            is_backfill=self._queries.is_backfill,
+            is_backfill=self._is_backfill,
         ).encode()
         return statement
 

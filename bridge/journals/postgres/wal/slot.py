@@ -18,8 +18,10 @@ from bridge.journals.postgres.db.connection import is_pooled
 from bridge.journals.postgres.db.durability import lsn_text
 from bridge.journals.postgres.db.statements import compose, load
 from bridge.journals.postgres.db.table import BEFORE_TABLE, STATE_TABLE, JournalTable
-from bridge.journals.postgres.db.table_expressions import journal_source
+from bridge.journals.postgres.db.table_expressions import journal_source, row_age, stored_source
+from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering
 from bridge.layouts import BRIDGE_COLUMNS
+from bridge.layouts.references import SCHEMA, TABLE
 
 __all__ = [
     "Slot",
@@ -27,7 +29,9 @@ __all__ = [
     "WalNames",
     "damage",
     "keep_alive",
+    "numbering_of",
     "read_columns",
+    "read_state",
     "recorded",
     "require_retained",
     "require_slot",
@@ -41,6 +45,7 @@ _RECREATE = (
     "run `bridge init`, which creates a new slot, and then `bridge cursors reanchor`, which "
     "publishes the events written meanwhile"
 )
+_OTHER_NUMBERING = "its slot is for another `sequence_nr`: run `bridge uninstall` and `bridge init`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +113,7 @@ class WalNames:
     """
 
     def __init__(self, table: JournalTable, slot: str) -> None:
+        self.table = table
         self.slot = slot
         app, journal = reader_of(table)
         before = sql.Identifier(table.home, BEFORE_TABLE)
@@ -120,11 +126,15 @@ class WalNames:
             "state": sql.Identifier(table.home, STATE_TABLE),
             "table": read,
             "source": journal_source(table),
+            "published": _published(table),
             "table_text": sql.Literal(read.as_string(None)),
             "slot_id": sql.Identifier(slot),
             "slot": sql.Literal(slot),
             "read_columns": sql.Literal(list(read_columns(table))),
         }
+        if table.numbers_events:
+            self._values["stored"] = stored_source(table, "xmin", "cmin")
+            self._values["age"] = row_age(table)
         self._values["tree"] = sql.SQL(compose(_FILE, "tree", **self._values))
         self._composed: dict[str, str] = {}
 
@@ -152,7 +162,15 @@ def read_columns(table: JournalTable) -> tuple[str, ...]:
     """Return the columns of the journal that are taken from the log."""
     if table.layout.is_own:
         return (*BRIDGE_COLUMNS, table.txid_column, table.ordering_column)
-    return tuple(dict.fromkeys(filter(None, (*table.layout.names, table.layout.binary_payload))))
+    names = (*table.layout.names, table.layout.binary_payload)
+    return (*dict.fromkeys(filter(None, names)), *((SCHEMA, TABLE) if table.is_pattern else ()))
+
+
+def _published(table: JournalTable) -> sql.Composable:
+    """Return the publication's tables. A list would lack the first rows of a new table."""
+    if table.is_pattern or table.message_prefix:
+        return sql.SQL("FOR ALL TABLES" if table.is_pattern else "")
+    return sql.SQL("FOR TABLE {}").format(sql.Identifier(table.schema, table.table))
 
 
 def reader_of(table: JournalTable) -> tuple[str, str]:
@@ -176,8 +194,20 @@ def slot_name(conn: Connection[Any], table: JournalTable) -> str:
 
 def recorded(conn: Connection[Any], names: WalNames) -> Slot | None:
     """Return the record of the reader's slot; None if none was created."""
-    row = conn.execute(names.statement("slot").encode()).fetchone()
-    return None if row is None else Slot.parse(row[0])
+    text = read_state(conn, names, "slot")
+    return None if text is None else Slot.parse(text)
+
+
+def read_state(conn: Connection[Any], names: WalNames, key: str) -> str | None:
+    """Return a value of the journal's reader in `bridge_state`."""
+    row = conn.execute(names.statement("noted", key=sql.Literal(key)).encode()).fetchone()
+    return None if row is None else str(row[0])
+
+
+def numbering_of(conn: Connection[Any], names: WalNames) -> Numbering | None:
+    """Return the start of the reader's sequence numbers; None if its events have their own."""
+    text = read_state(conn, names, NUMBERING_KEY)
+    return None if text is None else Numbering.parse(text)
 
 
 def slot_status(conn: Connection[Any], names: WalNames) -> SlotStatus:
@@ -249,10 +279,10 @@ def require_slot(conn: Connection[Any], table: JournalTable) -> tuple[WalNames, 
     """Return the reader's slot; raise `SetupError` if none was created."""
     names = WalNames(table, slot_name(conn, table))
     slot = recorded(conn, names)
-    if slot is None:
+    if slot is None or (numbering_of(conn, names) is not None) != table.numbers_events:
         raise SetupError(
             f"journal {table.display_name} has no replication slot yet",
-            "run `bridge init`",
+            "run `bridge init`" if slot is None else _OTHER_NUMBERING,
             code="journal-unfit",
         )
     return names, slot

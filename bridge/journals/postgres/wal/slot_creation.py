@@ -15,7 +15,8 @@ from bridge.errors import SetupError
 from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
-from bridge.journals.postgres.wal.slot import Slot, WalNames, slot_status
+from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, slot_status
+from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering
 
 __all__ = [
     "create_publication",
@@ -36,12 +37,14 @@ _FAILOVER_SLOTS = 170_000
 
 _DROP = ("free_slot", "drop_slot")
 _PUBLICATION = (*_DROP, "drop_publication", "create_publication")
-_BEFORE = ("forget_before", "note_before")
 
 
 def slot_statements(names: WalNames, server_version: int) -> tuple[str, ...]:
     """Return the statements that `create_publication` and `create_slot` execute."""
-    return tuple(map(names.statement, (*_PUBLICATION, _creation(server_version), *_BEFORE)))
+    first = tuple(map(names.statement, (*_PUBLICATION, _creation(server_version), "forget_before")))
+    if not names.table.numbers_events:
+        return (*first, names.statement("note_before"))
+    return (*first, names.statement("number_before", base=sql.SQL("$1"), floor=sql.SQL("$2")))
 
 
 def removal_statements(names: WalNames) -> tuple[str, ...]:
@@ -55,11 +58,12 @@ def create_publication(conn: Connection[Any], names: WalNames) -> None:
         conn.execute(names.statement(statement).encode())
 
 
-def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
+def create_slot(conn: Connection[Any], url: str, names: WalNames, start: str) -> Slot:
     """Recreate the slot; writers are not blocked.
 
     Args:
         conn: autocommit connection; its role may replicate.
+        start: decides which events without sequence numbers are in the backfill.
 
     Raises:
         SetupError: a transaction that was open did not end in time.
@@ -85,12 +89,14 @@ def create_slot(conn: Connection[Any], url: str, names: WalNames) -> Slot:
             raise SetupError("PostgreSQL created no replication slot", "try again")
         _, consistent_point, snapshot, *_ = created
         try:
-            _note_before(conn, names, snapshot)
+            numbering = _note_before(conn, names, snapshot, start)
             slot = Slot(
                 names.slot, lsn(consistent_point), slot_status(conn, names).publication or ""
             )
             with conn.transaction():
                 write_state(conn, names, "slot", slot.text)
+                if numbering is not None:
+                    write_state(conn, names, NUMBERING_KEY, numbering.text)
                 write_state(conn, names, "partitions", partitions)
                 conn.execute(names.statement("forget_lost").encode())
         except BaseException:
@@ -119,13 +125,31 @@ def _creation(server_version: int) -> str:
     return "create_failover_slot" if server_version >= _FAILOVER_SLOTS else "create_slot"
 
 
-def _note_before(conn: Connection[Any], names: WalNames, snapshot: str) -> None:
+def _note_before(
+    conn: Connection[Any], names: WalNames, snapshot: str, start: str
+) -> Numbering | None:
     conn.execute(names.statement("begin_as_of").encode())
     conn.execute(names.statement("as_of", snapshot=sql.Literal(snapshot)).encode())
     _await_commits(conn, names)
-    for statement in ("unfiltered", *_BEFORE):
+    for statement in ("unfiltered", "forget_before"):
         conn.execute(names.statement(statement).encode())
+    numbering = _number_before(conn, names, start) if names.table.numbers_events else None
+    if numbering is None:
+        conn.execute(names.statement("note_before").encode())
     conn.execute("COMMIT")
+    return numbering
+
+
+def _number_before(conn: Connection[Any], names: WalNames, start: str) -> Numbering:
+    """Number the backfill. With ``start: now``, it is what was written since the first slot."""
+    [(base,)] = conn.execute(names.statement("clock_us").encode())
+    earlier = numbering_of(conn, names)
+    if start == "now" and (earlier is None or earlier.start != start):
+        [(floor,)] = conn.execute(names.statement("floor").encode())
+        return Numbering(start, base, floor)
+    floor = earlier.floor if earlier and start == "now" else None
+    statement = names.statement("number_before", base=sql.Literal(base), floor=sql.Literal(floor))
+    return Numbering(start, base + conn.execute(statement.encode()).rowcount, floor)
 
 
 def _await_commits(conn: Connection[Any], names: WalNames) -> None:

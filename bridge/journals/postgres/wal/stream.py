@@ -35,6 +35,7 @@ class WalStream:
     Args:
         slot: name of the journal's slot, and of its publication.
         copy: False uses the slot itself; only for `SlotHolder`.
+        messages: also stream logical decoding messages.
         silence_ms: the server disconnects a client that does not reply for so long.
     """
 
@@ -46,6 +47,7 @@ class WalStream:
         begin: int,
         *,
         copy: bool = True,
+        messages: bool = False,
         silence_ms: int = SILENCE_MS,
     ) -> None:
         self._conn = connect(url, label, replication=True)
@@ -53,11 +55,12 @@ class WalStream:
         self._asked_at: float | None = None  # of the oldest request without a response
         used = f"bridge_{secrets.token_hex(12)}" if copy else slot
         start = sql.SQL(
-            "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names {})"
+            "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names {}{})"
         ).format(
             sql.Identifier(used),
             sql.SQL(lsn_text(begin)),
             sql.Literal(sql.Identifier(slot).as_string(None)),
+            sql.SQL(", messages 'true'" if messages else ""),
         )
         try:
             with database_errors("reading the write-ahead log"):

@@ -10,15 +10,17 @@ from psycopg import sql
 from bridge.core.model.cursor import Cursor
 from bridge.core.model.positions import BackfillPosition, Position, WalPosition
 from bridge.errors import OperatorError
-from bridge.journals.ports.verify import RowState, SourceEvent
+from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource, identified_event
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import BEFORE_TABLE, JournalTable
+from bridge.journals.postgres.db.table_expressions import row_age, stored_source
 from bridge.journals.postgres.polling.verify import PostgresSource
 from bridge.journals.postgres.wal.backlog import pending_rows
-from bridge.journals.postgres.wal.slot import reader_of
+from bridge.journals.postgres.wal.slot import numbering_of, reader_of, require_slot
+from bridge.journals.shared.verify_digests import row_content
 from bridge.journals.shared.verify_source import position_and_origin
 
-__all__ = ["PostgresWalSource"]
+__all__ = ["PostgresWalSource", "open_wal_source"]
 
 _FILE = "verify"
 
@@ -82,6 +84,35 @@ class PostgresWalSource(PostgresSource):
             number=sql.Literal(start.rows),
             other=sql.Literal(int(_other(position))),
         )
+
+
+class _IdentifiedRows(PostgresSource):
+    """Rows without sequence numbers, for `bridge.ops.audit.numbered_source`, which calls `rows`."""
+
+    def rows(self) -> Iterator[SourceEvent]:
+        table = self._table
+        with self._errors():
+            numbering = numbering_of(self._conn, require_slot(self._conn, table)[0])
+        statement = compose(
+            _FILE,
+            "identified_rows",
+            stored=stored_source(table),
+            age=row_age(table),
+            floor=sql.Literal(numbering.floor if numbering else None),
+            compared=self._compared(self._max_payload_bytes),
+        )
+        for pid, event_id, is_new, tags, tags_fit, digest, kind, time in self._stream(statement):
+            content = row_content(table.layout, digest, kind, time)
+            known = self._read_tags(tags) if tags_fit else None
+            yield identified_event(pid, event_id, known, content, is_new=is_new)
+
+
+def open_wal_source(
+    url: str, table: JournalTable, cursor: Cursor | None, max_payload_bytes: int | None
+) -> VerifySource:
+    """Return the verify source that fits the table's layout."""
+    kind = _IdentifiedRows if table.numbers_events else PostgresWalSource
+    return kind(url, table, cursor, max_payload_bytes)
 
 
 def _wal_position(cursor: Cursor | None) -> WalPosition | None:

@@ -1,7 +1,6 @@
 """The columns of an application's table as SQL expressions, for the trigger and for reading."""
 
 import json
-from dataclasses import replace
 
 from bridge.core.model.limits import STAND_IN_PREFIX
 from bridge.journals.shared.column_sql import ColumnSql
@@ -32,15 +31,12 @@ def expressions(layout: Layout, row: str) -> dict[str, str]:
     """
 
     def column(name: str) -> str:
-        return f"{row}.{quoted(name)}"
+        return _DIALECT.value(row, name)
 
-    found = _DIALECT.columns(replace(layout, metadata=None), row)
-    if layout.metadata:
-        text = _fill("text", column=column(layout.metadata))
-        both = _fill("headers_and_metadata", headers=found["metadata"], metadata=text)
-        found["metadata"] = both if layout.headers else text
+    found = _DIALECT.columns(layout, row)
     if layout.timestamp and not layout.id:
-        found["moment"] = _fill(f"sort_time_{layout.time_format}", column=column(layout.timestamp))
+        sort_time = f"sort_time_{layout.time_format}"
+        found["moment"] = _fill(sort_time, column=column(layout.timestamp), time=found["timestamp"])
     names = (*layout.key, *filter(None, [layout.timestamp]))
     found["stand_in"] = _fill(
         "stand_in",
@@ -58,7 +54,12 @@ def _fill(name: str, **values: str) -> str:
 def _fragments() -> dict[str, str]:
     """Return the fragments of `source.sql`, with those that are part of others filled in."""
     found = dict(named_statements("bridge.journals.sqlite", "source"))
-    for outer, inner in (("id", "uuid"), ("header", "uuid"), ("id_part", "id")):
+    for outer, inner in (
+        ("id", "uuid"),
+        ("header", "uuid"),
+        ("id_part", "id"),
+        ("time_text", "time_time"),
+    ):
         found[outer] = found[outer].replace(f"{{{inner}}}", found[inner])
     return found
 

@@ -32,6 +32,11 @@ hex(substr(CAST({payload} AS BLOB), 1, 128)) || hex(substr(CAST({payload} AS BLO
 -- name: text
 CAST({column} AS TEXT)
 
+-- name: member
+-- An object arrives as its JSON, and so does a string that holds JSON.
+CASE WHEN json_valid(CAST({document} AS TEXT))
+     THEN CAST(json_extract(CAST({document} AS TEXT), {path}) AS TEXT) END
+
 -- name: header
 CASE typeof({column})
      WHEN 'blob' THEN CASE length({column}) WHEN 16 THEN {uuid} ELSE lower(hex({column})) END
@@ -64,6 +69,11 @@ CASE WHEN {column} IS NULL THEN 0 ELSE CAST(round((julianday(
           THEN substr({column}, 1, 23) || ltrim(substr({column}, 24), '0123456789')
           ELSE {column} END) - 2440587.5) * 86400000) AS INTEGER) END
 
+-- name: time_text
+CASE WHEN {column} NOT GLOB '*[^0-9]*' AND length({column}) IN (10, 13)
+     THEN CAST({column} AS INTEGER) * CASE length({column}) WHEN 10 THEN 1000 ELSE 1 END
+     WHEN {column} IS NULL OR {column} GLOB '[0-9][0-9][0-9][0-9]-*' THEN {time_time} END
+
 -- name: time_none
 CAST(round((julianday('now') - 2440587.5) * 86400000) AS INTEGER)
 
@@ -76,6 +86,9 @@ coalesce(CAST(round({column} * 1000) AS INTEGER), 0)
 
 -- name: sort_time_time
 coalesce(CAST(round((julianday({column}) - 2440587.5) * 86400000) AS INTEGER), 0)
+
+-- name: sort_time_text
+coalesce({time}, 0)
 
 -- name: tags_fixed
 {tags}
@@ -90,6 +103,9 @@ json_quote(CAST({column} AS TEXT))
 CAST({column} AS TEXT)
 
 -- name: tags_path
+'raw:' || {column}
+
+-- name: tags_unparsed
 'raw:' || {column}
 
 -- name: tags_category

@@ -13,6 +13,7 @@ from bridge.core.model.rows import JournalRow, Page
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest
 from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_journal
+from bridge.layouts import reference
 
 __all__ = ["all_pages", "event_id_of", "id_column", "rows_from"]
 
@@ -60,7 +61,7 @@ def id_column(config: Config, name: str) -> str:
     records = config.records_of(name)
     if records.format == "debezium":
         return records.debezium.id_column
-    return config.journals[name].effective_layout.event_id or ID_HEADER
+    return reference(config.journals[name].effective_layout.event_id or ID_HEADER).header
 
 
 def event_id_of(row: JournalRow, column: str) -> int | None:

@@ -1,0 +1,62 @@
+"""How `bridge init` starts the sequence numbers of events that are read from a log without any.
+
+The backfill gets the numbers after the server's time in microseconds, and the cursor counts on
+from there. So a later installation has higher numbers, even if the database was restored and the
+cursors are lost: no journal has a million events a second.
+"""
+
+import json
+from dataclasses import asdict, dataclass
+from typing import Final, Self
+
+import structlog
+
+from bridge.errors import SetupError
+
+__all__ = ["NUMBERING_KEY", "Numbering", "warn_of_older_rows"]
+
+NUMBERING_KEY: Final = "numbering"
+"""The key of a reader's `Numbering` in `bridge_state`."""
+
+_log = structlog.get_logger("bridge.journals")
+
+
+@dataclass(frozen=True, slots=True)
+class Numbering:
+    """The state at the start of the log. The field names are a stored format.
+
+    Attributes:
+        start: the configured ``start``, which decided what the backfill holds.
+        last: the backfill's last number; the first event of the log gets the next.
+        floor: with ``start: now``, the table's highest id or time at the first `bridge init`. Rows
+            up to it are in no backfill. None if there were no rows.
+    """
+
+    start: str
+    last: int
+    floor: int | None
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Decode a stored record."""
+        return cls(**json.loads(text))
+
+    @property
+    def text(self) -> str:
+        """The form in `bridge_state`."""
+        return json.dumps(asdict(self))
+
+    def require_start(self, display_name: str, start: str) -> None:
+        """Raise `SetupError` if a first cursor would not begin where the configuration says."""
+        if start != self.start:
+            raise SetupError(
+                f"journal {display_name} has `start: {start}`, but `bridge init` ran with "
+                f"`start: {self.start}`",
+                "set it back, or run `bridge uninstall` and `bridge init`",
+                code="journal-unfit",
+            )
+
+
+def warn_of_older_rows(display_name: str) -> None:
+    """Log that a new cursor starts inside the log, because a relay has released its beginning."""
+    _log.warning("older_rows_left_out", table=display_name)

@@ -1,0 +1,62 @@
+"""References to the values of a row: a column, or a path into the JSON that a column holds.
+
+``content$.headers.id`` is the member `id` of the member `headers` of the column `content`. A member
+whose name has a dot is written in double quotes. A string on the way is parsed as JSON in turn.
+"""
+
+import json
+import re
+from collections.abc import Iterable
+from functools import cache
+from typing import Final, NamedTuple
+
+__all__ = ["MESSAGE", "SCHEMA", "TABLE", "Reference", "member_at", "reference", "written"]
+
+MESSAGE: Final = "$"
+"""The only column of a logical decoding message: its content. ``$.id`` is a path into it."""
+
+SCHEMA: Final = "$schema"
+TABLE: Final = "$table"
+"""With `SCHEMA`, the columns that name a row's table in a journal of several tables."""
+
+_MEMBER: Final = r'\.(?:"([^"\\]+)"|([^."\\]+))'
+
+
+class Reference(NamedTuple):
+    """A column, and the members that lead to a value in it; none for the whole column."""
+
+    column: str
+    members: tuple[str, ...] = ()
+
+    @property
+    def header(self) -> str:
+        """The name of the header that the value becomes."""
+        return self.members[-1] if self.members else self.column.removeprefix("$")
+
+
+@cache
+def reference(text: str) -> Reference:
+    """Parse a reference; raise `ValueError` if its path is malformed."""
+    column, separator, rest = text.partition("$.")
+    if not separator:
+        return Reference(text)
+    if not re.fullmatch(f"(?:{_MEMBER})+", path := f".{rest}"):
+        raise ValueError(f"{text!r} has no valid path")
+    members = tuple(quoted or plain for quoted, plain in re.findall(_MEMBER, path))
+    return Reference(column or MESSAGE, members)
+
+
+def written(column: str, members: Iterable[str]) -> str:
+    """Return the text that `reference` parses into these parts."""
+    path = "".join(f'."{name}"' if "." in name else f".{name}" for name in members)
+    return f"{'' if column == MESSAGE else column}${path}" if path else column
+
+
+def member_at(document: str, members: Iterable[str]) -> object:
+    """Return the value at a path; None if there is none. Raises `ValueError` for invalid JSON."""
+    found = json.loads(document or "null")
+    for name in members:
+        if isinstance(found, str) and found.lstrip().startswith("{"):
+            found = json.loads(found)
+        found = found.get(name) if isinstance(found, dict) else None
+    return found

@@ -1,0 +1,115 @@
+"""Find the sequence number that the relay gave a row, by the event id in its records."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from bridge.config import Config
+from bridge.core.model.rows import JournalRow
+from bridge.envelope.cut_over import ID_HEADER, CutOver, event_id_digest
+from bridge.envelope.digest import stored_digests
+from bridge.envelope.parked_codec import persistence_id_bytes
+from bridge.kafka.admin.topic_identity import possible_tag_topics
+from bridge.kafka.admin.topics import dead_letter_topic_name
+from bridge.kafka.client.brokers import Brokers
+from bridge.kafka.factory import read_parked, topic_names
+from bridge.layouts import reference
+from bridge.ops.audit.temp_database import TempDatabase
+from bridge.ops.audit.topics import read_offset_ranges, read_records
+
+__all__ = ["EventIdentity", "EventNumbers"]
+
+_TABLES = """
+CREATE TABLE known (
+  pid BLOB, id INTEGER, payload INTEGER, topic TEXT, number INTEGER, source INTEGER);
+CREATE INDEX known_event ON known (pid, id);
+"""
+_ADD = "INSERT INTO known VALUES (?, ?, ?, ?, ?, ?)"
+_NUMBER = """
+SELECT number FROM known WHERE pid = ?1 AND id = ?2 ORDER BY payload = ?3 DESC, number LIMIT 1
+"""
+_RECORD, _LETTER, _OTHER = range(3)
+_IS_PUBLISHED = f"""
+SELECT 1 FROM known WHERE pid = ?1 AND id = ?2 AND coalesce(payload, ?3) = ?3
+  AND (source = {_LETTER} OR source = {_RECORD} AND topic = ?4) LIMIT 1
+"""
+_NO_PAYLOAD = stored_digests(None, {})[0]
+
+
+class EventIdentity(NamedTuple):
+    """An event's persistence id, and the digests of its event id and its payload."""
+
+    persistence_id: bytes
+    event_id: int
+    payload: int | None
+
+
+class EventNumbers(TempDatabase):
+    """An on-disk index of the events of a journal whose relay numbers them."""
+
+    def __init__(self, config: Config, journal: str) -> None:
+        super().__init__(_TABLES)
+        self._config = config
+        self._journal = journal
+        self._header = reference(config.journals[journal].effective_layout.identity or "").header
+
+    def identity_of(self, row: JournalRow) -> EventIdentity:
+        """Return the identity of an event that a reader has returned."""
+        event_id = dict(row.metadata).get(self._header, "").encode(errors="replace")
+        payload, _ = stored_digests(row.payload, {})
+        pid = persistence_id_bytes(row.persistence_id)
+        return EventIdentity(pid, event_id_digest(event_id), payload)
+
+    def add_rows(self, rows: Iterable[JournalRow]) -> None:
+        """Add events that the relay has yet to publish."""
+        self._insert(_ADD, ((*self.identity_of(row), None, row[1], _OTHER) for row in rows))
+
+    def add_published(self, brokers: Brokers) -> None:
+        """Add the records and dead letters, and the events that a cut-over has left to Debezium.
+
+        Raises:
+            BridgeError: the brokers cannot be read.
+        """
+        config, journal = self._config, self._journal
+        topics = possible_tag_topics(
+            brokers.topics, topic_names(config, journal), f"{config.app}--"
+        )
+        is_debezium = config.records_of(journal).format == "debezium"
+        self._add_topics(brokers, topics, ID_HEADER if is_debezium else self._header, _RECORD)
+        letters = dead_letter_topic_name(config.app, journal)
+        self._add_topics(brokers, [letters], self._header, _LETTER)
+        notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
+        if cut_over := CutOver.from_notes(notes):
+            left = cut_over.events()
+            self._insert(
+                _ADD, ((pid, id_, None, t, number, _OTHER) for t, pid, number, id_ in left)
+            )
+
+    def number_of(self, event: EventIdentity) -> int | None:
+        """Return an event's number, even if its payload has changed; None if it is unknown."""
+        return next((number for (number,) in self._rows(_NUMBER, event)), None)
+
+    def is_published(self, row: JournalRow, topic: str | None) -> bool:
+        """Return whether the event was parked, or is in the topic, under whichever number."""
+        return bool(self._rows(_IS_PUBLISHED, (*self.identity_of(row), topic)))
+
+    def _add_topics(self, brokers: Brokers, names: Iterable[str], header: str, source: int) -> None:
+        counts = {name: facts.partitions for name, facts in brokers.topics.facts(names).items()}
+        spans = read_offset_ranges(brokers.settings, counts)
+        self._insert(
+            _ADD,
+            (
+                (
+                    record.key,
+                    record.event_id,
+                    # A dead letter omits a large payload.
+                    None
+                    if (source, record.parts[0]) == (_LETTER, _NO_PAYLOAD)
+                    else record.parts[0],
+                    record.topic,
+                    record.sequence_nr,
+                    source,
+                )
+                for record in read_records(brokers.settings, spans, parts=True, id_header=header)
+                if record.sequence_nr is not None and record.parts is not None
+            ),
+        )

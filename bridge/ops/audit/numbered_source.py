@@ -1,0 +1,131 @@
+"""The verify source of a journal whose relay numbers the events of a log.
+
+Its rows do not show their numbers. Each gets the number under which its event id is pending in the
+log, or is in a topic. The table, the cursors, the log and the topics are read in this order, so a
+row without a number was lost, or is older than the journal's start.
+"""
+
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import replace
+
+from bridge.config import Config
+from bridge.core.model.cursor import Cursor
+from bridge.core.model.numbering import last_number
+from bridge.core.model.positions import BackfillPosition
+from bridge.envelope.cut_over import event_id_digest
+from bridge.journals.ports.verify import Numbers, RowState, SourceEvent, VerifySource, source_event
+from bridge.journals.shared.verify_digests import RowContent
+from bridge.kafka.client.brokers import brokers_of
+from bridge.ops.audit.event_numbers import EventIdentity, EventNumbers
+from bridge.ops.audit.journal_rows import rows_from
+from bridge.ops.audit.temp_database import TempDatabase
+from bridge.ops.cursors.show import read_cursors
+from bridge.ops.verify.report import Example
+
+__all__ = ["NumberedSource"]
+
+_TABLES = """
+CREATE TABLE rows (pid BLOB, event_id TEXT, event TEXT);
+CREATE INDEX rows_by_entity ON rows (pid);
+"""
+_UNKNOWN = -(2**62)
+"""A row without a number gets this one minus its rowid, which no record has."""
+
+
+class NumberedSource(TempDatabase):
+    """A `VerifySource` over a copy of the keys and digests of a table's rows.
+
+    Args:
+        table: yields rows with an `event_id`, and a state that says whether they can be older
+            than the start. It is closed.
+        cursor: decides which numbers count as published.
+    """
+
+    has_outbox = False
+
+    def __init__(
+        self, config: Config, journal: str, table: VerifySource, cursor: Cursor | None
+    ) -> None:
+        super().__init__(_TABLES)
+        # Shards read a backfill independently, and the slowest one is not known.
+        in_log = cursor is not None and not isinstance(cursor.position, BackfillPosition)
+        self._published = last_number(cursor.position) if cursor and in_log else 0
+        self._numbers = EventNumbers(config, journal)
+        with ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            with closing(table):
+                rows = ((row[0], row.event_id, _packed(row)) for row in table.rows())
+                self._insert("INSERT INTO rows VALUES (?, ?, ?)", rows)
+            self._has_started = self._find_numbers(config, journal)
+            on_failure.pop_all()
+
+    def rows(self) -> Iterator[SourceEvent]:
+        return (self._numbered(*row) for row in self._select("SELECT rowid, * FROM rows"))
+
+    def rows_since(self, earlier: Cursor | None) -> Iterator[SourceEvent]:  # noqa: ARG002
+        """Yield every row: none shows when it was committed."""
+        return self.rows()
+
+    def rows_of(self, entities: Sequence[bytes]) -> Iterator[SourceEvent]:
+        for pid in entities:
+            for row in self._rows("SELECT rowid, * FROM rows WHERE pid = ?", (pid,)):
+                yield self._numbered(*row)
+
+    def entities(self) -> Iterator[bytes]:
+        return (pid for (pid,) in self._select("SELECT DISTINCT pid FROM rows"))
+
+    def kept_from(self, entities: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
+        """The application may have deleted any row."""
+        return ((pid, 2**63 - 1) for pid in entities)
+
+    def purged(self, entities: Sequence[bytes], *, with_rows: bool) -> Iterator[Numbers]:  # noqa: ARG002
+        return iter(())
+
+    def named(self, example: Example) -> Example:
+        """Return a finding about a row without a number with its event id instead."""
+        if example.sequence_nr is None or example.sequence_nr > _UNKNOWN:
+            return example
+        query = "SELECT event_id FROM rows WHERE rowid = ?"
+        [(event_id,)] = self._rows(query, (_UNKNOWN - example.sequence_nr,))
+        detail = "; ".join(filter(None, [f"event id {event_id!r}", example.detail]))
+        return replace(example, sequence_nr=None, detail=detail)
+
+    def close(self) -> None:
+        self._numbers.close()
+        super().close()
+
+    def _find_numbers(self, config: Config, journal: str) -> bool:
+        """Index the pending and the published events; return whether a relay has ever run."""
+        brokers = brokers_of(config)
+        if not self._rows("SELECT 1 FROM rows LIMIT 1"):
+            return True
+        cursors = [one.cursor for one in read_cursors(config, journal, brokers.topics)]
+        if cursors:
+            slowest = min(cursors, key=lambda cursor: last_number(cursor.position))
+            self._numbers.add_rows(row for row, _ in rows_from(config, journal, slowest))
+            self._numbers.add_published(brokers)
+        return bool(cursors)
+
+    def _numbered(self, rowid: int, pid: bytes, event_id: str, packed: str) -> SourceEvent:
+        tags, state, content = _unpacked(packed)
+        payload = content.payload if content else None
+        number = self._numbers.number_of(
+            EventIdentity(pid, event_id_digest(event_id.encode()), payload)
+        )
+        if number is not None:
+            state = RowState.EXPECTED if number <= self._published else RowState.PENDING
+        elif state == RowState.EXPECTED and not self._has_started:
+            state = RowState.PENDING
+        key = pid.decode("utf-8", "surrogatepass"), _UNKNOWN - rowid if number is None else number
+        return source_event(key, tags, state, content)
+
+
+def _packed(row: SourceEvent) -> str:
+    return json.dumps([row.tags if row.tags_known else None, row.state, row.content])
+
+
+def _unpacked(packed: str) -> tuple[tuple[str, ...] | None, int, RowContent | None]:
+    tags, state, content = json.loads(packed)
+    return None if tags is None else tuple(tags), state, content and RowContent(*content)

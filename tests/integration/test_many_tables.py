@@ -1,0 +1,121 @@
+"""One journal of many tables, and one of logical decoding messages, each through one slot."""
+
+import json
+
+import pytest
+
+from bridge.journals.postgres.wal.retention import KEPT_BYTES
+from tests.integration.outbox_stage import OutboxStage
+
+_BY_TENANT = {
+    "persistence_id": ["$schema", "aggregateid"],
+    "tags_column": ["$schema", "aggregatetype"],
+}
+_MESSAGES = {
+    "persistence_id": "$.key",
+    "payload": "$.body",
+    "event_id": "$.id",
+    "event_type": "$.type",
+    "tags_column": "$.topic",
+}
+
+
+@pytest.fixture
+def stage(tmp_path, database_url, kafka, app):
+    return OutboxStage(tmp_path, database_url, kafka.bootstrap_servers, app)
+
+
+def _add_tenant(stage, name):
+    stage.sql(f"CREATE SCHEMA {name}")
+    stage.create_outbox(f"{name}.outbox")
+
+
+def _emit(stage, content, prefix="outbox", transactional=True):
+    content = content if isinstance(content, bytes) else json.dumps(content).encode()
+    statement = "SELECT pg_logical_emit_message(:transactional, :prefix, CAST(:content AS bytea))"
+    stage.sql(statement, transactional=transactional, prefix=prefix, content=content)
+
+
+def _message(n, key="a"):
+    return {"id": f"{key}{n}", "key": key, "topic": "order", "type": "Made", "body": {"n": n}}
+
+
+def test_tenants_are_read_from_their_first_row_whenever_they_appear(stage):
+    for name in ("tenant_a", "other"):
+        _add_tenant(stage, name)
+    stage.sql("CREATE TABLE tenant_a.outbox_offsets (consumer text)")
+    stage.write("x", 1, table="tenant_a.outbox")
+    stage.configure(schema="tenant_*", table="outbox*", columns=_BY_TENANT)
+    stage.bridge.call("init")
+    stage.sql("INSERT INTO tenant_a.outbox_offsets VALUES ('not an event')")
+    stage.write("x", 2, table="tenant_a.outbox")
+    stage.write("x", 1, table="other.outbox")
+    for name in ("tenant_b", "tenant_gone"):
+        _add_tenant(stage, name)
+        stage.write("x", 1, table=f"{name}.outbox")
+    stage.sql("DROP SCHEMA tenant_gone CASCADE")
+    stage.drain()
+    assert stage.values() == {"tenant_a/x": [1, 2], "tenant_b/x": [1], "tenant_gone/x": [1]}
+    topics = {record.topic.removeprefix(f"{stage.app}.") for record in stage.records()}
+    assert topics == {"tenant_a.order", "tenant_b.order", "tenant_gone.order"}
+    assert stage.verified() == {"compacted": 1, "compared": 3}
+    stage.bridge.call("uninstall")
+    assert stage.sql("SELECT nspname FROM pg_namespace WHERE nspname LIKE 'bridge%'") == []
+
+
+def test_a_table_that_is_renamed_into_the_journal_is_reported(stage):
+    for name in ("tenant_a", "draft"):
+        _add_tenant(stage, name)
+    stage.write("x", 1, table="draft.outbox")
+    stage.configure(schema="tenant_*", columns=_BY_TENANT)
+    stage.bridge.call("init")
+    stage.sql("ALTER SCHEMA draft RENAME TO tenant_b")
+    stage.write("x", 2, table="tenant_b.outbox")
+    assert "table_joined_late" in stage.bridge.end_of_run("relay", "--until-caught-up").err
+    assert "tenant_b.outbox was renamed" in stage.bridge.end_of_call("check", "--connect").out
+    assert stage.values() == {"tenant_b/x": [2]}
+    assert stage.verified() == {"missing": 1, "compared": 1}
+
+
+def test_a_pattern_that_matches_no_table_is_refused(stage):
+    stage.configure(schema="tenant_*")
+    refused = stage.bridge.end_of_call("init")
+    assert (refused.code, "no table that matches tenant_*.outbox" in refused.err) == (3, True)
+
+
+def test_messages_are_published_without_any_table(stage):
+    stage.configure(layout="custom", message_prefix="outbox", columns=_MESSAGES)
+    stage.bridge.call("init")
+    _emit(stage, _message(1))
+    _emit(stage, _message(7), prefix="outbox2")
+    _emit(stage, _message(8), transactional=False)
+    _emit(stage, b"\xff\0 is no JSON")
+    with stage.engine.connect() as undone:
+        undone.exec_driver_sql("SELECT pg_logical_emit_message(true, 'outbox', '{}')")
+    _emit(stage, _message(2))
+    assert "message_not_transactional" in stage.bridge.end_of_run("relay", "--until-caught-up").err
+    _emit(stage, _message(3))
+    stage.drain()
+    assert stage.values() == {"a": [1, 2, 3]}
+    headers = dict(stage.records()[0].headers)
+    assert (headers["id"], headers["ce_type"]) == (b"a1", b"Made")
+    [parked] = json.loads(stage.bridge.call("dlq", "list", "--json"))["entities"]
+    assert "no valid JSON at $.body" in parked["reason"]
+    assert "is no JSON" in stage.bridge.call("dlq", "show", parked["persistence_id"], "--payload")
+    assert stage.verified() == {"compacted": 3, "parked": 1, "compared": 0}
+
+
+def test_a_new_cursor_on_an_advanced_slot_keeps_the_messages_in_it(stage, kafka):
+    stage.configure(layout="custom", message_prefix="outbox", columns=_MESSAGES)
+    stage.bridge.call("init")
+    _emit(stage, b"x" * (KEPT_BYTES + 1_000_000), prefix="filler")
+    _emit(stage, _message(1))
+    stage.drain()
+    _emit(stage, _message(2))
+    kafka.delete_topics(prefix=f"{stage.app}--orders--cursors")
+    stage.bridge.run("cursors", "reanchor", "--yes")
+    _emit(stage, _message(3))
+    stage.drain()
+    assert stage.values() == {"a": [1, 2, 3]}
+    first, second, _ = (int(dict(one.headers)["ce_sequence"]) for one in stage.records())
+    assert second > first + 1
