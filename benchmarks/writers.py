@@ -19,12 +19,13 @@ from benchmarks.harness.report import ratio_with_quartiles, table
 from benchmarks.harness.rounds import rotated
 from benchmarks.harness.servers import MARIADB, POSTGRES, start_database
 
-__all__: list[str] = []
+__all__ = ["commit_rates_table"]
 
 _SQLITE = "SQLite"
 _NONE = "none"
 _OUTBOX = {"install": "outbox"}
-_INSTALLS: Mapping[str, Mapping[str, Mapping[str, str]]] = {
+_Installs = Mapping[str, Mapping[str, str]]
+_INSTALLS: Mapping[str, _Installs] = {
     POSTGRES: {
         "`outbox`": _OUTBOX,
         "`columns`": {"install": "columns"},
@@ -41,7 +42,8 @@ _UNUSED_BROKER = "kafka.invalid:9092"
 
 
 class _Writer:
-    def __init__(self, cursor: Any) -> None:
+    def __init__(self, cursor: Any, workload: Workload) -> None:
+        self._workload = workload
         self._cursor = cursor
         self._next_row = 0
 
@@ -49,7 +51,7 @@ class _Writer:
         """Write for one turn; the time to build the statements does not count."""
         commits, busy_s = 0, 0.0
         while busy_s < _TURN_S:
-            statement = Workload().insert(range(self._next_row, self._next_row + rows))
+            statement = self._workload.insert(range(self._next_row, self._next_row + rows))
             self._next_row += rows
             began = time.perf_counter()
             self._cursor.execute(statement)
@@ -64,15 +66,21 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", choices=_INSTALLS, default=list(_INSTALLS))
     parser.add_argument("--rounds", type=int, default=25, help=f"turns of {_TURN_S} s, at least 2")
     options = parser.parse_args()
-    rows = [row for product in options.only for row in _measure(product, options.rounds)]
+    chosen = {product: _INSTALLS[product] for product in options.only}
+    print(commit_rates_table(chosen, options.rounds, Workload()))
+
+
+def commit_rates_table(installs: Mapping[str, _Installs], rounds: int, workload: Workload) -> str:
+    """Measure the journals' keys of each product and install, and return a Markdown table."""
+    rows = [row for one in installs for row in _measure(one, installs[one], rounds, workload)]
     headings = ["database", "install"]
     for size in _ROWS_PER_COMMIT:
         headings += [f"commits/s of {size} row{'s' if size > 1 else ''}", "ratio to none"]
-    print(table(headings, rows))
+    return table(headings, rows)
 
 
-def _measure(product: str, rounds: int) -> list[list[str]]:
-    with _writers(product) as writers:
+def _measure(product: str, installs: _Installs, rounds: int, workload: Workload) -> list[list[str]]:
+    with _writers(product, installs, workload) as writers:
         names = list(writers)
         cells = {name: [product, name] for name in names}
         for size in _ROWS_PER_COMMIT:
@@ -87,7 +95,7 @@ def _measure(product: str, rounds: int) -> list[list[str]]:
 
 
 @contextmanager
-def _writers(product: str) -> Iterator[dict[str, _Writer]]:
+def _writers(product: str, installs: _Installs, workload: Workload) -> Iterator[dict[str, _Writer]]:
     """Yield a writer for each install. Only the installs that read a log get a server with one."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
@@ -95,15 +103,16 @@ def _writers(product: str) -> Iterator[dict[str, _Writer]]:
             plain = stack.enter_context(start_database(product, _WITHOUT_LOG[product]))
             logging = stack.enter_context(start_database(product))
         writers: dict[str, _Writer] = {}
-        for name, journal in {_NONE: {}, **_INSTALLS[product]}.items():
+        for name, journal in {_NONE: {}, **installs}.items():
             if product == _SQLITE:
                 url = f"sqlite:///{folder}/{len(writers)}.db"
             else:
                 url = (logging if "ordering" in journal else plain).create_database("bench")
             create_table(url)
+            workload.prepare(url)
             if journal:
                 stack.enter_context(deploy_bridge(journal, Pipeline("bench", url, _UNUSED_BROKER)))
-            writers[name] = _Writer(stack.enter_context(open_cursor(url)))
+            writers[name] = _Writer(stack.enter_context(open_cursor(url)), workload)
         yield writers
 
 

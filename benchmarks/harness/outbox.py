@@ -1,6 +1,6 @@
 """The application's outbox table and its rows.
 
-The table has the layout ``actor-ts``, the only existing layout that every ordering reads.
+The table has the layout ``actor-ts``, which every ordering reads.
 """
 
 import sqlite3
@@ -15,7 +15,16 @@ import psycopg
 
 from tests.services.mysql import connect_mysql
 
-__all__ = ["LAYOUT", "TABLE", "Workload", "create_table", "fill", "open_cursor", "row_number"]
+__all__ = [
+    "LAYOUT",
+    "TABLE",
+    "Workload",
+    "create_table",
+    "fill",
+    "open_cursor",
+    "payload_of",
+    "row_number",
+]
 
 LAYOUT = "actor-ts"
 TABLE = "events"
@@ -25,7 +34,8 @@ _CREATE = f"""CREATE TABLE {TABLE} (persistence_id varchar(255) NOT NULL,
   PRIMARY KEY (persistence_id, sequence_nr))"""
 _PAYLOAD_BYTES = 200
 _PAYLOAD = '{"row":"%09d","note":"' + "x" * (_PAYLOAD_BYTES - 29) + '"}'
-_NUMBER = slice(8, 17)
+_NUMBER = slice(8, 18)
+"""With one of its quotes: jsonb prints a space before them."""
 _FILL_TRANSACTION_ROWS = 1_000
 _FILL_WRITERS = 2
 
@@ -48,11 +58,14 @@ class Workload:
         """The tags of all rows."""
         return [f"orders{number}" for number in range(self.topics)]
 
+    def prepare(self, url: str) -> None:
+        """Create any tables beside that of `create_table`."""
+
     def insert(self, numbers: Iterable[int]) -> str:
         """Return one statement that inserts the rows with these numbers, in any SQL dialect."""
         tags, entities, now_ms = self.tags, self.entities, time.time_ns() // 1_000_000
         rows = (
-            f"('order-{n % entities}',{n // entities + 1},'{_PAYLOAD % n}',"
+            f"('order-{n % entities}',{n // entities + 1},'{payload_of(n)}',"
             f"'{tags[n % self.topics]}',{now_ms})"
             for n in numbers
         )
@@ -60,9 +73,14 @@ class Workload:
         return f"INSERT INTO {TABLE} ({columns}) VALUES {','.join(rows)}"
 
 
+def payload_of(number: int) -> str:
+    """Return the payload of the row with this number."""
+    return _PAYLOAD % number
+
+
 def row_number(payload: bytes) -> int:
     """Return the number of the row that has this payload."""
-    return int(payload[_NUMBER])
+    return int(payload[_NUMBER].strip(b'"'))
 
 
 @contextmanager

@@ -112,7 +112,7 @@ class _RelayProcess:
 
 @contextmanager
 def deploy_bridge(
-    journal: Mapping[str, str], pipeline: Pipeline, shards: int = 1
+    journal: Mapping[str, object], pipeline: Pipeline, shards: int = 1
 ) -> Iterator[Publisher]:
     """Run `bridge init`. Settings other than the journal's keys and `shards` are the defaults."""
     config = {
@@ -165,13 +165,16 @@ def start_worker(product: str, bootstrap_servers: str) -> AbstractContextManager
 
 
 @contextmanager
-def deploy_debezium(worker: ConnectWorker, pipeline: Pipeline) -> Iterator[Publisher]:
-    """Configure a tuned connector with the outbox event router."""
+def deploy_debezium(
+    worker: ConnectWorker, pipeline: Pipeline, options: Mapping[str, str] | None = None
+) -> Iterator[Publisher]:
+    """Configure a tuned connector with the outbox event router; `options` override its own."""
     on_postgres = pipeline.url.startswith("postgresql")
     options = {
         **_DEBEZIUM_OPTIONS,
         "table.include.list": f"{'public' if on_postgres else database_of(pipeline.url)}.{TABLE}",
         "transforms.outbox.route.topic.replacement": f"{pipeline.name}.${{routedByValue}}",
+        **(options or {}),
     }
     config = (outbox_connector if on_postgres else mariadb_outbox_connector)(pipeline.url, options)
     connector = _Connector(worker, pipeline.name, config)

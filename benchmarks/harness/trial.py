@@ -62,6 +62,7 @@ def open_trial(
     names = [f"{name}.{tag}" for tag in workload.tags]
     topics = Topics(kafka.bootstrap_servers, names, workload.partitions)
     with outbox_database(database) as url:
+        workload.prepare(url)
         fill(url, workload, range(workload.topics))
         with deploy(Pipeline(name, url, kafka.bootstrap_servers, workload.partitions)) as publisher:
             publisher.start()

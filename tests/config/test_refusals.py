@@ -29,7 +29,7 @@ CASES = [
     (SERVERS, "bootstrap_servers: 'a b'", ["kafka.bootstrap_servers", "host:port"]),
     (SERVERS, "bootstrap_servers: h:70000", ["kafka.bootstrap_servers", "host:port"]),
     ("  orders:", "  Orders_1:", ["journals.Orders_1", "not a valid name"]),
-    (LAYOUT, "layout: actor", ["journals.orders.layout", "'pekko-jdbc' or", "got actor"]),
+    (LAYOUT, "layout: actor", ["journals.orders.layout", "'pekko-jdbc', ", "got actor"]),
     (f"    {LAYOUT}\n", "", ["journals.orders.layout", "is required"]),
     (LAYOUT, "layout: actor-ts\n    tabel: outbox", ["tabel", "line 8", "did you mean table?"]),
     (LAYOUT, "layout: actor-ts\n    table: ''", ["journals.orders.table", "SQL name"]),

@@ -196,6 +196,18 @@ def test_bytes_of_the_sixth_version_are_read_for_ever() -> None:
     assert (found, found.identity.log) == (replace(_FIFTH, topics=(topic,)), None)
 
 
+def test_bytes_of_the_seventh_version_are_read_for_ever() -> None:
+    found = decode_cursor(bytes.fromhex((_GOLDEN / "cursor-v7-wal.hex").read_text()))
+    assert (found, found.position.last_number) == (_FOURTH["wal"], 0)
+
+
+@pytest.mark.parametrize("kind", ["wal", "binlog"])
+def test_a_position_in_a_log_keeps_its_last_number(kind: str) -> None:
+    position = replace(_FOURTH[kind].position, last_number=2**62)
+    found = decode_cursor(encode_cursor(replace(_FOURTH[kind], position=position)))
+    assert found.position.last_number == 2**62
+
+
 def test_bytes_of_the_third_version_are_read_for_ever() -> None:
     golden = bytes.fromhex((_GOLDEN / "cursor-v3-gaps.hex").read_text())
     assert decode_cursor(golden) == _THIRD

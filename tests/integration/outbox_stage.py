@@ -29,7 +29,7 @@ class OutboxStage:
         parsed = make_url(url)
         self.is_postgres = parsed.get_backend_name() == "postgresql"
         self.log_ordering = "wal" if self.is_postgres else "binlog"
-        driver = _DRIVERS[parsed.get_backend_name()]
+        driver = _DRIVERS.get(parsed.get_backend_name(), parsed.drivername)
         self.engine = create_engine(parsed.set(drivername=driver), poolclass=NullPool)
         self.bridge = Bridge(folder / "bridge.yaml", folder / "relay.log")
         self.reader = TopicReader(servers, f"{app}.")
@@ -79,8 +79,8 @@ class OutboxStage:
         for record in self.records():
             headers = dict(record.headers)
             assert "bridge_late" not in headers
-            assert int(headers["ce_sequence"]) > last.get(record.key, 0)
-            last[record.key] = int(headers["ce_sequence"])
+            assert int(headers["ce_sequence"]) > last.get((record.topic, record.key), 0)
+            last[record.topic, record.key] = int(headers["ce_sequence"])
             found.setdefault(record.key.decode(), []).append(json.loads(record.value)["n"])
         return found
 

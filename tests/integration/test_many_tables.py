@@ -99,7 +99,7 @@ def test_messages_are_published_without_any_table(stage):
     assert stage.values() == {"a": [1, 2, 3]}
     headers = dict(stage.records()[0].headers)
     assert (headers["id"], headers["ce_type"]) == (b"a1", b"Made")
-    [parked] = json.loads(stage.bridge.call("dlq", "list", "--json"))["entities"]
+    [parked] = json.loads(stage.bridge.call("dlq", "list", "--json"))["orders"]["parked"]
     assert "no valid JSON at $.body" in parked["reason"]
     assert "is no JSON" in stage.bridge.call("dlq", "show", parked["persistence_id"], "--payload")
     assert stage.verified() == {"compacted": 3, "parked": 1, "compared": 0}

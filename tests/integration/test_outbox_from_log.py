@@ -35,20 +35,20 @@ def test_old_kept_and_deleted_rows_are_published_in_commit_order(outbox):
             """ 'Changed', '{"n": 4}')"""
         )
         outbox.write("a", 2, 3, delete=True)
-        outbox.write("b", 1)
+        outbox.write("d", 1)  # of the other shard
         assert outbox.verified() == {"not_published_yet": 2, "compared": 0}
         outbox.drain()
         slow.commit()
     assert outbox.verified() == {"not_published_yet": 1, "compacted": 2, "compared": 2}
-    assert json.loads(outbox.bridge.call("status", "--json"))["lag_rows"] == 1
+    assert json.loads(outbox.bridge.call("status", "--json"))["journals"][0]["lag"]["rows"] == 1
     outbox.drain()
-    assert outbox.values() == {"a": [1, 2, 3, 4], "b": [1]}
+    assert outbox.values() == {"a": [1, 2, 3, 4], "d": [1]}
     assert outbox.verified() == {"compacted": 2, "compared": 3}
     triggers = "SELECT * FROM information_schema.triggers WHERE event_object_table = 'outbox'"
     assert not [row for row in outbox.sql(triggers) if outbox.engine.url.database in row]
 
 
-def test_verify_finds_a_changed_row_and_a_lost_record(outbox, kafka):
+def test_verify_finds_a_changed_row_and_a_lost_record(outbox):
     outbox.configure()
     outbox.bridge.call("init")
     outbox.write("a", 1)

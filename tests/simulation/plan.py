@@ -80,7 +80,8 @@ class Plan:
         shards: the number of shards; 0 means one shard and no group.
         projections: processes that build the read model together.
         ordering: ``snapshot``, ``gaps``, ``wal``, ``binlog``, ``watermark``, ``change_stream``,
-            ``counter``, or ``generic`` (by id, without a transaction horizon); or one of `UNNUMBERED`.
+            ``counter``, or ``generic`` (by id, without a transaction horizon), or one of
+            `UNNUMBERED`.
         handler: the projection's kind of handler, ``event`` or ``batch``.
     """
 

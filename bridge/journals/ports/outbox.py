@@ -16,7 +16,7 @@ from bridge.core.model.parking import ParkedEntity
 __all__ = ["MAX_UNNUMBERED", "Outbox", "ParkedRange", "PurgeCheckpoint"]
 
 MAX_UNNUMBERED = 50_000
-"""Limit for events without sequence numbers that `init` copies under a lock: about a second."""
+"""Most events without sequence numbers that `init` copies under a lock: about a second."""
 
 ParkedRange = tuple[str, int, int]
 """Parked events of an entity: persistence id, first and last sequence number."""

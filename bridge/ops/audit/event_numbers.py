@@ -24,8 +24,13 @@ CREATE TABLE known (
 CREATE INDEX known_event ON known (pid, id);
 """
 _ADD = "INSERT INTO known VALUES (?, ?, ?, ?, ?, ?)"
-_NUMBER = """
-SELECT number FROM known WHERE pid = ?1 AND id = ?2 ORDER BY payload = ?3 DESC, number LIMIT 1
+_NO_ID = event_id_digest(b"")
+"""Also of an event that is parked because its headers cannot be read."""
+
+_NUMBER = f"""
+SELECT number FROM known WHERE pid = ?1 AND id IN (?2, {_NO_ID})
+  AND (id = ?2 OR coalesce(payload, ?3) IS ?3)
+ORDER BY id = ?2 DESC, payload = ?3 DESC, number LIMIT 1
 """
 _RECORD, _LETTER, _OTHER = range(3)
 _IS_PUBLISHED = f"""

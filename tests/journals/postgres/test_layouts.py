@@ -9,7 +9,6 @@ import psycopg
 import pytest
 
 from bridge.core.model.cursor import Cursor
-from bridge.errors import SetupError
 from bridge.journals.ports.verify import RowState
 from bridge.journals.postgres.db.table import Install, JournalTable
 from bridge.journals.postgres.polling.health import PostgresHealth
@@ -139,10 +138,7 @@ def test_outbox_table_rows_are_numbered_on_insert(
     subject = _Subject(database_url, debezium, "outbox")
     subject.write("a", 0, "1", 0)
     subject.write("b", 0, "2", 0)
-    monkeypatch.setattr(install, "MAX_UNNUMBERED", 1)
-    with pytest.raises(SetupError, match="more than 1 events without sequence numbers"):
-        subject.installer().install(None)
-    monkeypatch.undo()
+    monkeypatch.setattr(install, "MAX_UNNUMBERED", 1)  # so they are copied after the lock
     for _ in range(2):
         subject.installer().install(None)
     with subject.conn.transaction():

@@ -75,7 +75,7 @@ def _encoded(*rows, max_topics=50):
         ({"tags": "[" * 100_000}, "nested too deeply"),
         ({"tags": '["\\ud800"]'}, "not Unicode"),
         ({"tags": json.dumps([f"t{n}" for n in range(101)])}, "101 tags exceed relay.max_tags=100"),
-        ({"metadata": "[]"}, "no JSON object"),
+        ({"metadata": "[1]"}, "no JSON object"),
         ({"metadata": "{" + "x" * 500_000}, "its metadata '{xx"),
     ],
     ids=lambda value: value if isinstance(value, str) else next(iter(value)),

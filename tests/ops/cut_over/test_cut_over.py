@@ -47,6 +47,16 @@ def test_on_mariadb_and_mysql(tmp_path, mysql_url, kafka, app, keeps_rows):
     _assert_only_pending_events_are_published(outbox)
 
 
+@pytest.mark.parametrize("keeps_rows", [False, True])
+@pytest.mark.parametrize("ordering", ["wal"])
+@pytest.mark.sampled
+def test_without_a_trigger(request, ordering, keeps_rows, tmp_path, kafka, app):
+    url = request.getfixturevalue("database_url" if ordering == "wal" else "logged_url")
+    outbox = Outbox(tmp_path, url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
+    outbox.configure({"ordering": ordering})
+    _assert_only_pending_events_are_published(outbox)
+
+
 def _assert_only_pending_events_are_published(outbox):
     keeps_rows = outbox.keeps_rows
     expected = _killed_with_one_partition_behind(outbox)

@@ -69,14 +69,15 @@ def _import(outbox, connector, folder):
 
 
 @pytest.mark.parametrize(
-    ("keeps_rows", "crash"),
+    ("keeps_rows", "crash", "ordering"),
     [
-        pytest.param(True, False, id="kept-stopped", marks=pytest.mark.slow),
-        pytest.param(False, True, id="deleted-killed"),
+        pytest.param(True, False, "auto", id="kept-stopped", marks=pytest.mark.slow),
+        pytest.param(False, True, "auto", id="deleted-killed"),
+        pytest.param(False, True, "wal", id="deleted-killed-wal", marks=pytest.mark.slow),
     ],
 )
 def test_no_event_is_lost_duplicated_or_reordered(
-    worker, tmp_path, database_url, kafka, app, monkeypatch, keeps_rows, crash
+    worker, tmp_path, database_url, kafka, app, monkeypatch, keeps_rows, crash, ordering
 ):
     outbox = Outbox(tmp_path, database_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
     options = {
@@ -89,10 +90,13 @@ def test_no_event_is_lost_duplicated_or_reordered(
     connector = outbox_connector(database_url, options)
     monkeypatch.setenv("DB_PASSWORD", connector["database.password"])
     _import(outbox, connector, tmp_path)
-    # As the manual advises; otherwise no copy of a deleted row is left for `verify` to count.
     [journal] = load_config(outbox.bridge.config, os.environ).journals
-    retention = f"journals.{journal}.outbox_retention_ms"
-    outbox.bridge.but_for(retention, 86_400_000, outbox.bridge.config.stem)
+    # As the manual advises; otherwise no copy of a deleted row is left for `verify` to count.
+    keys = {"outbox_retention_ms": 86_400_000}
+    for key, value in (
+        keys if ordering == "auto" else {"ordering": "wal", "install": "none"}
+    ).items():
+        outbox.bridge.but_for(f"journals.{journal}.{key}", value, outbox.bridge.config.stem)
     reader = TopicReader(outbox.servers, outbox.topic)
 
     def wait_for_writers():
@@ -130,13 +134,18 @@ def test_no_event_is_lost_duplicated_or_reordered(
     outbox.assert_delivered()
     report = outbox.bridge.verify()
     assert report["foreign"] == counts["records"]
-    assert report["before_cut_over"] == counts["published"] + counts["skipped"]
+    left_out = counts["published"] + counts["skipped"]
+    assert report["before_cut_over"] == (left_out if ordering == "auto" else 0)  # it counts rows
     assert (report["coverage"]["compared"] > _STEP) == keeps_rows
 
     for partition in range(PARTITIONS):
         offsets = [r.offset() for r in outbox.consumed() if r.partition() == partition]
         outbox.expire(partition, offsets[-100])
     report = outbox.bridge.verify()
-    assert (report["foreign"], report["records"], report["expired"] > 0) == (0, 200, True)
+    assert (report["foreign"], report["records"], report["expired"] > 0) == (
+        0,
+        200,
+        ordering == "auto",
+    )
     with outbox.engine.begin() as db:
         db.execute(text("SELECT pg_drop_replication_slot(:slot)"), {"slot": connector["slot.name"]})

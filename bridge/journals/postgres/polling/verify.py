@@ -38,6 +38,7 @@ from bridge.journals.postgres.db.table_expressions import (
     read_source,
     stored_source,
 )
+from bridge.journals.postgres.setup.install_step import Names
 from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
 from bridge.journals.shared.verify_source import (
     SqlSource,
@@ -183,6 +184,7 @@ class PostgresSource(SqlSource):
         names = {key: sql.Literal(name.as_string(None)) for key, name in ours.items()}
         [(has_keys,)] = self._stream(compose(_FILE, "has_keys", **names))  # format 1 has none
         number = self._part("number_by_key", **ours) if has_keys else sql.SQL("NULL::bigint")
+        parts["above_floor"] = sql.SQL(Names(table).fill("repair", "above_floor"))
         return self._part("unnumbered_rows", **parts, number=number, keys=known_keys(table))
 
     def _compared(self, max_payload_bytes: int | None) -> sql.Composable:

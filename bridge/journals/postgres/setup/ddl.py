@@ -28,7 +28,12 @@ from bridge.journals.postgres.setup.install_step import (
     on_member,
     transaction,
 )
-from bridge.journals.postgres.setup.repair import begin_repair, copy_waiting, repairs
+from bridge.journals.postgres.setup.repair import (
+    begin_repair,
+    copy_waiting,
+    finish_waiting,
+    repairs,
+)
 from bridge.journals.postgres.setup.triggers import TableTraits, columns_function, outbox_function
 from bridge.layouts import Layout
 
@@ -101,6 +106,7 @@ def installation(
     indexes = _index_steps(names, members) if table.install == "columns" else []
     partitioned = any(not member.leaf for member in members)
     last = [names.install("renumbering"), names.install("renumber")] if table.is_changed else []
+    last += finish_waiting(names, traits.waiting)
     last += repairs(names, traits, damage, partitioned=partitioned)
     schema = [names.install("create_schema")] if table.own_schema else []
     parsers = map(names.install, _PARSERS if layout.parses_text else ())
@@ -178,7 +184,7 @@ def _outbox(names: Names, layout: Layout, traits: TableTraits) -> list[str]:
         outbox_function(names, function, layout, traits),
         # Rows of a tag table are written after the event, and exist only at commit time.
         *_trigger(names, trigger, "AFTER INSERT", deferred=layout.tag_table is not None),
-        *([] if layout.sequence_nr else [copy_waiting(names), names.install("record_copied")]),
+        *([] if layout.sequence_nr else copy_waiting(names, traits.waiting)),
         names.install("record"),
         names.install("record_snapshot"),
     ]

@@ -79,6 +79,9 @@ def drift(conn: Connection, table: JournalTable) -> list[Drift]:
 
 
 def _interrupted(table: JournalTable, state: dict[str, str]) -> Iterator[Drift]:
+    if "waiting" in state:
+        what = f"`bridge init` has not finished with the existing rows of {table.display_name}"
+        yield Drift(Damage.NONE, error(what, "wait for it, or run it again"))
     if "repair" in state:
         what = f"`bridge init` has not finished repairing the installation of {table.display_name}"
         yield Drift(Damage[state["repair"]], error(what, "wait for it, or run it again"))

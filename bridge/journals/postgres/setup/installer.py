@@ -40,7 +40,7 @@ class PostgresInstaller(Installer):
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         with self._connection() as conn:
-            return install.plan_for(conn, self._table, relay_role=relay_role)
+            return install.plan_for(conn, self._table, relay_role=relay_role, start=self._start)
 
     def install(self, relay_role: str | None) -> None:
         with self._connection(_INDEX_BUILD_TIMEOUT_S) as conn:
@@ -73,7 +73,12 @@ class PostgresInstaller(Installer):
 
     def _install(self, conn: Connection[TupleRow], relay_role: str | None) -> None:
         install.install(
-            conn, self._table, pause=self._pause, limit_s=LOCK_LIMIT_S, relay_role=relay_role
+            conn,
+            self._table,
+            pause=self._pause,
+            limit_s=LOCK_LIMIT_S,
+            relay_role=relay_role,
+            start=self._start,
         )
 
     def _uninstall(

@@ -13,6 +13,7 @@ from bridge.journals.ports.outbox import MAX_UNNUMBERED
 from bridge.journals.postgres.db import catalog
 from bridge.journals.postgres.db.catalog import Connection
 from bridge.journals.postgres.db.home import located
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.statements import compose
 from bridge.journals.postgres.db.table import JournalTable, Relation
 from bridge.journals.postgres.db.table_expressions import stored_source
@@ -31,7 +32,7 @@ from bridge.journals.postgres.setup.placement import (
 from bridge.journals.postgres.setup.preconditions import server_preconditions, table_preconditions
 from bridge.journals.postgres.setup.required_columns import has_formatted_headers
 from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
-from bridge.journals.postgres.setup.triggers import TableTraits
+from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events
 
@@ -53,11 +54,15 @@ class _Survey:
 
 
 def plan_for(
-    conn: Connection, table: JournalTable, *, relay_role: str | None = None
+    conn: Connection,
+    table: JournalTable,
+    *,
+    relay_role: str | None = None,
+    start: str = "beginning",
 ) -> tuple[str, ...]:
     """Return the statements that `install` would execute now; raises the same errors."""
     table = placed(conn, table)
-    found = _precheck(conn, table)
+    found = _precheck(conn, table, start)
     return ddl.plan(table, relay_role, found.members, found.traits, found.damage)
 
 
@@ -68,6 +73,7 @@ def install(
     pause: Callable[[], None],
     limit_s: float,
     relay_role: str | None = None,
+    start: str = "beginning",
 ) -> None:
     """Prepare the database. It is idempotent, also after an interruption, and writers may write.
 
@@ -79,6 +85,7 @@ def install(
         pause: sleeps between two attempts to get a lock (`random_pause`).
         limit_s: seconds after which a lock that is not granted is an error.
         relay_role: is granted the relay's privileges, if it is not the current role.
+        start: with ``now``, existing rows without sequence numbers are not copied.
 
     Raises:
         SetupError: the server, the table or the role's privileges are not as required, the schema
@@ -86,7 +93,7 @@ def install(
     """
     _require_autocommit(conn)
     table = placed(conn, table)
-    found = _precheck(conn, table)
+    found = _precheck(conn, table, start)
     steps = ddl.installation(table, relay_role, found.members, found.traits, found.damage)
     _execute(conn, table, steps, LockRetry(pause, limit_s))
     refuse(check_trigger_runs(conn, table))
@@ -143,7 +150,7 @@ def _require_autocommit(conn: Connection) -> None:
         raise ValueError("installing needs an autocommit connection: it sends BEGIN itself")
 
 
-def _precheck(conn: Connection, table: JournalTable) -> _Survey:
+def _precheck(conn: Connection, table: JournalTable, start: str) -> _Survey:
     """Raise for errors and log risks, before anything is changed."""
     refuse(server_preconditions(conn, table))
     _require_create_privilege(conn, table)
@@ -156,7 +163,6 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
     if journal is None:
         return _Survey(damage=_damage(conn, table, []))
     _require_owner(table, journal)
-    _require_few_unnumbered(conn, table)
     columns, members = catalog.columns(conn, journal.oid), catalog.members(conn, journal.oid)
     damage, layout = _damage(conn, table, members), table.layout
     if layout.is_own:
@@ -165,6 +171,7 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
         unique_key=has_unique_key(conn, layout, journal),
         binary_payload=any(column.name == layout.binary_payload for column in columns),
         formatted_headers=has_formatted_headers(layout, columns),
+        waiting=_waiting_rows(conn, table, start),
     )
     is_new = not table.untouched and table.table not in installed(conn, table)
     # These installations copy, record or compare the rows that exist.
@@ -177,7 +184,7 @@ def _precheck(conn: Connection, table: JournalTable) -> _Survey:
     if is_new and not layout.parses_text:  # else these queries need functions that come later
         if layout.sequence_nr and not traits.unique_key:
             _require_distinct_keys(conn, table)
-        risks += _uncertain_order(conn, table)
+        risks += _uncertain_order(conn, table) if start != "now" else ()
     for risk in risks:
         _log.warning("install_warning", what=risk.what, hint=risk.hint)
     return _Survey(members, traits, damage)
@@ -268,21 +275,28 @@ def _require_all_rows(
         )
 
 
-def _require_few_unnumbered(conn: Connection, table: JournalTable) -> None:
-    """Limit the events without sequence numbers: a first install copies them while writers wait."""
-    if table.layout.sequence_nr or table.untouched or table.table in installed(conn, table):
-        return
+def _waiting_rows(conn: Connection, table: JournalTable, start: str) -> WaitingRows:
+    """Decide about existing rows without sequence numbers, or resume an interrupted decision."""
+    if table.layout.sequence_nr or table.install != "outbox":
+        return WaitingRows.COPY
+    if table.table in installed(conn, table):
+        task = PostgresState(("", table.table), table).get(conn, "waiting")
+        return WaitingRows[task or "COPY"]
+    if start == "now":
+        return WaitingRows.SKIP
     statement = compose(
         "state",
         "has_more_rows",
         relation=sql.Identifier(table.schema, table.table),
         limit=sql.Literal(MAX_UNNUMBERED),
     )
-    row = conn.execute(statement.encode()).fetchone()
-    if row is not None and row[0]:
+    if conn.execute(statement.encode()).fetchone() != (True,):
+        return WaitingRows.COPY
+    if table.layout.identity is None:
         raise SetupError(
-            f"{table.display_name} holds more than {MAX_UNNUMBERED} events without sequence "
-            "numbers, which would have to be copied while its writers wait",
-            "delete those that another relay has published already",
+            f"{table.display_name} holds more than {MAX_UNNUMBERED} events, and nothing identifies "
+            "them, so they would have to be copied while its writers wait",
+            "name their id column as `columns.event_id`, or set `start: now`",
             code="install-conflict",
         )
+    return WaitingRows.COPY_LATER

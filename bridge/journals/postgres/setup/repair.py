@@ -13,18 +13,42 @@ from bridge.journals.postgres.setup.bypassed_rows import (
 )
 from bridge.journals.postgres.setup.install_record import Damage
 from bridge.journals.postgres.setup.install_step import Names
-from bridge.journals.postgres.setup.triggers import UNCOPIED, TableTraits
+from bridge.journals.postgres.setup.triggers import UNCOPIED, TableTraits, WaitingRows
 from bridge.layouts import Layout
 
-__all__ = ["begin_repair", "copy_waiting", "repairs"]
+__all__ = ["begin_repair", "copy_waiting", "finish_waiting", "repairs"]
 
 _FILE = "repair"
+_RESERVED = sql.Literal(10**10)
+"""Sequence numbers for rows that are copied late: more than any table has."""
 
 
-def copy_waiting(names: Names) -> str:
-    """Return the statement that numbers the rows present at the first installation."""
-    source = stored_source(names.table, "xmin", "cmin")
-    return _copy_in_order(names, source, names.fill(_FILE, "not_installed"))
+def copy_waiting(names: Names, waiting: WaitingRows) -> list[str]:
+    """Return the statements for the rows present at the first installation, under its lock."""
+    if waiting is WaitingRows.COPY:
+        source = stored_source(names.table, "xmin", "cmin")
+        copy = _copy_in_order(names, source, names.fill(_FILE, "not_installed"))
+        return [copy, names.install("record_copied")]
+    statements = [names.install("record_copied")]
+    if waiting is WaitingRows.COPY_LATER:
+        reserve = ("reserve_numbers", "record_reserved")
+        statements += [names.fill(_FILE, name, reserved=_RESERVED) for name in reserve]
+    return [*statements, names.fill(_FILE, "begin_waiting", task=sql.Literal(waiting.name))]
+
+
+def finish_waiting(names: Names, waiting: WaitingRows) -> list[str]:
+    """Return the statements that scan those rows after the lock, while writers write."""
+    if waiting is WaitingRows.COPY:
+        return []
+    source = aged_rows(names.table)
+    if waiting is WaitingRows.SKIP:
+        statement = names.fill(_FILE, "record_floor", source=source)
+    else:
+        wanted = _part(names, "has_no_number")
+        statement = _copy(
+            names, _part(names, "in_reserved_order", source=source, has_no_number=wanted)
+        )
+    return [statement, names.fill(_FILE, "end_waiting")]
 
 
 def begin_repair(names: Names, damage: Damage) -> list[str]:
@@ -67,6 +91,8 @@ def _recover(names: Names, damage: Damage) -> list[str]:
     table = names.table
     if table.layout.sequence_nr is None:
         wanted = names.fill(_FILE, "has_no_number")
+        if table.layout.id or table.layout.timestamp:
+            wanted += f" AND {names.fill(_FILE, 'above_floor')}"
         if damage is Damage.SWAPPED:
             return [_copy_in_order(names, stored_source(table, "xmin", "cmin"), wanted)]
         return [_copy_in_order(names, aged_rows(table), f"after_install AND {wanted}")]

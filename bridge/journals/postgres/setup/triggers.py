@@ -1,6 +1,7 @@
 """Build the trigger functions of `install: outbox` and `install: columns`."""
 
 from dataclasses import dataclass
+from enum import Enum, auto
 
 from psycopg import sql
 
@@ -11,7 +12,7 @@ from bridge.journals.postgres.db.table_expressions import event_columns, is_even
 from bridge.journals.postgres.setup.install_step import Names
 from bridge.layouts import Layout
 
-__all__ = ["UNCOPIED", "TableTraits", "columns_function", "outbox_function"]
+__all__ = ["UNCOPIED", "TableTraits", "WaitingRows", "columns_function", "outbox_function"]
 
 UNCOPIED = f"{STAND_IN_PREFIX}uncopied"
 """Starts the id of a row that the trigger could not read, because a column has changed."""
@@ -29,19 +30,30 @@ _VARIABLES = {
 }
 
 
+class WaitingRows(Enum):
+    """What the first installation does with rows that have no sequence numbers; a stored format."""
+
+    COPY = auto()
+    """Copy them while writers wait."""
+    COPY_LATER = auto()
+    SKIP = auto()
+
+
 @dataclass(frozen=True)
 class TableTraits:
-    """The catalog facts about a journal that its trigger depends on.
+    """The facts about a journal's table that its installation depends on.
 
     Attributes:
         unique_key: a unique index keeps two rows from being the same event.
         binary_payload: it has the layout's optional column.
         formatted_headers: session settings decide how a header's value is printed.
+        waiting: `COPY` also if that is done already.
     """
 
     unique_key: bool = True
     binary_payload: bool = False
     formatted_headers: bool = False
+    waiting: WaitingRows = WaitingRows.COPY
 
 
 def outbox_function(names: Names, name: str, layout: Layout, traits: TableTraits) -> str:

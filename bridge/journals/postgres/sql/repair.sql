@@ -26,6 +26,39 @@ ON CONFLICT DO NOTHING
 -- name: not_installed
 NOT EXISTS (SELECT FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'install')
 
+-- name: begin_waiting
+-- Relays refuse to run while this row exists. It says what is left to do about the table's rows.
+INSERT INTO {state} (app, journal, key, value) VALUES ('', {table_text}, 'waiting', {task})
+ON CONFLICT DO NOTHING
+
+-- name: end_waiting
+DELETE FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'waiting'
+
+-- name: reserve_numbers
+-- For the rows that are copied once writers go on, so that they precede the trigger's copies.
+SELECT setval({sequence_name}::regclass, {reserved}) FROM {sequence} WHERE last_value < {reserved}
+
+-- name: record_reserved
+UPDATE {state} SET value = {reserved}::text
+WHERE app = '' AND journal = {table_text} AND key = 'copied_by_init'
+
+-- name: in_reserved_order
+(SELECT *, place AS nr FROM (
+   SELECT *, row_number() OVER (ORDER BY moment, age(xmin) DESC, cmin::text::bigint, location) AS place
+   FROM {source} AS j
+   WHERE CASE WHEN event_key IS NULL THEN NOT after_install ELSE {has_no_number} END) AS numbered)
+
+-- name: record_floor
+-- With `start: now`, the highest id or time among the rows that are left out; 0 if they have neither.
+INSERT INTO {state} (app, journal, key, value)
+SELECT '', {table_text}, 'floor', max(moment)::text FROM {source} AS j WHERE NOT after_install
+HAVING count(*) > 0
+ON CONFLICT DO NOTHING
+
+-- name: above_floor
+NOT EXISTS (SELECT FROM {state} WHERE app = '' AND journal = {table_text} AND key = 'floor'
+                                  AND moment <= CASE WHEN key = 'floor' THEN value::bigint END)
+
 -- name: has_no_number
 event_key IS NOT NULL
 AND NOT EXISTS (SELECT FROM {read_table} AS copied WHERE copied.event_key = j.event_key)

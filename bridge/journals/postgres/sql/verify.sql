@@ -53,9 +53,11 @@ WHERE {since}
 
 -- name: unnumbered_rows
 -- A row has the number of its first copy. If a copy had no identity, it may have been any row's.
+-- So may a row be one that `start: now` has left out.
 (SELECT persistence_id, known.nr AS sequence_nr, known.nr AS moment,
         CASE WHEN known.nr IS NOT NULL THEN NULL
              WHEN event_key IS NULL OR EXISTS (SELECT FROM {keys} AS k WHERE k.event_key IS NULL)
+               OR NOT {above_floor}
              THEN 5 ELSE 4 END AS unnumbered, {compared}
  FROM {journal} AS source, LATERAL (SELECT {number} AS nr OFFSET 0) AS known WHERE {stored})
 

@@ -1,0 +1,49 @@
+"""Copies of parked events in the dead-letter topic."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.envelope.event_copies import copied_number, copied_rows, copy_records
+from bridge.envelope.records import TopicFacts, exact_size
+
+_TOPIC = TopicFacts("dlq", "id", 3, 600, -1, 2**63 - 1, 2**63 - 1, append_time=False)
+_TEXT = st.text(st.characters(exclude_categories=["Cs"]), max_size=20) | st.just("\udcff\n")
+_ROWS = st.builds(
+    JournalRow,
+    _TEXT,
+    st.integers(1, 2**63 - 1),
+    st.none() | st.binary(max_size=2_000),
+    st.lists(_TEXT, max_size=3).map(tuple),
+    st.integers(),
+    st.none() | _TEXT,
+    st.none() | _TEXT,
+    st.lists(st.tuples(_TEXT, _TEXT), max_size=3).map(tuple),
+    st.just(()),
+)
+
+
+def _consumed(records):
+    return [({name: text.encode() for name, text in one.headers}, one.value) for one in records]
+
+
+@given(_ROWS)
+def test_a_copy_fits_its_topic_and_gives_the_event_back(row):
+    records = copy_records(row, _TOPIC)
+    assert all(exact_size(record) <= _TOPIC.max_message_bytes for record in records)
+    assert {copied_number(headers) for headers, _ in _consumed(records)} == {row.sequence_nr}
+    assert list(copied_rows(_consumed(records))) == [row]
+
+
+def test_an_unreadable_event_stays_unreadable():
+    row = JournalRow("a", 1, b"{}", (), 0, None, None, (), ())
+    [copy] = copied_rows(
+        _consumed(copy_records(UnreadableRow.of(row, "why", tags_known=False), _TOPIC))
+    )
+    assert (copy, copy.reason, copy.tags_known) == (row, "why", False)
+
+
+def test_a_copy_without_its_first_record_is_left_out():
+    first, second = (JournalRow("a", n, b"x" * 900, (), 0, None, None, (), ()) for n in (1, 2))
+    records = [*copy_records(first, _TOPIC)[1:], *copy_records(second, _TOPIC)]
+    assert list(copied_rows(_consumed(records))) == [second]
