@@ -64,6 +64,7 @@ nav:
       - performance.md
   - Databases:
       - sources/README.md
+      - sources/outbox-tables.md
       - sources/layouts.md
       - sources/postgresql.md
       - sources/mysql.md

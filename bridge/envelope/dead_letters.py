@@ -96,9 +96,9 @@ class ParkingRecords:
                 return row._replace(problem=_too_long(row, self._dead_letters))
             letters = (letter,)
         if self._copies and row.source is not None:
-            if isinstance(row.source, UnreadableRow) and row.source.is_partial:
-                why = "it cannot be parked before that limit is raised: its row may be gone"
-                return row._replace(problem=f"{row.problem or row.source.reason}; {why}")
+            if why := self._why_no_copy(row.source):
+                event = row.problem or f"event {shortened(repr(row.persistence_id))} has to wait"
+                return row._replace(problem=f"{event}; its row may be gone, and {why}")
             if not (copy := copy_records(row.source, self._dead_letters)):
                 return row._replace(problem=_too_long(row, self._dead_letters))
             letters += tuple(copy)
@@ -111,6 +111,15 @@ class ParkingRecords:
         if row is None:
             row = EncodedRow(change.persistence_id, 0, (), (), 0, (), None)
         return _with_records(row, (*row.records, *self._state(change)))
+
+    def _why_no_copy(self, row: JournalRow) -> str | None:
+        if isinstance(row, UnreadableRow) and row.is_partial:
+            return "it cannot be parked until that limit is raised"
+        topic = self._dead_letters
+        if topic.retention_ms >= 0 or topic.cleanup_policy != "delete":
+            needed = "retention.ms=-1 and cleanup.policy=delete"
+            return f"it cannot be parked until topic {topic.name} has {needed}"
+        return None
 
     def _state(self, change: ParkingChange) -> Iterator[OutboundRecord]:
         pid, after = change.persistence_id, change.after

@@ -31,7 +31,9 @@ class Reference(NamedTuple):
     @property
     def header(self) -> str:
         """The name of the header that the value becomes."""
-        return self.members[-1] if self.members else self.column.removeprefix("$")
+        if self.members:
+            return self.members[-1]
+        return self.column[1:] if self.column in (SCHEMA, TABLE) else self.column
 
 
 @cache

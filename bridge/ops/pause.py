@@ -43,7 +43,7 @@ def pause_relays(config: Config, journal: str, reason: str, alert_after_ms: int)
     """
     brokers, store = brokers_of(config), pause_store(config, journal)
     if not store.topic_exists():
-        ensure_internal_topics(brokers.topics, config.app, journal, config.relay.shards)
+        ensure_internal_topics(brokers.topics, config, journal, config.relay.shards)
     now_ms = _now_ms()
     since_ms = next((one.since_ms for one in store.read() if one.name == OPERATOR), now_ms)
     store.write(Pause(OPERATOR, operator_name(), reason, since_ms, now_ms + alert_after_ms))

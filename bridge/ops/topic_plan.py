@@ -73,12 +73,13 @@ def planned_topics(config: Config, journal: str, tags: Iterable[str]) -> list[Pl
     names = topic_names(config, journal)
     routed = names.of_tags((*literal_tags(config, journal), *tags))
     owned = sorted(name for name in routed if not names.other_owner(name))
+    letters = defaults.dead_letter_settings(
+        copies=config.journals[journal].capabilities.numbers_events
+    )
     return [
         *(topic(name, count, defaults.compacted_settings) for name, count in compacted.items()),
-        *(
-            topic(name, defaults.partitions, defaults.tag_settings)
-            for name in (dead_letter_topic_name(app, journal), *owned)
-        ),
+        topic(dead_letter_topic_name(app, journal), defaults.partitions, letters),
+        *(topic(name, defaults.partitions, defaults.tag_settings) for name in owned),
     ]
 
 

@@ -130,7 +130,7 @@ class KafkaShardFactory:
         if self._role.membership is not None:
             self._require_journal()
         self._internal = ensure_internal_topics(
-            self._brokers.topics, self._config.app, self._journal, self._shards
+            self._brokers.topics, self._config, self._journal, self._shards
         )
         if not self._config.journals[self._journal].capabilities.has_commit_order:
             partitions = self._config.topics.partitions

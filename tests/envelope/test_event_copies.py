@@ -1,9 +1,14 @@
 """Copies of parked events in the dead-letter topic."""
 
+from dataclasses import replace
+
 from hypothesis import given
 from hypothesis import strategies as st
 
+from bridge.core.model.parking import ParkedEntity, ParkingChange
 from bridge.core.model.rows import JournalRow, UnreadableRow
+from bridge.core.relay.batching import EncodedRow
+from bridge.envelope.dead_letters import ParkingRecords
 from bridge.envelope.event_copies import copied_number, copied_rows, copy_records
 from bridge.envelope.records import TopicFacts, exact_size
 
@@ -41,6 +46,15 @@ def test_an_unreadable_event_stays_unreadable():
         _consumed(copy_records(UnreadableRow.of(row, "why", tags_known=False), _TOPIC))
     )
     assert (copy, copy.reason, copy.tags_known) == (row, "why", False)
+
+
+def test_an_event_is_not_parked_in_a_topic_that_would_delete_its_only_copy():
+    row = JournalRow("a", 1, b"{}", ("t",), 0, None, None, (), ())
+    unsendable = EncodedRow("a", 1, (), (), 0, (), "too large", row)
+    change = ParkingChange("a", ParkedEntity("a", ((1, 1),), 1, "too large", 0))
+    letters = replace(_TOPIC, max_message_bytes=10_000, retention_ms=60_000)
+    parking = ParkingRecords("/shop", letters, letters, 0, copies=True)
+    assert "until topic dlq has retention.ms=-1" in parking.park(unsendable, change).problem
 
 
 def test_a_copy_without_its_first_record_is_left_out():

@@ -80,7 +80,8 @@ def test_start_now_lists_no_row(outbox):
 
 
 def test_a_parked_event_whose_row_is_gone_is_replayed_from_its_dead_letter(outbox, kafka):
-    outbox.configure()
+    # Not for the dead-letter topic, or the relay would refuse to park.
+    outbox.configure({"topics": {"config": {"retention.ms": "86400000"}}})
     outbox.bridge.call("init")
     large = "x" * 2_500_000  # more than the dead-letter topic takes in one record, too
     outbox.write("a", 1, large, 3, delete=True)

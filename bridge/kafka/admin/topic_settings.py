@@ -53,11 +53,16 @@ class TopicDefaults:
 
     @property
     def tag_settings(self) -> dict[str, str]:
-        """The settings of tag topics and of the dead-letter topic."""
+        """The settings of tag topics."""
         settings = dict(TAG_TOPIC_CONFIG)
         if self.config.get("retention.ms", "-1") != "-1":
             del settings["segment.ms"]  # retention deletes whole segments, so they must roll
         return {**settings, **self.config}
+
+    def dead_letter_settings(self, *, copies: bool) -> dict[str, str]:
+        """Return those of tag topics; without retention if it holds the only `copies` of events."""
+        forever = {"retention.ms": "-1", "retention.bytes": "-1"}
+        return self.tag_settings | (forever if copies else {})
 
     @property
     def compacted_settings(self) -> dict[str, str]:

@@ -85,12 +85,14 @@ class KafkaTopics:
         self._connection = settings
         self.defaults = defaults
 
-    def ensure(self, names: Iterable[str]) -> dict[str, TopicFacts]:
-        """Create the missing topics, and return the facts of all."""
+    def ensure(
+        self, names: Iterable[str], config: Mapping[str, str] | None = None
+    ) -> dict[str, TopicFacts]:
+        """Create the missing topics, by default as tag topics, and return the facts of all."""
         wanted = list(names)
         described = self._describe(wanted)
         if missing := [name for name in wanted if name not in described]:
-            self.create(missing, self.defaults.partitions, self.defaults.tag_settings)
+            self.create(missing, self.defaults.partitions, config or self.defaults.tag_settings)
         return self.facts(wanted)
 
     def create(self, names: Iterable[str], partitions: int, config: Mapping[str, str]) -> None:

@@ -135,12 +135,12 @@ class _JournalTopics:
                 yield from check_compacted_topic(self._about, kind, *found[topic], shards)
             else:
                 yield from self._check_creation(topic, shards, defaults.compacted_settings)
+        copies = self._config.journals[name].capabilities.numbers_events
         if dead_letters in found:
-            yield from check_dead_letter_topic(self._about, *found[dead_letters])
-        else:  # it is created with the settings of tag topics
-            yield from self._check_creation(
-                dead_letters, defaults.partitions, defaults.tag_settings
-            )
+            yield from check_dead_letter_topic(self._about, *found[dead_letters], copies=copies)
+        else:
+            settings = defaults.dead_letter_settings(copies=copies)
+            yield from self._check_creation(dead_letters, defaults.partitions, settings)
 
     def _check_creation(
         self, topic: str, partitions: int, settings: Mapping[str, str]

@@ -44,15 +44,22 @@ def check_compacted_topic(
 
 
 def check_dead_letter_topic(
-    about: str, facts: TopicFacts, settings: Mapping[str, str]
+    about: str, facts: TopicFacts, settings: Mapping[str, str], *, copies: bool = False
 ) -> Iterator[CheckResult]:
-    """Check the dead-letter topic. It only warns, because the journal keeps the events."""
+    """Check the dead-letter topic. It only warns, because no event is lost.
+
+    Args:
+        copies: it would hold the only copies of events, so the relay does not park in it.
+    """
+    stops = "the relay stops instead of parking an event"
     topic, policy = f"dead-letter topic {facts.name}", settings.get("cleanup.policy", "unknown")
     if policy != "delete":
-        what = f"{topic} has cleanup.policy={policy}: it keeps one dead letter per entity"
+        effect = stops if copies else "it keeps one dead letter per entity"
+        what = f"{topic} has cleanup.policy={policy}: {effect}"
         yield CheckResult("warning", about, what, "set cleanup.policy=delete")
     elif facts.retention_ms >= 0:
-        what = f"{topic} has retention.ms={facts.retention_ms}: `bridge dlq show` may find nothing"
+        effect = stops if copies else "`bridge dlq show` may find nothing"
+        what = f"{topic} has retention.ms={facts.retention_ms}: {effect}"
         yield CheckResult("warning", about, what, "set retention.ms=-1")
     else:
         yield CheckResult("ok", about, topic)

@@ -59,7 +59,7 @@ class CursorReset:
         """Reset and flag every cursor. The notes are committed with the first."""
         config, journal = self._config, self._journal
         require_no_running_relays(config, journal, self._brokers)
-        ensure_internal_topics(self._brokers.topics, config.app, journal, self._shards)
+        ensure_internal_topics(self._brokers.topics, config, journal, self._shards)
         for shard in range(self._shards):
             self._commit(shard, self._mark(shard), self._note_records(shard, notes))
         # Reset the outbox's purge checkpoint, now that no cursor needs purged rows.

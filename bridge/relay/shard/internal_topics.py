@@ -1,5 +1,6 @@
 """Creates and validates the relay's internal topics, before the first producer is opened."""
 
+from bridge.config import Config
 from bridge.envelope.records import TopicFacts
 from bridge.errors import SetupError
 from bridge.kafka.admin.topics import (
@@ -14,17 +15,21 @@ __all__ = ["ensure_heads_topic", "ensure_internal_topics"]
 
 
 def ensure_internal_topics(
-    topics: KafkaTopics, app: str, journal: str, shards: int
+    topics: KafkaTopics, config: Config, journal: str, shards: int
 ) -> tuple[TopicFacts, TopicFacts]:
     """Create missing internal topics; return the dead-letter topic and the parked topic.
 
     Raises:
         SetupError: an existing topic has settings that would lose or misplace records.
     """
+    app, defaults = config.app, topics.defaults
     _ensure_compacted(topics, cursor_topic_name(app, journal), "cursors", shards)
     parked = _ensure_compacted(topics, parked_topic_name(app, journal), "parked entities", shards)
     dead_letters = dead_letter_topic_name(app, journal)
-    return topics.ensure([dead_letters])[dead_letters], parked
+    settings = defaults.dead_letter_settings(
+        copies=config.journals[journal].capabilities.numbers_events
+    )
+    return topics.ensure([dead_letters], settings)[dead_letters], parked
 
 
 def ensure_heads_topic(
