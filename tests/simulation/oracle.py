@@ -91,7 +91,8 @@ class Oracle:
         ordered: bool,
         counts_events: bool = False,
     ) -> None:
-        self._logged: dict[int, int] | None = {} if counts_events else None
+        self._counts_events = counts_events
+        self._logged: list[int] = []  # the number of rows of each transaction in the log
         self._ordered = ordered
         self._counts = counts
         self._shards = shards
@@ -148,12 +149,12 @@ class Oracle:
 
     def commit_rows(self, stored: Iterable[StoredRow], place: int) -> None:
         """A transaction is committed; `place`: its number in the log."""
+        self._logged[place:] = [0]  # a crash or a failover may have cut the log short
         for in_transaction, row in enumerate(stored, start=1):
             number = number_of(row.row)
-            if self._logged is not None:  # a crash or a failover may have cut the log short
-                self._logged = {at: rows for at, rows in self._logged.items() if at < place}
-                self._logged[place] = in_transaction
-                self.rows[number].key = (row.row.persistence_id, sum(self._logged.values()))
+            if self._counts_events:
+                self._logged[-1] = in_transaction
+                self.rows[number].key = (row.row.persistence_id, sum(self._logged))
             if number not in self.pending:
                 self._places[number] = (place, in_transaction)
             if self.rows[number].topics - self.rows[number].published:
