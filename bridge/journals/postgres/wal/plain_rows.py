@@ -60,10 +60,13 @@ class _Page:
             raise _NotPlainError(name)
         return values
 
-    def ids(self, name: str) -> list[str]:
-        values = self.required(name, _PRINTED_AS_CAST)
+    def ids(self, *names: str) -> list[str]:
+        *first, values = (self.required(name, _PRINTED_AS_CAST) for name in names)
+        if first:
+            parts = ([v.replace(b"~", b"~0").replace(b"/", b"~1") for v in one] for one in first)
+            values = list(map(b"/".join, zip(*parts, values, strict=True)))
         if max(map(len, values)) > MAX_ID_BYTES:
-            raise _NotPlainError(name)
+            raise _NotPlainError
         return list(map(bytes.decode, values))
 
     def integers(self, name: str) -> list[int]:
@@ -125,11 +128,10 @@ class PlainRows:
 
     def _third_party(self, page: _Page, layout: Layout) -> list[Sequence[Any]]:
         """Return the columns of raw rows, except for the size and the sort key."""
-        merges = len(layout.persistence_id) > 1 or (layout.headers and layout.metadata)
-        if merges or layout.skip or layout.binary_payload:
+        if (layout.headers and layout.metadata) or layout.skip or layout.binary_payload:
             raise _NotPlainError
         return [
-            page.ids(layout.persistence_id[0]),
+            page.ids(*layout.persistence_id),
             page.integers(layout.sequence_nr) if layout.sequence_nr else [0] * page.count,
             page.payloads(layout.payload, binary=layout.binary),
             _tags(page, layout),
@@ -161,6 +163,9 @@ def _tags(page: _Page, layout: Layout) -> _Texts:
             return page.converted(name, _PRINTED_AS_CAST, str)
         case TagColumn(name, "value", None, ()):
             return page.converted(name, _STRINGS, json_string)
+        case TagColumn(name, "value", None, prefixes):
+            columns = (page.required(one, _PRINTED_AS_CAST) for one in (*prefixes, name))
+            return [json_string(b".".join(parts).decode()) for parts in zip(*columns, strict=True)]
         case _:
             raise _NotPlainError
 

@@ -71,6 +71,18 @@ _CASES: dict[str, tuple[Layout | None, _Columns]] = {
             "more": ("text", ["NULL", *_JSON, *_TEXTS], []),
         },
     ),
+    "joined": (
+        replace(
+            _LAYOUT, persistence_id=("tenant", "id"), tags=TagColumn("tag", prefixes=("tenant",))
+        ),
+        {
+            **_KEY,
+            "tenant": ("text", ["'t'", "'~/~1'", *_TEXTS], ["NULL", "repeat('x', 2047)"]),
+            "body": ("text", ["''"], []),
+            "tag": ("text", ["'a'", *_TEXTS], ["NULL"]),
+            "at": ("timestamp", _TIMES, []),
+        },
+    ),
     "bridge": (
         None,
         {
