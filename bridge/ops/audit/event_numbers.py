@@ -28,9 +28,9 @@ _NO_ID = event_id_digest(b"")
 """Also of an event that is parked because its headers cannot be read."""
 
 _NUMBER = f"""
-SELECT number FROM known WHERE pid = ?1 AND id IN (?2, {_NO_ID})
+SELECT number, topic FROM known WHERE pid = ?1 AND id IN (?2, {_NO_ID})
   AND (id = ?2 OR coalesce(payload, ?3) IS ?3)
-ORDER BY id = ?2 DESC, payload = ?3 DESC, number LIMIT 1
+ORDER BY id = ?2 DESC, payload = ?3 DESC, number
 """
 _RECORD, _LETTER, _OTHER = range(3)
 _IS_PUBLISHED = f"""
@@ -55,6 +55,7 @@ class EventNumbers(TempDatabase):
         super().__init__(_TABLES)
         self._config = config
         self._journal = journal
+        self._names = topic_names(config, journal)
         self._header = reference(config.journals[journal].effective_layout.identity or "").header
 
     def identity_of(self, row: JournalRow) -> EventIdentity:
@@ -66,7 +67,14 @@ class EventNumbers(TempDatabase):
 
     def add_rows(self, rows: Iterable[JournalRow]) -> None:
         """Add events that the relay has yet to publish."""
-        self._insert(_ADD, ((*self.identity_of(row), None, row[1], _OTHER) for row in rows))
+        self._insert(
+            _ADD,
+            (
+                (*self.identity_of(row), topic, row.sequence_nr, _OTHER)
+                for row in rows
+                for topic in self._names.of_tags(row.tags)[:1] or [None]
+            ),
+        )
 
     def add_published(self, brokers: Brokers) -> None:
         """Add the records and dead letters, and the events that a cut-over has left to Debezium.
@@ -75,9 +83,7 @@ class EventNumbers(TempDatabase):
             BridgeError: the brokers cannot be read.
         """
         config, journal = self._config, self._journal
-        topics = possible_tag_topics(
-            brokers.topics, topic_names(config, journal), f"{config.app}--"
-        )
+        topics = possible_tag_topics(brokers.topics, self._names, f"{config.app}--")
         is_debezium = config.records_of(journal).format == "debezium"
         self._add_topics(brokers, topics, ID_HEADER if is_debezium else self._header, _RECORD)
         letters = dead_letter_topic_name(config.app, journal)
@@ -89,9 +95,15 @@ class EventNumbers(TempDatabase):
                 _ADD, ((pid, id_, None, t, number, _OTHER) for t, pid, number, id_ in left)
             )
 
-    def number_of(self, event: EventIdentity) -> int | None:
-        """Return an event's number, even if its payload has changed; None if it is unknown."""
-        return next((number for (number,) in self._rows(_NUMBER, event)), None)
+    def number_of(self, event: EventIdentity, tags: tuple[str, ...]) -> int | None:
+        """Return an event's number, even if its payload has changed; None if it is unknown.
+
+        Rows of two tables can have the same identity, so a number in the event's topic comes first.
+        """
+        found, own = self._rows(_NUMBER, event), self._names.of_tags(tags)[:1]
+        return next(
+            (number for number, topic in found if topic in own), found[0][0] if found else None
+        )
 
     def is_published(self, row: JournalRow, topic: str | None) -> bool:
         """Return whether the event was parked, or is in the topic, under whichever number."""

@@ -112,7 +112,7 @@ class NumberedSource(TempDatabase):
         tags, state, content = _unpacked(packed)
         payload = content.payload if content else None
         number = self._numbers.number_of(
-            EventIdentity(pid, event_id_digest(event_id.encode()), payload)
+            EventIdentity(pid, event_id_digest(event_id.encode()), payload), tags or ()
         )
         if number is not None:
             state = RowState.EXPECTED if number <= self._published else RowState.PENDING
