@@ -204,6 +204,7 @@ CAP = Layout(
     payload="Content$.Value",
     tags=TagColumn("Name"),
     event_type="Content$.Headers.cap-msg-type",
+    headers=("Id",),
     metadata="Content$.Headers",
     id="Id",
     id_at_insert=False,
@@ -237,7 +238,7 @@ EMMETT = Layout(
     id_at_insert=False,
     updates_rows=True,
 )
-"""Emmett, an event store for TypeScript. It stores commands too, and archives by partition."""
+"""Emmett, an event store for TypeScript. It stores commands too. Archiving moves a row."""
 
 EVENTUATE_TRAM = Layout(
     table="message",
@@ -305,12 +306,14 @@ WATERMILL = Layout(
     tags=FixedTags(("events",)),
     timestamp="created_at",
     event_type="metadata$.name",
-    headers=("uuid",),
+    headers=("uuid", "offset"),
     metadata="metadata",
     id="offset",
-    event_id="uuid",
 )
-"""Watermill's SQL publisher for Go, which has one such table for each topic."""
+"""Watermill's SQL publisher for Go, which has one such table for each topic.
+
+`uuid` does not identify an event: the application chooses it, and may leave it empty.
+"""
 
 THIRD_PARTY_LAYOUTS: Final[Mapping[str, Layout]] = {
     "actor-ts": ACTOR_TS,
