@@ -127,3 +127,44 @@ def test_emmett_publishes_neither_commands_nor_archived_events_again(stage, way)
     stage.drain()
     assert stage.values() == {"order-1": [1, 3]}
     stage.bridge.verify()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", WAYS)
+def test_emmett_keeps_equal_streams_of_two_tenants_apart(stage, way):
+    table = TABLES["emmett"]
+    stage.sql(*table.ddl, "CREATE TABLE emt_b PARTITION OF emt_messages FOR VALUES IN ('b')")
+    stage.attach("emmett", way, columns={"persistence_id": ["partition", "stream_id"]})
+    for tenant in ("default", "b"):
+        stage.insert(table.name, table.event(1, True)[0] | {"partition": tenant})
+    stage.drain()
+    assert stage.values() == {"default/order-1": [1], "b/order-1": [1]}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", WAYS)
+def test_a_cap_message_without_a_value_is_parked(stage, way):
+    table = TABLES["cap"]
+    stage.sql(*table.ddl)
+    stage.attach("cap", way, **table.journal)
+    empty = table.event(1, False)[0]
+    stage.insert(table.name, empty | {"Content": empty["Content"].replace('{"n":1}', "null")})
+    stage.insert(table.name, table.event(2, True)[0])
+    stage.drain()
+    assert stage.values() == {"order-1": [2]}
+    assert stage.verified()["parked"] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", WAYS)
+def test_other_listeners_of_spring_modulith_can_be_left_out(stage, way):
+    table = TABLES["spring-modulith"]
+    stage.sql(*table.ddl)
+    stage.attach("spring-modulith", way, {"topics": {"include": ["orders"]}})
+    for n in (1, 2):
+        stage.insert(table.name, table.event(n, n == 2)[0])
+    stage.drain()
+    assert [(record.topic, record.payload) for record in stage.published()] == [
+        ("orders", {"n": 2})
+    ]
+    stage.bridge.verify()
