@@ -66,6 +66,7 @@ nav:
       - sources/README.md
       - sources/outbox-tables.md
       - sources/layouts.md
+      - sources/libraries.md
       - sources/postgresql.md
       - sources/mysql.md
       - sources/sqlite.md
