@@ -83,8 +83,19 @@ CASES = [
     ),
     (
         f"{JOURNAL}\n    {LAYOUT}",
-        "url: mysql://h/db\n    ordering: binlog\n    layout: debezium-outbox",
-        ["orders.ordering", "binlog does not read layout debezium-outbox"],
+        "url: mysql://h/db\n    ordering: binlog\n    layout: pekko-jdbc",
+        ["orders.ordering", "binlog needs the tags in the journal's table"],
+    ),
+    (
+        f"{JOURNAL}\n    {LAYOUT}",
+        "url: mysql://h/db\n    ordering: binlog\n    layout: cap\n    table: outbox_*",
+        ["orders.table", "must name one table"],
+    ),
+    (
+        f"{JOURNAL}\n    {LAYOUT}",
+        "url: mysql://h/db\n    ordering: binlog\n    layout: cap\n"
+        "    columns: {tags_column: $table}",
+        ["orders.columns", "ordering wal"],
     ),
     (JOURNAL, "url: mysql://h/db\n    schema: s", ["orders.schema", "no schemas"]),
     (

@@ -16,6 +16,7 @@ __all__ = [
     "MYSQL_BINLOG",
     "MYSQL_BRIDGE",
     "MYSQL_BRIDGE_BINLOG",
+    "MYSQL_UNNUMBERED_BINLOG",
     "MysqlTarget",
 ]
 
@@ -40,9 +41,10 @@ class _Connection:
             return tuple(cursor.fetchall())
 
     def insert(self, statement: str, rows: Sequence[Mapping[str, Any]]) -> None:
-        """Insert all rows with one statement."""
+        """Insert all rows with one statement; several statements are separated by semicolons."""
         with self._connection.cursor() as cursor:
-            cursor.executemany(statement, rows)
+            for one in statement.split(";"):
+                cursor.executemany(one, rows)
 
     def close(self) -> None:
         self._connection.close()
@@ -130,6 +132,9 @@ class MysqlTarget(TextTagsTarget):
             admin.execute(
                 f"GRANT SELECT, INSERT ON {self.table} TO {urlsplit(writer_url).username}"
             )
+            if outbox := self.journal.get("table"):
+                user = urlsplit(writer_url).username
+                admin.execute(f"GRANT SELECT, INSERT, DELETE ON {outbox} TO {user}")
 
 
 MYSQL_BRIDGE = MysqlTarget(
@@ -159,3 +164,17 @@ MYSQL_BRIDGE_BINLOG = replace(
     name="bridge-binlog",
     journal={"layout": "bridge", "ordering": "binlog"},
 )
+MYSQL_UNNUMBERED_BINLOG = replace(
+    MYSQL_BINLOG,
+    name="unnumbered-binlog",
+    journal={
+        **MYSQL_BINLOG.journal,
+        "table": "outbox",
+        "columns": {"sequence_nr": "none", "event_id": "sequence_nr"},
+    },
+    foreign_tables=(*_FOREIGN_TABLES, "CREATE TABLE outbox LIKE events"),
+    insert=f"{MYSQL_BINLOG.insert};{MYSQL_BINLOG.insert.replace('events', 'outbox')};"
+    "DELETE FROM outbox WHERE persistence_id = %(pid)s AND sequence_nr = %(seq)s"
+    " AND sequence_nr MOD 2 = 0",
+)
+"""An outbox beside the writers' own table. Every other row is deleted in its own transaction."""

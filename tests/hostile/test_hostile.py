@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.hostile.consumer import TopicReader
-from tests.hostile.mysql import MYSQL_ACTOR_TS, MYSQL_BINLOG, MYSQL_BRIDGE
+from tests.hostile.mysql import MYSQL_ACTOR_TS, MYSQL_BINLOG, MYSQL_BRIDGE, MYSQL_UNNUMBERED_BINLOG
 from tests.hostile.plans import ALL_EVENTS
 from tests.hostile.scenario import Scenario
 from tests.hostile.sqlite import SQLITE_ACTOR_TS, SQLITE_BRIDGE
@@ -109,6 +109,14 @@ def test_every_event_arrives_once_and_in_order_from_mysql(
         Scenario(MYSQL_BINLOG, rows=2_500, kills=3, partitions=6),
         pytest.param(
             Scenario(MYSQL_BINLOG, rows=20_000, kills=20, partitions=1, seed=2),
+            marks=pytest.mark.slow,
+        ),
+        pytest.param(
+            Scenario(MYSQL_UNNUMBERED_BINLOG, rows=2_500, kills=3, partitions=6),
+            marks=pytest.mark.extended,
+        ),
+        pytest.param(
+            Scenario(MYSQL_UNNUMBERED_BINLOG, rows=20_000, kills=20, partitions=1, seed=2),
             marks=pytest.mark.slow,
         ),
     ],

@@ -7,18 +7,34 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from tests.hostile.relays import Relay
 from tests.integration.outbox_stage import OutboxStage
+from tests.services.mysql import READABLE_LOG
 from tests.waiting import wait_until
 
 
-@pytest.fixture(params=["database_url"], ids=["wal"])
+@pytest.fixture(
+    params=[
+        "wal",
+        pytest.param("mariadb", marks=pytest.mark.extended),
+        pytest.param("mysql", marks=pytest.mark.slow),
+    ]
+)
 def outbox(request, tmp_path, kafka, app):
-    url = request.getfixturevalue(request.param)
+    server = None
+    if request.param == "wal":
+        url = request.getfixturevalue("database_url")
+    else:
+        server = request.getfixturevalue("shared_mysql")(request.param, **READABLE_LOG)
+        url = request.getfixturevalue("mysql_database")(request.param, **READABLE_LOG)
     stage = OutboxStage(tmp_path, url, kafka.bootstrap_servers, app)
+    stage.mysql = server
     stage.create_outbox()
     return stage
 
 
 def _lose_the_log(outbox):
+    if outbox.mysql:
+        outbox.mysql.purge_log()
+        return
     outbox.sql(
         "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots"
         " WHERE database = current_database() AND NOT temporary"

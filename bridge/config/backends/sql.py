@@ -83,13 +83,16 @@ def _mysql_rules(journal: JournalKeys, backend: Backend) -> Iterator[Violation]:
     if not (layout := journal.effective_layout).is_own:
         if len(layout.persistence_id) > 1:
             yield ("columns", "persistence_id"), f"must be one column on {backend.title}"
-        if layout.sequence_nr and layout.timestamp is None:
+        if layout.sequence_nr and layout.timestamp is None and journal.ordering != "binlog":
             yield ("columns", "timestamp"), f"is required on {backend.title}"
     if journal.ordering == "binlog":
-        if journal.layout not in ("bridge", "actor-ts"):
-            yield ("ordering",), f"binlog does not read layout {journal.layout}: use auto"
-        elif journal.columns is not None:
-            yield ("columns",), "must be absent: ordering binlog reads the columns of actor-ts only"
+        if layout.tag_table is not None:
+            yield ("ordering",), "binlog needs the tags in the journal's table: use auto"
+        if journal.has_many_tables:
+            yield (
+                ("table",),
+                "must name one table: only PostgreSQL's ordering wal reads a * pattern",
+            )
         if journal.install is not None:
             yield ("install",), "must be absent: ordering binlog adds nothing to the table"
     else:
@@ -104,7 +107,23 @@ MYSQL: Final = Backend(
     schemes=("mysql", "mysql+pymysql", "mariadb", "mariadb+pymysql"),
     example_url="mysql://user@host/database, mariadb://user@host/database",
     orderings=("gaps", "binlog", "counter"),
-    layouts=("bridge", "actor-ts", "akka-jdbc", "custom", "debezium-outbox", "pekko-jdbc"),
+    layouts=(
+        "bridge",
+        "actor-ts",
+        "akka-jdbc",
+        "axon",
+        "axon-jdbc",
+        "cap",
+        "custom",
+        "debezium-outbox",
+        "django-outbox-pattern",
+        "eventuate-tram",
+        "laravel-event-sourcing",
+        "masstransit",
+        "pekko-jdbc",
+        "spring-modulith",
+        "watermill",
+    ),
     extra="mysql",
     drivers=_mysql_drivers,
     url_rule=server_url_problem,

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from typing import Protocol
 
@@ -14,7 +14,7 @@ from bridge.core.relay.effects import Attached
 from bridge.core.relay.reanchoring import begin_reanchoring, reanchor_origin, skips_events
 from bridge.core.relay.resharding import unfinished
 from bridge.envelope.records import TopicFacts
-from bridge.errors import OperatorError
+from bridge.errors import OperatorError, SetupError
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.registry import open_health, open_journal
 from bridge.kafka.admin.topic_identity import require_same_topic
@@ -73,7 +73,7 @@ def find_start_point(
             raise unfinished(journal, one.resharding)
     ids = _topic_ids(cursors, topics)
     known = cursors[0] if cursors else None
-    attached = _attached(config, journal)
+    attached = _attached(config, journal, cursors)
     position = reanchor_origin(journal, known, attached.identity, attached.position)
     first = Cursor(
         app=config.app,
@@ -107,9 +107,13 @@ def _topic_ids(cursors: Sequence[Cursor], topics: _Topics) -> Mapping[str, str]:
     return {name: facts.topic_id for name, facts in found.items()}
 
 
-def _attached(config: Config, journal: str) -> Attached:
+def _attached(config: Config, journal: str, cursors: Sequence[Cursor]) -> Attached:
     reader = open_journal(config, journal, PageLimits(1, 1), writes_checkpoint=False)
     with closing(reader):
+        # A reader that sees a cursor fail refuses to count from the same numbers again.
+        for cursor in cursors if config.journals[journal].capabilities.numbers_events else ():
+            with suppress(OperatorError, SetupError):
+                reader.attach(cursor)
         return reader.attach(None)
 
 

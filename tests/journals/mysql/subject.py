@@ -89,8 +89,8 @@ class MysqlSubject(ForeignSubject):
         """Return the number of rows that the whole server has read since it started."""
         return sum(int(rows) for _, rows in self.run("SHOW GLOBAL STATUS LIKE 'Handler_read%%'"))
 
-    def installer(self) -> MysqlInstaller:
-        return MysqlInstaller(SqlTarget((APP, NAME), self.url, self.table))
+    def installer(self, start: str = "beginning") -> MysqlInstaller:
+        return MysqlInstaller(SqlTarget((APP, NAME), self.url, self.table, start))
 
     def database(self, limits: PageLimits = WIDE) -> MysqlDatabase:
         return MysqlDatabase(SqlTarget((APP, NAME), self.url, self.table), ReaderOptions(limits))

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
@@ -10,6 +11,7 @@ from tests.contracts.journal import JournalContract
 from tests.contracts.journal_id_reuse import IdReuseContract
 from tests.contracts.journal_inspected import InspectionContract
 from tests.contracts.journal_subject import JournalSubject, Reading, keys
+from tests.contracts.journal_unnumbered import UNNUMBERED, UnnumberedContract, WithWritersNumbers
 from tests.journals.mysql.subject import (
     ACTOR_TS,
     ACTOR_TS_LOG,
@@ -77,6 +79,24 @@ class TestMysqlBinlogForeign(BinlogContract):
         subject = ActorTsSubject(logged_url, ACTOR_TS_LOG)
         subject.installer().install(None)
         return subject
+
+
+class UnnumberedSubject(ActorTsSubject):
+    def make_journal(self, limits, start):
+        return WithWritersNumbers(super().make_journal(limits, start))
+
+
+class TestMysqlBinlogUnnumbered(UnnumberedContract):
+    @pytest.fixture
+    def subject(self, logged_url: str) -> MysqlSubject:
+        subject = UnnumberedSubject(logged_url, replace(ACTOR_TS_LOG, columns=UNNUMBERED))
+        subject.installer().install(None)
+        return subject
+
+    def reinstall(self, subject, start):
+        subject.close()
+        subject.installer(start).uninstall(None, drop_events=True)
+        subject.installer(start).install(None)
 
 
 @pytest.mark.stores  # MySQL comes from conda-forge

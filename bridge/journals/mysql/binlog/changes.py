@@ -7,7 +7,7 @@ from io import SEEK_CUR
 
 from bridge.core.model.gtids import Gtid, SourceGtid
 from bridge.errors import BridgeError
-from bridge.journals.mysql.binlog.rows import BinlogRow, RowDecoder, UnreadableError
+from bridge.journals.mysql.binlog.rows import LoggedRow, RowDecoder, UnreadableError
 from bridge.journals.mysql.binlog.statements import (
     rollback_target,
     savepoint,
@@ -28,6 +28,7 @@ __all__ = [
 
 _STANDALONE = 1
 _IGNORABLE = 0x80
+_COMMIT_TIME = 2**55 - 1  # the next bit is a flag
 
 # Types of events.
 _QUERY, _ROTATE, _XID, _LOAD_DATA, _TABLE_MAP, _INCIDENT = 2, 4, 16, 18, 19, 26
@@ -46,11 +47,12 @@ _QUERY_HEADER = struct.Struct("<8xB2xH")
 @dataclass(slots=True)
 class BeginEntry:
     gtid: Gtid | SourceGtid
+    committed_ms: int
 
 
 @dataclass(slots=True)
 class InsertEntry:
-    rows: list[BinlogRow]
+    rows: list[LoggedRow]
 
 
 @dataclass(slots=True)
@@ -136,10 +138,11 @@ class Interpreter:
         if event.kind == _MARIADB_GTID:
             number, domain, flags = struct.unpack("<QIB", event.body.read(13))
             self._standalone = bool(flags & _STANDALONE)
-            return BeginEntry(Gtid(domain, event.server_id, number))
+            return BeginEntry(Gtid(domain, event.server_id, number), event.time_s * 1000)
         self._standalone = True  # on MySQL, a following BEGIN resets this
-        source, number = struct.unpack("<x16sQ", event.body.read(25))
-        return BeginEntry(SourceGtid(str(uuid.UUID(bytes=source)), number))
+        source, number, time = struct.unpack("<x16sQ17x7s", event.body.read(49))
+        committed_us = int.from_bytes(time, "little") & _COMMIT_TIME
+        return BeginEntry(SourceGtid(str(uuid.UUID(bytes=source)), number), committed_us // 1000)
 
     def _statement(self, text: str, schema: str) -> Entry | None:
         if text == "BEGIN" or text.startswith("XA START"):

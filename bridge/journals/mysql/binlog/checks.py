@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from bridge.errors import SetupError
 from bridge.journals.mysql.binlog.gtid_range import end_now, log_status
-from bridge.journals.mysql.binlog.rows import READ_COLUMNS
+from bridge.journals.mysql.binlog.rows import copied_columns
 from bridge.journals.mysql.binlog.values import CHARSETS
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn, columns
 from bridge.journals.mysql.db.session import MysqlSession
@@ -35,7 +35,8 @@ _HOW = {
 }
 
 _TEXT_TYPES = {"char", "varchar", "tinytext", "text", "mediumtext", "longtext", "enum"}
-_DECODED_TYPES = frozenset({*_TEXT_TYPES, *BINARY_TYPES, *INTEGER_TYPES})
+_SCALAR_TYPES = {"bit", "date", "datetime", "decimal", "double", "timestamp", "uuid"}
+_DECODED_TYPES = frozenset({*_TEXT_TYPES, *BINARY_TYPES, *INTEGER_TYPES, *_SCALAR_TYPES, "json"})
 _GLOBAL = " ON *.* "
 _ALL_PRIVILEGES = "ALL PRIVILEGES"
 
@@ -81,8 +82,9 @@ def check_log(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
 
 
 def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding]:
+    read = {name.lower() for name in copied_columns(table.layout) or table.layout.names}
     for name, column in columns(session, table.table).items():
-        is_read = name in READ_COLUMNS[table.layout_name]
+        is_read = name.lower() in read
         if problem := _column_problem(column, is_read=is_read, is_mariadb=session.is_mariadb):
             yield error(
                 f"{table.table}: column {name} {problem}, which is not read from the binary log",
@@ -92,9 +94,10 @@ def _check_columns(session: MysqlSession, table: MysqlTable) -> Iterator[Finding
 
 def _column_problem(column: MysqlColumn, *, is_read: bool, is_mariadb: bool) -> str | None:
     """Values of other columns are skipped, so only their length must be known."""
-    is_old_fraction = "(" in column.declared and "mariadb-5.3" in column.declared
+    is_old = "mariadb-5.3" in column.declared
+    is_old_fraction = is_old and "(" in column.declared
     has_unknown_length = is_old_fraction or (column.kind == "vector" and not is_mariadb)
-    if has_unknown_length or (is_read and column.kind not in _DECODED_TYPES):
+    if has_unknown_length or (is_read and (is_old or column.kind not in _DECODED_TYPES)):
         return f"is {column.declared.upper()}"
     if is_read and column.charset not in {None, *CHARSETS}:
         return f"has character set {column.charset}"

@@ -2,7 +2,7 @@
 
 from bridge.journals.mysql.binlog.health import BinlogHealth
 from bridge.journals.mysql.binlog.journal import BinlogJournal
-from bridge.journals.mysql.binlog.verify import BinlogSource
+from bridge.journals.mysql.binlog.verify import open_binlog_source
 from bridge.journals.mysql.polling.factory import table_of
 from bridge.journals.mysql.setup.installer import MysqlInstaller
 from bridge.journals.shared.factories import SqlFactories
@@ -16,5 +16,5 @@ FACTORIES = SqlFactories(
     new_installer=MysqlInstaller,
     new_health=BinlogHealth,
     new_outbox=None,
-    new_source=BinlogSource,
+    new_source=open_binlog_source,
 )

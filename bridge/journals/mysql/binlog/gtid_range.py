@@ -11,12 +11,13 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.shared.witness import REANCHOR
 from bridge.retry import attempts
 
-__all__ = ["GoneError", "end_after", "end_at_snapshot", "end_now", "log_status"]
+__all__ = ["GoneError", "end_after", "end_at_snapshot", "end_now", "log_status", "oldest_retained"]
 
 COMMIT_LIMIT_S = 60.0
 """How long to wait for commits in progress; they may be waiting for a replica."""
 
 _PAUSE_S = 0.005
+_FIRST_OFFSET = 4
 
 
 class GoneError(OperatorError):
@@ -60,6 +61,14 @@ def end_after(session: MysqlSession, display_name: str, taken: GtidState) -> Gti
         return logged
     has = f"no longer has {purged}" if logged.covers(taken) else f"goes up to [{logged}]"
     raise GoneError(f"journal {display_name}: the binary log {has}, the cursor is after {taken}")
+
+
+def oldest_retained(session: MysqlSession) -> GtidState:
+    """Return the GTIDs before the oldest file of the binary log."""
+    if not session.is_mariadb:
+        return _extent(session)[1]
+    first = {"file": session.value(load("binlog", "files")), "offset": _FIRST_OFFSET}
+    return GtidState.parse(session.value(load("binlog", "gtids_at"), first) or "")
 
 
 def end_at_snapshot(session: MysqlSession) -> GtidState:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import closing
+from dataclasses import replace
 from itertools import islice
 
 from bridge.core.model.cursor import JournalIdentity
@@ -60,8 +61,10 @@ class BinlogHealth(MysqlHealth):
     def _times_after(self, position: Position | None) -> Iterator[int]:
         session, start = self._connected(), self._binlog_position(position)
         if start is not None:
-            until = end_now(session)
-            for row in pending_rows(session, self._url, self._table, start, until):
+            until, table = end_now(session), self._table
+            if table.numbers_events:  # without a time column, a row has its commit time
+                table = replace(table, columns=replace(table.layout, timestamp=None))
+            for row in pending_rows(session, self._url, table, start, until):
                 yield row.timestamp_ms
 
     def _binlog_position(self, position: Position | None) -> BinlogPosition | None:

@@ -5,19 +5,25 @@ After that the position is a GTID set in the cursor; the server does not track i
 """
 
 import time
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.model.gtids import GtidState
+from bridge.core.model.numbering import last_number, numbered
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position
 from bridge.core.model.rows import JournalRow, Page, RowKey
 from bridge.core.relay.effects import Attached
 from bridge.drivers.failures import not_connected
-from bridge.errors import BridgeError, SetupError
+from bridge.errors import BridgeError, OperatorError, SetupError
 from bridge.journals.mysql.binlog.checks import check_log
-from bridge.journals.mysql.binlog.gtid_range import end_after
+from bridge.journals.mysql.binlog.gtid_range import GoneError, end_after
+from bridge.journals.mysql.binlog.numbered_start import (
+    numbering_of,
+    request_start,
+    require_numbering,
+)
 from bridge.journals.mysql.binlog.reader import LogReader, open_log
 from bridge.journals.mysql.binlog.reset_detector import end_of_log, note_event, require_same_log
 from bridge.journals.mysql.binlog.rows import UnreadableError
@@ -39,6 +45,7 @@ from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.findings import refuse
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
+from bridge.journals.shared.numbering import Numbering
 from bridge.journals.shared.witness import Witness, mismatch
 
 __all__ = ["BinlogJournal"]
@@ -57,6 +64,11 @@ class _Open:
     backfill: MysqlBackfill
     log: LogReader
     began: GtidState
+    numbering: Numbering | None
+
+
+def _log_start(live: _Open) -> BinlogPosition:
+    return BinlogPosition(live.began, 0, live.numbering.last if live.numbering else 0)
 
 
 class BinlogJournal:
@@ -83,8 +95,9 @@ class BinlogJournal:
             require_primary(session)
             require_fit(session, self._table)
             end = end_of_log(session)
-            identity = self._witness.establish(session, cursor.identity if cursor else None)
-            require_same_log(session, self._reader, self._table.table)
+            with self._requesting_start(session, cursor.position if cursor else None):
+                identity = self._witness.establish(session, cursor.identity if cursor else None)
+                require_same_log(session, self._reader, self._table.table)
             if cursor is None:
                 note_event(session, self._reader, end)
             self._open = live = self._prepare(session)
@@ -94,7 +107,8 @@ class BinlogJournal:
             raise
         self._timeline = identity.timeline
         if cursor is not None and cursor.identity.timeline != identity.timeline:
-            self._require_same_transaction(live, cursor)
+            with self._requesting_start(session, cursor.position):
+                self._require_same_transaction(live, cursor)
         position = self._first_position(live) if cursor is None else cursor.position
         return Attached(identity, position, self._begin(live, position))
 
@@ -105,15 +119,7 @@ class BinlogJournal:
             case BackfillPosition():
                 return self._read_backfill(live, position)
             case BinlogPosition():
-                until = end_after(live.session, self._table.table, position.taken)
-                try:
-                    page = live.log.read(position, until)
-                except UnreadableError as e:
-                    discard_start(live.session, self._reader, e.what)
-                    raise
-                self._watch_settings(live.session)
-                log = str(until if page.end.rows else page.end.taken)
-                return Page(page.rows, position, page.end, drained=page.reached, log=log)
+                return self._read_log(live, position)
             case _:
                 raise wrong_ordering(self._table.table, position)
 
@@ -121,6 +127,8 @@ class BinlogJournal:
         self, persistence_id: str, first: int, last: int
     ) -> tuple[Sequence[JournalRow], bool]:
         live = self._live()
+        if self._table.numbers_events:
+            return [], False
         query = live.sql.for_entity("entity_journal", persistence_id, first, last)
         return live.rows.page(*query, self._limits)
 
@@ -150,7 +158,8 @@ class BinlogJournal:
 
     def _prepare(self, session: MysqlSession) -> _Open:
         began = start_position(session, self._reader)
-        if began is None:
+        numbering = numbering_of(session, self._reader)
+        if began is None or (numbering is not None) != self._table.numbers_events:
             raise SetupError(
                 f"journal {self._table.table}: it has no start position in the binary log",
                 "run `bridge init`",
@@ -159,22 +168,75 @@ class BinlogJournal:
         sql = reading_statements(session, self._table, self._limits)
         rows = RowFetcher(session, self._table.row_maker, sql)
         log = open_log(session, self._url, self._table, self._limits)
-        return _Open(session, sql, rows, MysqlBackfill(session, sql, rows), log, began)
+        return _Open(session, sql, rows, MysqlBackfill(session, sql, rows), log, began, numbering)
 
     def _first_position(self, live: _Open) -> Position:
+        if live.numbering is not None:  # it decides what the backfill holds
+            live.numbering.require_start(self._table.table, self._start)
+            return BackfillPosition(by_entity=False)
         if self._start == "now":
             return BinlogPosition(live.began)  # the same for every shard, whenever it starts
         return live.backfill.beginning()
 
     def _begin(self, live: _Open, position: Position) -> Sequence[RowKey]:
         """Check that everything after the position can still be read."""
+        if live.numbering is not None:
+            self._begin_numbered(live, live.numbering, position)
+            return ()  # each number is new, so the dedupe window needs no keys
         if isinstance(position, BinlogPosition):
             return live.log.begin(position, live.began)
         if isinstance(position, BackfillPosition) and self._writes_checkpoint:
-            require_same_start(live.session, self._reader, self._shard, position, live.began)
+            require_same_start(live.session, self._reader, self._shard, position, str(live.began))
             live.log.check(BinlogPosition(live.began))
             live.log.close()  # the server would drop a reader that idles during the backfill
         return ()
+
+    def _begin_numbered(self, live: _Open, numbering: Numbering, position: Position) -> None:
+        if isinstance(position, BinlogPosition):
+            with self._requesting_start(live.session, position):
+                live.log.check(position)
+        elif isinstance(position, BackfillPosition):
+            require_numbering(live.session, self._reader, numbering)
+            with self._requesting_start(live.session, _log_start(live)):
+                live.log.check(_log_start(live))
+            live.log.close()
+            if self._writes_checkpoint:  # a new backfill may precede the same GTIDs
+                start = f"{live.began} {numbering.last}"
+                require_same_start(live.session, self._reader, self._shard, position, start)
+
+    @contextmanager
+    def _requesting_start(
+        self,
+        session: MysqlSession,
+        position: Position | None,
+        errors: tuple[type[OperatorError], ...] = (OperatorError,),
+    ) -> Iterator[None]:
+        """Ask for higher numbers if a cursor that counts from the current ones cannot continue.
+
+        Counting from the same start again could give other events the numbers that it has used.
+        """
+        try:
+            yield
+        except errors as e:
+            with suppress(BridgeError):  # the cause is the better message
+                numbering = numbering_of(session, self._reader)
+                if numbering is not None and last_number(position) >= numbering.last:
+                    request_start(session, self._reader, e.what)
+            raise
+
+    def _read_log(self, live: _Open, position: BinlogPosition) -> Page:
+        try:
+            with self._requesting_start(live.session, position, (GoneError, UnreadableError)):
+                until = end_after(live.session, self._table.table, position.taken)
+                rows, end, reached = live.log.read(position, until)
+        except UnreadableError as e:
+            numbering = numbering_of(live.session, self._reader)
+            if numbering is None or position.last_number >= numbering.last:  # else it is replaced
+                discard_start(live.session, self._reader, e.what)
+            raise
+        self._watch_settings(live.session)
+        page = Page(rows, position, end, drained=reached, log=str(until if end.rows else end.taken))
+        return numbered(page) if self._table.numbers_events else page
 
     def _require_same_transaction(self, live: _Open, cursor: Cursor) -> None:
         """Refuse a new primary whose log may continue with another transaction than the old one's.
@@ -204,9 +266,11 @@ class BinlogJournal:
 
     def _read_backfill(self, live: _Open, position: BackfillPosition) -> Page:
         rows, more = live.backfill.read(position, self._limits)
+        if live.numbering is not None:
+            require_numbering(live.session, self._reader, live.numbering)
         if rows:
             make_durable(live.session, self._reader)
-        end: Position = position.after_row(rows[-1].place) if more else BinlogPosition(live.began)
+        end: Position = position.after_row(rows[-1].place) if more else _log_start(live)
         return Page(rows, position, end, drained=False, log=self._state.log_position(live.session))
 
     def _live(self) -> _Open:

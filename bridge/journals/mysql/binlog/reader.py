@@ -3,16 +3,19 @@
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
+from dataclasses import replace
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from bridge.core.model.gtids import GtidState
+from bridge.core.model.limits import EventLimits
 from bridge.core.model.positions import BinlogPosition, progress_key
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.errors import BridgeError, OperatorError, SetupError
+from bridge.journals.mysql.binlog.evaluation import RowEvaluator
 from bridge.journals.mysql.binlog.gtid_range import end_after
-from bridge.journals.mysql.binlog.rows import RowDecoder
+from bridge.journals.mysql.binlog.rows import RowDecoder, copied_columns
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.mysql.binlog.transactions import Step, Transactions
 from bridge.journals.mysql.db.session import MysqlSession
@@ -20,7 +23,7 @@ from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import RECENT_EVENTS, PageLimits
 
-__all__ = ["LogPage", "LogReader", "open_log", "pending_rows"]
+__all__ = ["LogPage", "LogReader", "open_log", "pending_keys", "pending_rows"]
 
 READ_S = 0.5
 """How long to wait for rows while the log holds only other tables' transactions."""
@@ -32,6 +35,7 @@ RECENT_READ_S = 2.0
 """Time limit for that."""
 
 _BLOCK = PageLimits(max_rows=5_000, max_bytes=8_388_608)
+_WHOLE_VALUES = replace(_BLOCK, event=EventLimits(payload_bytes=2**32, metadata_bytes=2**32))
 
 
 class LogPage(NamedTuple):
@@ -47,6 +51,7 @@ class LogReader:
 
     Args:
         require_logged: raises `GoneError` unless the log continues after these GTIDs.
+        events_of: converts the rows of `transactions`, and leaves out those that are no events.
     """
 
     def __init__(
@@ -54,7 +59,9 @@ class LogReader:
         transactions: Transactions,
         limits: PageLimits,
         require_logged: Callable[[GtidState], object],
+        events_of: Callable[[list[Any]], list[JournalRow]],
     ) -> None:
+        self._events_of = events_of
         self._require_logged = require_logged
         self._transactions = transactions
         self._limits = limits
@@ -91,7 +98,7 @@ class LogReader:
     def read(self, position: BinlogPosition, until: GtidState) -> LogPage:
         """Return the next page after a position, up to the committed GTID set `until`."""
         steps = self._seek(position) if self._end != position else self._steps
-        rows: list[JournalRow] = []
+        rows: list[Any] = []
         taken, number = position.taken, position.rows
         covered = taken.covers(until)
         room, deadline = self._limits.max_bytes, time.monotonic() + READ_S
@@ -113,10 +120,12 @@ class LogReader:
         except BridgeError:
             self._end = None
             if rows:  # the next call reads the rest again, and fails then
-                return LogPage(rows, BinlogPosition(taken, number), reached=False)
+                return LogPage(self._events_of(rows), BinlogPosition(taken, number), reached=False)
             raise
+        self._end = None  # if the conversion fails, the next call reads these rows again
+        events = self._events_of(rows)
         self._end = BinlogPosition(taken, number)
-        return LogPage(rows, self._end, reached=covered and self._held is None)
+        return LogPage(events, self._end, reached=covered and self._held is None)
 
     def interrupt(self) -> None:
         """Make another thread's running call fail soon."""
@@ -136,22 +145,40 @@ class LogReader:
         earlier = BinlogPosition(since)
         passed = deque[RowKey](maxlen=RECENT_EVENTS)
         end, deadline = earlier, time.monotonic() + RECENT_READ_S
+        rows: list[Any] = []
+        room = _BLOCK.max_bytes
+
+        def keep_keys() -> None:
+            passed.extend(RowKey(*row[:2]) for row in self._events_of(rows))
+            rows.clear()
+
         try:
             steps = self._seek(earlier)
             while progress_key(end) < progress_key(position) and time.monotonic() < deadline:
-                row, _, taken, number = next(steps)
-                end = BinlogPosition(taken, number)
+                row, size, taken, number = next(steps)
+                end, room = BinlogPosition(taken, number), room - size
                 if row is not None:
-                    passed.append(RowKey(row.persistence_id, row.sequence_nr))
+                    rows.append(row)
+                if room < 0 or len(rows) == _BLOCK.max_rows:
+                    keep_keys()
+                    room = _BLOCK.max_bytes
         except OperatorError:  # it was purged or is unreadable, but none of it is to be published
             self._end = None
         else:
             self._end = end
+        with suppress(OperatorError):
+            keep_keys()
         return list(passed)
 
 
-def open_log(session: MysqlSession, url: str, table: MysqlTable, limits: PageLimits) -> LogReader:
-    """Return a reader that has not started; it uses `session` for queries while it lives."""
+def open_log(
+    session: MysqlSession, url: str, table: MysqlTable, limits: PageLimits, *, as_keys: bool = False
+) -> LogReader:
+    """Return a reader that has not started; it uses `session` for queries while it lives.
+
+    Args:
+        as_keys: see `RowEvaluator`.
+    """
     found = session.rows(load("binlog", "stored_name"), {"table": table.table})
     if not found:
         raise SetupError(
@@ -161,15 +188,17 @@ def open_log(session: MysqlSession, url: str, table: MysqlTable, limits: PageLim
         )
     [(database, name)], is_mariadb = found, session.is_mariadb
     charsets: dict[int, str] = dict(session.rows(load("binlog", "collations")))
-    decoder = RowDecoder(
-        table.layout_name, table.table, limits.event, charsets, is_mariadb=is_mariadb
-    )
+    decoder = RowDecoder(table.layout, table.table, limits.event, charsets, is_mariadb=is_mariadb)
 
     def open_stream(state: GtidState) -> BinlogStream:
         return BinlogStream(url, (database, name), state, decoder, is_mariadb=is_mariadb)
 
     transactions = Transactions(open_stream, table.row_maker, limits)
-    return LogReader(transactions, limits, partial(end_after, session, table.table))
+    require_logged = partial(end_after, session, table.table)
+    if copied_columns(table.layout):
+        return LogReader(transactions, limits, require_logged, lambda rows: rows)
+    evaluator = RowEvaluator(session, table, limits, as_keys=as_keys)
+    return LogReader(transactions, limits, require_logged, evaluator.events)
 
 
 def pending_rows(
@@ -180,7 +209,20 @@ def pending_rows(
     Raises:
         GoneError: some of them are no longer in the binary log.
     """
-    with closing(open_log(session, url, table, _BLOCK)) as log:
+    yield from _rows_until(open_log(session, url, table, _BLOCK), position, until)
+
+
+def pending_keys(
+    session: MysqlSession, url: str, table: MysqlTable, since: GtidState, until: GtidState
+) -> Iterator[str]:
+    """Do as `pending_rows`, but yield the keys of events without sequence numbers."""
+    log = open_log(session, url, table, _WHOLE_VALUES, as_keys=True)
+    for row in _rows_until(log, BinlogPosition(since), until):
+        yield row.persistence_id
+
+
+def _rows_until(log: LogReader, position: BinlogPosition, until: GtidState) -> Iterator[JournalRow]:
+    with closing(log):
         reached = position.taken.covers(until)
         while not reached:
             rows, position, reached = log.read(position, until)

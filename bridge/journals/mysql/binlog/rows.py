@@ -1,13 +1,14 @@
-"""Decode binlog row events into raw rows, by the table map that was logged with them.
+"""Decode binlog row events, by the table map that was logged with them.
 
-Only the layout's columns are decoded, and a value over the limits for an event is skipped.
+Only the layout's columns are decoded, and a value over the limits for an event is skipped. The
+values of `bridge` and `actor-ts` form raw rows as they are; `evaluation` maps all others.
 """
 
 import hashlib
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from io import SEEK_CUR
-from typing import Any
+from typing import Any, NamedTuple
 
 from bridge.core.model.limits import MAX_ID_BYTES, EventLimits, stand_in_id
 from bridge.errors import OperatorError
@@ -17,14 +18,11 @@ from bridge.journals.mysql.binlog.values import Value, ValueReader, Withheld, sk
 from bridge.journals.mysql.binlog.wire import WHOLE_BYTES, BinlogEvent, Body, packed_integer
 from bridge.journals.shared.page_builder import Content
 from bridge.journals.shared.row_mapper import RawRow, usable_id
+from bridge.layouts import LAYOUTS, Layout
 
-__all__ = ["READ_COLUMNS", "BinlogRow", "RowDecoder", "UnreadableError"]
+__all__ = ["LoggedRow", "RowDecoder", "RowValues", "UnreadableError", "copied_columns"]
 
 _KEY_AND_PAYLOAD = ("persistence_id", "sequence_nr", "payload", "tags")
-READ_COLUMNS = {
-    "bridge": (*_KEY_AND_PAYLOAD, "timestamp_ms", "event_type", "content_type", "metadata"),
-    "actor-ts": (*_KEY_AND_PAYLOAD, "timestamp"),
-}
 
 _ID, _PAYLOAD, _UNREAD = 0, 2, 8
 _NUMBERS = (1, 4)  # indexes of the sequence number and the time
@@ -41,6 +39,24 @@ BinlogRow = tuple[RawRow, Content | None]
 """A raw row without its sort key, and its content unless all its values are small."""
 
 
+class RowValues(NamedTuple):
+    """The values of a row's `columns`, which are those that the layout reads, and their bytes."""
+
+    values: Sequence[Value]
+    columns: Sequence[LoggedColumn]
+    size: int
+
+
+LoggedRow = BinlogRow | RowValues
+
+
+def copied_columns(layout: Layout) -> tuple[str, ...] | None:
+    """Return the columns that form a raw row as they are; None if the layout needs SQL."""
+    if layout.is_own:
+        return (*_KEY_AND_PAYLOAD, "timestamp_ms", "event_type", "content_type", "metadata")
+    return (*_KEY_AND_PAYLOAD, "timestamp") if layout == LAYOUTS["actor-ts"] else None
+
+
 class RowDecoder:
     """Decodes the rows that were inserted into one table.
 
@@ -51,14 +67,18 @@ class RowDecoder:
 
     def __init__(
         self,
-        layout_name: str,
+        layout: Layout,
         display_name: str,
         limits: EventLimits,
         charsets: Mapping[int, str],
         *,
         is_mariadb: bool,
     ) -> None:
-        self._names = READ_COLUMNS[layout_name]
+        copied = copied_columns(layout)
+        self._is_copied = copied is not None
+        self._names = list(dict.fromkeys(name.lower() for name in copied or layout.names))
+        self._unread = _UNREAD if copied else len(self._names)
+        self._columns: Sequence[LoggedColumn] = ()
         self._display_name = display_name
         self._limits = limits
         self._small = min(limits.payload_bytes, limits.metadata_bytes)
@@ -71,7 +91,7 @@ class RowDecoder:
 
     def rows(
         self, event: BinlogEvent, description: bytes, *, decode: bool = True
-    ) -> list[BinlogRow]:
+    ) -> list[LoggedRow]:
         """Return the rows of a write rows event, whose body is positioned after the table's id.
 
         Args:
@@ -86,6 +106,13 @@ class RowDecoder:
             body, end = event.body, event.end
             if not decode:
                 return []
+            if not self._is_copied:
+                return [
+                    RowValues(
+                        values, self._columns, sum(len(v) for v in values if type(v) is bytes)
+                    )
+                    for values in self._values(body, end)
+                ]
             if self._fields is None or end > self._plain_bytes:
                 return [self._row(values) for values in self._values(body, end)]
             found = plain_values(body.read(end - body.tell()), self._fields, _UNREAD + 1)
@@ -112,13 +139,16 @@ class RowDecoder:
             logged = self._logged(columns, int.from_bytes(present, "little"))
             self._readers = [self._reader(column) for column in logged]
             slots = [at for at, _ in self._readers]
-            self._fields = plain_fields(logged, slots, integers=_NUMBERS, unread=_UNREAD)
+            if self._is_copied:
+                self._fields = plain_fields(logged, slots, integers=_NUMBERS, unread=_UNREAD)
+            else:
+                self._columns = [logged[slots.index(at)] for at in range(self._unread)]
             self._described = (description, present)
 
     def _values(self, body: Body, end: int) -> Iterator[list[Value]]:
         readers = self._readers
         while body.tell() < end:
-            values: list[Value] = [None] * (_UNREAD + 1)
+            values: list[Value] = [None] * (self._unread + 1)
             before = body.tell()
             nulls = int.from_bytes(body.read((len(readers) + 7) // 8), "little")
             for at, read in readers:
@@ -132,16 +162,19 @@ class RowDecoder:
     def _logged(self, columns: Sequence[LoggedColumn], present: int) -> list[LoggedColumn]:
         logged = [column for index, column in enumerate(columns) if present >> index & 1]
         for name in self._names:
-            if all(column.name != name for column in columns):
+            if all(column.name.lower() != name for column in columns):
                 raise ValueError(f"it has no column {name}")
-            if all(column.name != name for column in logged):
+            if all(column.name.lower() != name for column in logged):
                 raise ValueError(f"column {name} is not logged (binlog_row_image is not FULL)")
         return logged
 
     def _reader(self, column: LoggedColumn) -> tuple[int, ValueReader]:
-        if column.name not in self._names:
-            return _UNREAD, skipper(column)
-        at, limits = self._names.index(column.name), self._limits
+        if column.name.lower() not in self._names:
+            return self._unread, skipper(column)
+        at, limits = self._names.index(column.name.lower()), self._limits
+        if not self._is_copied:
+            limit = max(limits.payload_bytes, limits.metadata_bytes)
+            return at, value_reader(column, limit, is_id=False)
         limit = limits.payload_bytes if at == _PAYLOAD else limits.metadata_bytes
         return at, value_reader(column, _MAX_HASHED_ID if at == _ID else limit, is_id=at == _ID)
 

@@ -5,7 +5,8 @@ A row does not show when it was committed. So the keys that one snapshot sees ar
 """
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from itertools import islice
 
 from bridge.core.model.gtids import GtidState
@@ -20,11 +21,20 @@ from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.journal import PageLimits
+from bridge.journals.shared.numbering import NUMBERING_KEY
 from bridge.journals.shared.witness import REANCHOR
 
 __all__ = [
+    "ABANDONED",
+    "BEGAN",
+    "BLOCK_ROWS",
+    "add_keys",
     "discard_start",
     "forget",
+    "forget_keys",
+    "forget_reset_log",
+    "is_available",
+    "open_snapshot",
     "renew_start",
     "require_same_start",
     "start_position",
@@ -32,8 +42,8 @@ __all__ = [
 
 BLOCK_ROWS = 10_000
 
-_BEGAN = "binlog_began"
-_ABANDONED = "binlog_given_up"
+BEGAN = "binlog_began"
+ABANDONED = "binlog_given_up"
 """Key of the reason why the log cannot be read from the start position."""
 
 _ANY = PageLimits(max_rows=1_000, max_bytes=1_048_576)
@@ -41,37 +51,38 @@ _ANY = PageLimits(max_rows=1_000, max_bytes=1_048_576)
 
 def start_position(session: MysqlSession, reader: tuple[str, str]) -> GtidState | None:
     """Return the start position's GTID set; None if there is none yet."""
-    found = read_state(session, *reader).get(_BEGAN)
+    found = read_state(session, *reader).get(BEGAN)
     return None if found is None else GtidState.parse(found)
 
 
 def discard_start(session: MysqlSession, reader: tuple[str, str], why: str) -> None:
     """Make the next `bridge init` set a new start, because this one leads to unreadable events."""
-    write_state(session, reader, {_ABANDONED: why})
+    write_state(session, reader, {ABANDONED: why})
 
 
 def renew_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements) -> None:
     """Set the start to now, unless everything after an earlier start can still be read."""
     reader = table.reader or ("", "")
     began = start_position(session, reader)
-    abandoned = _ABANDONED in read_state(session, *reader)
-    was_reset = _was_reset(session, reader, table.table)
-    if was_reset:  # old cursors must not look valid once this log has grown
-        session.rows(load("state", "forget_witnesses"), _named(reader))
-    if began is None or abandoned or was_reset or not _is_available(session, url, table, began):
+    abandoned = bool({ABANDONED, NUMBERING_KEY} & read_state(session, *reader).keys())
+    was_reset = forget_reset_log(session, reader, table.table)
+    if began is None or abandoned or was_reset or not is_available(session, url, table, began):
         forget(session, reader)
         _set_start(session, url, table, sql)
 
 
-def _was_reset(session: MysqlSession, reader: tuple[str, str], display_name: str) -> bool:
+def forget_reset_log(session: MysqlSession, reader: tuple[str, str], display_name: str) -> bool:
+    """Return whether the log was reset. If so, keep old cursors from looking valid as it grows."""
     try:
         require_same_log(session, reader, display_name)
     except OperatorError:
+        session.rows(load("state", "forget_witnesses"), _named(reader))
         return True
     return False
 
 
-def _is_available(session: MysqlSession, url: str, table: MysqlTable, began: GtidState) -> bool:
+def is_available(session: MysqlSession, url: str, table: MysqlTable, began: GtidState) -> bool:
+    """Return whether the server has the whole log after these GTIDs."""
     log = open_log(session, url, table, _ANY)
     try:
         log.check(BinlogPosition(began))
@@ -85,19 +96,31 @@ def _is_available(session: MysqlSession, url: str, table: MysqlTable, began: Gti
 def _set_start(session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements) -> None:
     """Record the current rows as the backfill. If interrupted, it leaves no start position."""
     reader = table.reader or ("", "")
+    with open_snapshot(session, url) as (snapshot, seen, began):
+        if seen != began:
+            between = pending_rows(session, url, table, BinlogPosition(seen), began)
+            keys = ((stored_id(row.persistence_id), row.sequence_nr) for row in between)
+            while block := list(islice(keys, BLOCK_ROWS)):
+                add_keys(session, reader, block)
+        _copy_keys(snapshot, session, sql, reader)
+    write_state(session, reader, {BEGAN: str(began)})
+
+
+@contextmanager
+def open_snapshot(
+    session: MysqlSession, url: str
+) -> Iterator[tuple[MysqlSession, GtidState, GtidState]]:
+    """Yield a new session in a snapshot, GTIDs that it sees, and GTIDs that include all it sees.
+
+    The two sets are equal on MariaDB.
+    """
     with connect(url, "listing the backfill") as snapshot:
         seen = end_now(snapshot)
         _require_none_prepared(snapshot)
         snapshot.rows("START TRANSACTION WITH CONSISTENT SNAPSHOT")
-        began = end_at_snapshot(snapshot)
+        until = end_at_snapshot(snapshot)
         _require_none_prepared(session)
-        if not session.is_mariadb:  # the snapshot lies somewhere between the two states
-            between = pending_rows(session, url, table, BinlogPosition(seen), began)
-            keys = ((stored_id(row.persistence_id), row.sequence_nr) for row in between)
-            while block := list(islice(keys, BLOCK_ROWS)):
-                _add_keys(session, reader, block)
-        _copy_keys(snapshot, session, sql, reader)
-    write_state(session, reader, {_BEGAN: str(began)})
+        yield snapshot, until if session.is_mariadb else seen, until
 
 
 def require_same_start(
@@ -105,17 +128,17 @@ def require_same_start(
     reader: tuple[str, str],
     shard: int,
     position: BackfillPosition,
-    began: GtidState,
+    began: str,
 ) -> None:
     """Check that a shard continues the backfill that it started; record it at the start.
 
     Raises:
         OperatorError: a new start position was set since, and with it another backfill.
     """
-    key = f"{_BEGAN}_{shard}"
+    key = f"{BEGAN}_{shard}"
     if position.after is None:
-        write_state(session, reader, {key: str(began)})
-    elif read_state(session, *reader).get(key) != str(began):
+        write_state(session, reader, {key: began})
+    elif read_state(session, *reader).get(key) != began:
         raise OperatorError(
             f"journal {reader[1]}: a new start position was set during its backfill",
             REANCHOR,
@@ -126,9 +149,14 @@ def require_same_start(
 def forget(session: MysqlSession, reader: tuple[str, str]) -> None:
     """Delete the start position, its backfill keys and the recorded log event."""
     named = _named(reader)
-    for key in (_BEGAN, _ABANDONED, NOTED_EVENT):
+    for key in (BEGAN, ABANDONED, NOTED_EVENT, NUMBERING_KEY):
         session.rows(load("state", "forget"), {**named, "key": key})
-    while session.changed(load("binlog", "forget_before"), named) == BLOCK_ROWS:
+    forget_keys(session, reader)
+
+
+def forget_keys(session: MysqlSession, reader: tuple[str, str]) -> None:
+    """Delete the backfill keys."""
+    while session.changed(load("binlog", "forget_before"), _named(reader)) == BLOCK_ROWS:
         pass
 
 
@@ -147,12 +175,13 @@ def _copy_keys(
     snapshot: MysqlSession, session: MysqlSession, sql: MysqlStatements, reader: tuple[str, str]
 ) -> None:
     for block in snapshot.blocks(sql.get("binlog", "keys"), BLOCK_ROWS):
-        _add_keys(session, reader, block)
+        add_keys(session, reader, block)
 
 
-def _add_keys(
+def add_keys(
     session: MysqlSession, reader: tuple[str, str], keys: Sequence[Sequence[object]]
 ) -> None:
+    """List pairs of a string and a sequence number in `bridge_before`."""
     session.rows(load("binlog", "add_before"), {**_named(reader), "keys": json.dumps(keys)})
 
 

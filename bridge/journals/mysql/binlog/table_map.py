@@ -5,18 +5,22 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from io import BytesIO
 
+from bridge.journals.mysql.binlog.scalars import decimal_size
 from bridge.journals.mysql.binlog.wire import packed_integer
 
 __all__ = ["ColumnKind", "LoggedColumn", "logged_columns"]
 
 
 class ColumnKind(Enum):
-    """How a value is decoded; OTHER can only be skipped."""
+    """How a value is decoded; SCALAR as the server prints it. OTHER can only be skipped."""
 
     INTEGER = auto()
     STRING = auto()
     COMPRESSED = auto()
     ENUM = auto()
+    JSON = auto()
+    BIT = auto()
+    SCALAR = auto()
     OTHER = auto()
 
 
@@ -29,6 +33,7 @@ class LoggedColumn:
         size: bytes of a value, or of the length before it if `has_length`.
         padded_to: width of a CHAR or BINARY, whose padding is not logged; else 0.
         labels: of an ENUM, in its character set.
+        digits: of a DECIMAL, before and after the point; of a time, 0 and those of its fraction.
     """
 
     type_name: str
@@ -40,6 +45,7 @@ class LoggedColumn:
     unsigned: bool = False
     charset: str = "binary"
     labels: list[bytes] = field(default_factory=list)
+    digits: tuple[int, int] = (0, 0)
 
 
 _INTEGERS = {1: 1, 2: 2, 9: 3, 3: 4, 8: 8}
@@ -51,12 +57,11 @@ _VARCHARS = {15: ColumnKind.STRING, 253: ColumnKind.STRING, 141: ColumnKind.COMP
 _BLOBS = {
     252: ("BLOB", ColumnKind.STRING),
     140: ("BLOB", ColumnKind.COMPRESSED),
-    245: ("JSON", ColumnKind.OTHER),
+    245: ("JSON", ColumnKind.JSON),
     255: ("GEOMETRY", ColumnKind.OTHER),
 }
 _BIT, _DECIMAL, _ENUM, _SET, _CHAR = 16, 246, 247, 248, 254
 _HAVE_SIGN = frozenset({"INTEGER", "FLOAT", "DOUBLE", "DECIMAL", "YEAR"})
-_DIGIT_BYTES = (0, 1, 1, 2, 2, 3, 3, 4, 4)
 
 # Fields of the optional metadata.
 _SIGNEDNESS, _NAMES, _ENUM_LABELS = 1, 4, 6
@@ -119,8 +124,7 @@ def _column(code: int, details: BytesIO) -> LoggedColumn | None:
         return LoggedColumn(*_BLOBS[code], details.read(1)[0], has_length=True)
     if code == _CHAR:
         return _char_column(*details.read(2))
-    skipped = _skipped(code, details)
-    return skipped and LoggedColumn(skipped[0], ColumnKind.OTHER, skipped[1])
+    return _fixed_column(code, details)
 
 
 def _char_column(real_type: int, low: int) -> LoggedColumn:
@@ -134,20 +138,28 @@ def _char_column(real_type: int, low: int) -> LoggedColumn:
     )
 
 
-def _skipped(code: int, details: BytesIO) -> tuple[str, int] | None:
-    """Return the name and size of a type of fixed size that is never read."""
+def _fixed_column(code: int, details: BytesIO) -> LoggedColumn | None:
     if code in _FLOATS:
-        return _FLOATS[code], details.read(1)[0]
+        return _scalar(_FLOATS[code], details.read(1)[0])
     if code in _WITH_FRACTION:
-        name, size = _WITH_FRACTION[code]
-        return name, size + (details.read(1)[0] + 1) // 2
+        (name, size), fraction = _WITH_FRACTION[code], details.read(1)[0]
+        return _scalar(name, size + (fraction + 1) // 2, (0, fraction))
     if code == _BIT:
         bits, whole_bytes = details.read(2)
-        return "BIT", whole_bytes + (bits > 0)
+        return LoggedColumn("BIT", ColumnKind.BIT, whole_bytes + (bits > 0))
     if code == _DECIMAL:
         precision, scale = details.read(2)
-        return "DECIMAL", sum(n // 9 * 4 + _DIGIT_BYTES[n % 9] for n in (precision - scale, scale))
-    return _FIXED.get(code)
+        digits = precision - scale, scale
+        return _scalar("DECIMAL", sum(map(decimal_size, digits)), digits)
+    if code not in _FIXED:
+        return None
+    name, size = _FIXED[code]  # these times have an old format
+    return _scalar(name, size) if name == "DATE" else LoggedColumn(name, ColumnKind.OTHER, size)
+
+
+def _scalar(name: str, size: int, digits: tuple[int, int] = (0, 0)) -> LoggedColumn:
+    kind = ColumnKind.OTHER if name in {"FLOAT", "TIME"} else ColumnKind.SCALAR
+    return LoggedColumn(name, kind, size, digits=digits)
 
 
 def _collations(fields: Mapping[int, bytes], keys: tuple[int, int], count: int) -> Sequence[int]:

@@ -9,7 +9,7 @@ read twice: once to its end, and then row by row.
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from bridge.core.model.gtids import Gtid, GtidState, SourceGtid
+from bridge.core.model.gtids import GtidState
 from bridge.core.model.id_ranges import NO_IDS, IdRanges
 from bridge.core.model.paging import PageLimits
 from bridge.core.model.positions import BinlogPosition
@@ -21,14 +21,15 @@ from bridge.journals.mysql.binlog.changes import (
     RollbackEntry,
     SavepointEntry,
 )
-from bridge.journals.mysql.binlog.rows import BinlogRow
+from bridge.journals.mysql.binlog.evaluation import CommittedRow
+from bridge.journals.mysql.binlog.rows import LoggedRow, RowValues
 from bridge.journals.mysql.binlog.stream import BinlogStream
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.row_mapper import RawRow, RowMaker
 
 __all__ = ["Step", "Transactions"]
 
-Step = tuple[JournalRow | None, int, GtidState, int]
+Step = tuple[JournalRow | CommittedRow | None, int, GtidState, int]
 """A row, or None at the end of a transaction; its size in bytes; and the fields of the
 `BinlogPosition` after it, which is too slow to create for each row.
 """
@@ -50,7 +51,7 @@ class _Outcome:
     committed: bool = False
     inserts: int = 0
     undone: IdRanges = NO_IDS
-    held: list[list[BinlogRow]] | None = field(default_factory=list)
+    held: list[list[LoggedRow]] | None = field(default_factory=list)
 
 
 class Transactions:
@@ -72,7 +73,7 @@ class Transactions:
         self._make = make
         self._limits = limits
         self._stream: BinlogStream | None = None
-        self._next: Gtid | SourceGtid | None = None
+        self._next: BeginEntry | None = None
 
     def interrupt(self) -> None:
         """Make another thread's running call fail soon."""
@@ -102,24 +103,24 @@ class Transactions:
     def _steps(self, stream: BinlogStream, position: BinlogPosition) -> Iterator[Step]:
         taken, known = position.taken, position.rows
         while True:
-            gtid = self._beginning(stream)
+            begun = self._beginning(stream)
             outcome = self._outcome(stream)
-            inserts: Iterable[list[BinlogRow]] = outcome.held or ()
+            inserts: Iterable[list[LoggedRow]] = outcome.held or ()
             if outcome.committed and outcome.held is None:
                 stream = self._begin(taken)
                 self._beginning(stream)
                 inserts = _inserts(stream)
             if outcome.committed:
-                yield from self._rows(inserts, outcome.undone, taken, known)
-            taken, known = taken.having(gtid), 0
+                yield from self._rows(inserts, outcome.undone, taken, known, begun.committed_ms)
+            taken, known = taken.having(begun.gtid), 0
             yield None, 0, taken, 0
 
-    def _beginning(self, stream: BinlogStream) -> Gtid | SourceGtid:
-        """Return the next GTID; it was read already if the previous transaction had no end."""
+    def _beginning(self, stream: BinlogStream) -> BeginEntry:
+        """Return the next beginning; it was read already if the last transaction had no end."""
         begun, self._next = self._next, None
         while begun is None:
             entry = stream.next()
-            begun = entry.gtid if isinstance(entry, BeginEntry) else None
+            begun = entry if isinstance(entry, BeginEntry) else None
         return begun
 
     def _outcome(self, stream: BinlogStream) -> _Outcome:
@@ -129,8 +130,10 @@ class Transactions:
             entry = stream.next(with_rows=outcome.held is not None)
             if isinstance(entry, InsertEntry):
                 outcome.inserts += 1
-                for raw, _ in entry.rows:
-                    size += raw[_SIZE] + _ROW_OVERHEAD
+                for row in entry.rows:
+                    size += (
+                        row.size if isinstance(row, RowValues) else row[0][_SIZE]
+                    ) + _ROW_OVERHEAD
                 if size > self._limits.max_bytes:
                     outcome.held = None
                 elif outcome.held is not None:
@@ -144,20 +147,35 @@ class Transactions:
                 first = savepoints.get(entry.name.lower(), 0)
                 outcome.undone |= IdRanges.between(first, outcome.inserts - 1)
             else:  # the server crashed before the end was logged
-                self._next = entry.gtid
+                self._next = entry
                 return outcome
 
     def _rows(
-        self, inserts: Iterable[list[BinlogRow]], undone: IdRanges, taken: GtidState, known: int
+        self,
+        inserts: Iterable[list[LoggedRow]],
+        undone: IdRanges,
+        taken: GtidState,
+        known: int,
+        committed_ms: int,
     ) -> Iterator[Step]:
         """Yield the rows of the transaction after `taken`, except for the first `known`."""
         before, number, make = str(taken), 0, self._make
         for at, rows in enumerate(inserts):
             if undone.ranges and at in undone:
                 continue
-            for values, content in rows:
+            for logged in rows:
                 number += 1
-                if number > known:
+                if number <= known:
+                    continue
+                if isinstance(logged, RowValues):
+                    yield (
+                        CommittedRow(logged, committed_ms, (before, number)),
+                        logged.size,
+                        taken,
+                        number,
+                    )
+                else:
+                    values, content = logged
                     raw = values + (before, number)  # noqa: RUF005 - faster than unpacking
                     row = make(raw, raw[_PAYLOAD]) if content is None else self._large(raw, content)
                     yield row, raw[_SIZE], taken, number
@@ -167,7 +185,7 @@ class Transactions:
         return row
 
 
-def _inserts(stream: BinlogStream) -> Iterator[list[BinlogRow]]:
+def _inserts(stream: BinlogStream) -> Iterator[list[LoggedRow]]:
     """Yield the row events of a transaction that is known to have an end."""
     while not isinstance(entry := stream.next(), EndEntry):
         if isinstance(entry, InsertEntry):

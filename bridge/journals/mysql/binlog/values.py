@@ -7,6 +7,8 @@ from collections.abc import Callable
 from io import SEEK_CUR
 from typing import NamedTuple
 
+from bridge.journals.mysql.binlog.binary_json import json_text
+from bridge.journals.mysql.binlog.scalars import scalar_text
 from bridge.journals.mysql.binlog.table_map import ColumnKind, LoggedColumn
 from bridge.journals.mysql.binlog.wire import Body
 
@@ -53,6 +55,10 @@ def value_reader(column: LoggedColumn, limit: int, *, is_id: bool) -> ValueReade
     size, signed = column.size, not column.unsigned
     if column.kind is ColumnKind.INTEGER:
         return lambda body: int.from_bytes(body.read(size), "little", signed=signed)
+    if column.kind is ColumnKind.BIT:
+        return lambda body: int.from_bytes(body.read(size), "big")
+    if column.kind is ColumnKind.SCALAR:
+        return lambda body: scalar_text(column.type_name, column.digits, body.read(size)).encode()
     convert = _converter(column, is_id=is_id)
 
     def read(body: Body) -> Value:
@@ -70,6 +76,8 @@ def value_reader(column: LoggedColumn, limit: int, *, is_id: bool) -> ValueReade
 
 
 def _converter(column: LoggedColumn, *, is_id: bool) -> Callable[[bytes], bytes] | None:
+    if column.kind is ColumnKind.JSON:
+        return json_text
     if column.charset == "latin1":
         return lambda data: charmap_decode(data, "strict", _LATIN1)[0].encode()
     width = column.padded_to

@@ -6,7 +6,7 @@ earlier.
 
 import json
 from collections.abc import Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import Any
 
 from bridge.core.model.cursor import Cursor
@@ -14,16 +14,18 @@ from bridge.core.model.gtids import GtidState
 from bridge.core.model.positions import BackfillPosition, BinlogPosition, Position, progress_key
 from bridge.errors import OperatorError
 from bridge.journals.mysql.binlog.gtid_range import end_at_snapshot
+from bridge.journals.mysql.binlog.numbered_start import numbering_of
 from bridge.journals.mysql.binlog.reader import pending_rows
 from bridge.journals.mysql.binlog.start import start_position
 from bridge.journals.mysql.db.column_sql import stored_id
+from bridge.journals.mysql.db.row_fetcher import decoded
 from bridge.journals.mysql.db.statements import load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.verify import BLOCK_ROWS, MysqlSource
-from bridge.journals.ports.verify import RowState, SourceEvent
+from bridge.journals.ports.verify import RowState, SourceEvent, VerifySource, identified_event
 from bridge.journals.shared.verify_source import position_and_origin, state_in_backfill
 
-__all__ = ["BinlogSource"]
+__all__ = ["BinlogSource", "open_binlog_source"]
 
 _Raw = tuple[Any, ...]
 """Persistence id, sequence number, tags, binlog position, time, 0, whether it is backfill, and the
@@ -106,3 +108,29 @@ class BinlogSource(MysqlSource):
             position
         )
         return RowState.PENDING if pending else RowState.EXPECTED
+
+
+class _IdentifiedRows(MysqlSource):
+    """Rows without sequence numbers, for `bridge.ops.audit.numbered_source`, which calls `rows`."""
+
+    def rows(self) -> Iterator[SourceEvent]:
+        numbering = numbering_of(self._session, self._table.reader or ("", ""))
+        floor = numbering.floor if numbering else None
+        blocks = self._session.blocks(self._statement("identified_rows", None), BLOCK_ROWS)
+        for pid, event_id, age, tags, *content in chain.from_iterable(blocks):
+            is_new = floor is None or (age is not None and age > floor)
+            yield identified_event(
+                pid,
+                decoded(event_id) or "",
+                self._tags(tags),
+                self._content(*content),
+                is_new=is_new,
+            )
+
+
+def open_binlog_source(
+    url: str, table: MysqlTable, cursor: Cursor | None, max_payload_bytes: int | None
+) -> VerifySource:
+    """Return the verify source that fits the table's layout."""
+    kind = _IdentifiedRows if table.numbers_events else BinlogSource
+    return kind(url, table, cursor, max_payload_bytes)

@@ -17,7 +17,7 @@ WHOLE_BYTES = 1_048_576
 """An event up to this size is read at once."""
 
 _FULL_FRAME = 0xFFFFFF  # another frame of the same packet follows
-_HEADER = struct.Struct("<x4xBII4xH")  # with the packet's status byte
+_HEADER = struct.Struct("<xIBII4xH")  # with the packet's status byte
 _END, _ERROR = 0xFE, 0xFF
 _FORMAT_DESCRIPTION = 15
 _POST_HEADER_LENGTHS = 57  # offset in a format description
@@ -47,6 +47,7 @@ class BinlogEvent:
         body: positioned after the common header.
         end: `body.tell()` after its last byte, without the checksum.
         post_header: length of the fixed part at the start of the body.
+        time_s: when its statement began, in seconds since 1970.
     """
 
     kind: int
@@ -55,6 +56,7 @@ class BinlogEvent:
     body: Body
     end: int
     post_header: int
+    time_s: int = 0
 
 
 def packed_integer(body: Body) -> int:
@@ -93,14 +95,14 @@ class BinlogEventReader:
             if packet[0] == _END:
                 raise OperationalError(_SERVER_LOST, "the server has ended the session")
             body = BytesIO(packet)
-        kind, server_id, length, flags = _HEADER.unpack(body.read(_HEADER.size))
+        time_s, kind, server_id, length, flags = _HEADER.unpack(body.read(_HEADER.size))
         if kind == _FORMAT_DESCRIPTION:
             described = body.read(size - _HEADER.size)
             self._post_headers = b"\0" + described[_POST_HEADER_LENGTHS:-5]
             self._checksum_bytes = _CHECKSUM_BYTES if described[-5] == 1 else 0
         post_header = self._post_headers[kind] if kind < len(self._post_headers) else 0
         return BinlogEvent(
-            kind, server_id, flags, body, 1 + length - self._checksum_bytes, post_header
+            kind, server_id, flags, body, 1 + length - self._checksum_bytes, post_header, time_s
         )
 
 

@@ -1,5 +1,6 @@
 """Typed queries of `information_schema`."""
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from bridge.journals.mysql.db.session import MysqlSession
@@ -21,6 +22,7 @@ class MysqlColumn:
         numbers_rows: it is the AUTO_INCREMENT primary key.
         declared: its whole type, in lower case.
         length: maximum characters or bytes of a value; 0 for other types.
+        is_primary: it is part of the primary key.
     """
 
     kind: str
@@ -28,6 +30,7 @@ class MysqlColumn:
     numbers_rows: bool
     declared: str = ""
     length: int = 0
+    is_primary: bool = False
 
     @property
     def charset(self) -> str | None:
@@ -40,20 +43,39 @@ class MysqlColumn:
         return (self.kind, self.length) == ("binary", 16)
 
 
-def columns(session: MysqlSession, table: str) -> dict[str, MysqlColumn]:
-    """Return the columns of a table by name; none if there is no such table."""
-    return {
+class _Columns(Mapping[str, MysqlColumn]):
+    """Ignores the case of names, as the server does."""
+
+    def __init__(self, found: Mapping[str, MysqlColumn]) -> None:
+        self._names = list(found)
+        self._columns = {name.lower(): column for name, column in found.items()}
+
+    def __getitem__(self, name: str) -> MysqlColumn:
+        return self._columns[name.lower()]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._names)
+
+    def __len__(self) -> int:
+        return len(self._names)
+
+
+def columns(session: MysqlSession, table: str) -> Mapping[str, MysqlColumn]:
+    """Return the columns of a table by name, in any case; none if there is no such table."""
+    found = {
         name: MysqlColumn(
             str(kind).lower(),
             collation,
             "auto_increment" in extra and key == "PRI",
             str(declared).lower(),
             int(length or 0),
+            key == "PRI",
         )
         for name, kind, collation, extra, key, declared, length in session.rows(
             _statement("columns"), {"table": table}
         )
     }
+    return _Columns(found)
 
 
 def engine_of(session: MysqlSession, table: str) -> str | None:
@@ -63,10 +85,10 @@ def engine_of(session: MysqlSession, table: str) -> str | None:
 
 
 def unique_keys(session: MysqlSession, table: str) -> list[set[str]]:
-    """Return the columns of each unique key of a table."""
+    """Return the columns of each unique key of a table, in lower case."""
     keys: dict[str, set[str]] = {}
     for index, column in session.rows(_statement("unique_keys"), {"table": table}):
-        keys.setdefault(index, set()).add(column)
+        keys.setdefault(index, set()).add(str(column).lower())
     return list(keys.values())
 
 

@@ -6,8 +6,9 @@ from collections.abc import Iterable, Mapping
 from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, stand_in_id
 from bridge.journals.mysql.db.catalog import BINARY_TYPES, INTEGER_TYPES, MysqlColumn
 from bridge.journals.mysql.db.table import quoted
+from bridge.journals.shared.column_sql import missing_payload
 from bridge.journals.shared.named_sql import named_statements
-from bridge.layouts import FixedTags, Layout, TagColumn, TagTable
+from bridge.layouts import FixedTags, Layout, TagColumn, TagTable, reference
 
 __all__ = [
     "MAX_ID_CHARACTERS",
@@ -55,6 +56,10 @@ def tagged_event(row: str, names: Iterable[str]) -> str:
     return fragment("tagged_event", text=f"CONCAT_WS('/', {parts})")
 
 
+def _digest(value: str) -> str:
+    return f"SHA2({value}, 256)"
+
+
 class RowExpressions:
     """The parts of an event as expressions of one row; strings are in utf8mb4.
 
@@ -64,19 +69,43 @@ class RowExpressions:
         columns: of the table; one that is missing counts as text.
         row: name of the row in the statement.
         copied: rows go to the outbox, so an id over `MAX_ID_CHARACTERS` gets a stand-in.
+        known: SQL to use for some of the layout's paths, instead of following them.
+        payload_digest: SQL for the payload's SHA-256 in hex, if the row lacks the payload.
     """
 
     def __init__(
-        self, layout: Layout, columns: Mapping[str, MysqlColumn], row: str, *, copied: bool = True
+        self,
+        layout: Layout,
+        columns: Mapping[str, MysqlColumn],
+        row: str,
+        *,
+        copied: bool = True,
+        known: Mapping[str, str] | None = None,
+        payload_digest: str | None = None,
     ) -> None:
+        self._known = known or {}
+        self._payload_digest = payload_digest
         self._layout = layout
         self._columns = columns
         self._row = row
         self._copied = copied
 
     def column(self, name: str) -> str:
-        """Return a column unconverted."""
-        return f"{self._row}.{quoted(name)}"
+        """Return a column unconverted; for a path into JSON, a string or NULL."""
+        column, members = reference(name)
+        if not members:
+            return f"{self._row}.{quoted(name)}"
+        if name in self._known:
+            return self._known[name]
+        found = fragment("document", text=self.text(column))
+        for member in members:
+            found = fragment("member", document=found, path=literal(f'$."{member}"'))
+        return found
+
+    @property
+    def paths(self) -> list[str]:
+        """The layout's references that are paths into JSON."""
+        return [name for name in self._layout.references if reference(name).members]
 
     def text(self, name: str | None) -> str:
         """Return a column as a string; NULL for no column."""
@@ -101,7 +130,13 @@ class RowExpressions:
     @property
     def id_text(self) -> str:
         """The persistence id, which may be NULL or unusable."""
-        name = self._layout.persistence_id[0]
+        layout = self._layout
+        found = self._id(layout.persistence_id[0])
+        if layout.optional_key and layout.identity:
+            return f"COALESCE({found}, {self._header(layout.identity)})"
+        return found
+
+    def _id(self, name: str) -> str:
         if self._kind(name) != "binary":
             return self.text(name)
         column = self.column(name)
@@ -135,8 +170,9 @@ class RowExpressions:
         name = layout.tag_column
         tags = self.column(name) if name and self._kind(name) in BINARY_TYPES else self.text(name)
         time = self.time if layout.timestamp else "NULL"
-        values = (self.id_text, self.text(layout.sequence_nr), time, self.payload, tags)
-        hashed = (f"COALESCE(SHA2({v}, 256), '')" for v in (*values, self.text(layout.event_type)))
+        before = map(_digest, (self.id_text, self.text(layout.sequence_nr), time))
+        after = map(_digest, (tags, self.text(layout.event_type)))
+        hashed = (f"COALESCE({digest}, '')" for digest in (*before, self.payload_digest, *after))
         return stand_in(f"CONCAT_WS('/', {', '.join(hashed)})")
 
     @property
@@ -149,13 +185,33 @@ class RowExpressions:
         """16 bytes that identify an event without a sequence number; NULL if nothing does."""
         if self._layout.identity is None:
             return "NULL"
-        event_id = self._header(self._layout.identity)
-        return fragment("event_key", event_id=event_id, id=self.id_text, payload=self.payload)
+        return self._key(self._header(self._layout.identity))
+
+    @property
+    def event_id(self) -> str:
+        """The identity as its header has it; an empty string for NULL."""
+        name = self._layout.identity
+        return f"COALESCE({self._header(name)}, '')" if name else "''"
+
+    @property
+    def listed_key(self) -> str:
+        """The string under which `bridge_before` lists an event without a sequence number."""
+        return f"CONVERT(HEX({self._key(self.event_id)}) USING utf8mb4)"
+
+    def _key(self, event_id: str) -> str:
+        return fragment("event_key", event_id=event_id, id=self.id_text, digest=self.payload_digest)
+
+    @property
+    def payload_digest(self) -> str:
+        """The payload's SHA-256 in hex."""
+        return self._payload_digest or _digest(self.payload)
 
     @property
     def payload(self) -> str:
-        """Bytes as they are, anything else as a string."""
+        """Bytes as they are, anything else as a string; its column if a path finds nothing."""
         name = self._layout.payload
+        if (path := reference(name)).members:
+            return f"COALESCE({self.text(name)}, {self.text(path.column)})"
         return self.column(name) if self._layout.binary else self.text(name)
 
     @property
@@ -164,6 +220,9 @@ class RowExpressions:
         name, form = self._layout.timestamp, self._layout.time_format
         if name is None:
             return fragment("time_none")
+        if form == "text":
+            text = self.text(name)
+            return fragment("time_text", text=text, zone=fragment("zone", text=text))
         dates = "timestamp" if self._kind(name) == "timestamp" else "datetime"
         return fragment(f"time_{dates if form == 'time' else form}", column=self.column(name))
 
@@ -177,16 +236,24 @@ class RowExpressions:
                 pairs = (f"tag.{quoted(key)} = {self.column(to)}" for key, to in keys.items())
                 names = {"column": quoted(name), "table": quoted(table)}
                 return fragment("tags_table", keys=" AND ".join(pairs), **names)
+            case TagColumn(name, _, _, (_, *_) as prefixes):
+                joined = ", '.', ".join(map(self.text, (*prefixes, name)))
+                return fragment("tags_value", text=f"CONCAT({joined})")
+            case TagColumn(name) if reference(name).members:  # the row mapper follows the path
+                return fragment("tags_path", text=self.text(reference(name).column))
             case TagColumn(name, form, path):
                 return fragment(f"tags_{'path' if path else form}", text=self.text(name))
 
     @property
     def metadata(self) -> str:
-        """Headers and metadata; or the reason to park the event, if a string is not UTF-8."""
+        """Headers and metadata; or the reason to park the event, if SQL cannot read it."""
         layout = self._layout
         found = self.text(layout.metadata)
         if layout.headers:
-            pairs = (f"{literal(name)}, {self._header(name)}" for name in layout.headers)
+            pairs = (
+                f"{literal(reference(name).header)}, {self._header(name)}"
+                for name in layout.headers
+            )
             headers = fragment("headers", headers=", ".join(pairs))
             both = fragment("headers_and_metadata", headers=headers, text=found)
             found = both if layout.metadata else headers
@@ -198,6 +265,9 @@ class RowExpressions:
                 found = fragment(
                     "checked_metadata", is_utf8=is_utf8, metadata=found, problem=problem
                 )
+        if reference(layout.payload).members:
+            problem = literal(missing_payload(layout))
+            found = f"IF({self.column(layout.payload)} IS NULL, {problem}, {found})"
         return found
 
     def _header(self, name: str) -> str:

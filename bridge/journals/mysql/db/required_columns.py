@@ -8,7 +8,7 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.ports.findings import Finding, warning
 from bridge.journals.shared.required_columns import ColumnTypes, Required, differences
-from bridge.layouts import Layout
+from bridge.layouts import Layout, reference
 
 __all__ = ["has_unique_key", "lossy_columns", "merges_ids", "wrong_columns", "wrong_copies"]
 
@@ -25,6 +25,7 @@ _TYPES = ColumnTypes(
         "ms": _NUMBER,
         "s": (*_NUMBER, "decimal", "double", "float"),
         "time": ("datetime", "timestamp"),
+        "text": _TEXT,
     },
 )
 
@@ -54,23 +55,24 @@ _NARROW_MAX = 65_535
 """The capacity of TEXT and BLOB. The next size, 16 MiB, exceeds a usual Kafka record by far."""
 
 
-def wrong_columns(found: dict[str, MysqlColumn], table: MysqlTable) -> list[str]:
+def wrong_columns(found: Mapping[str, MysqlColumn], table: MysqlTable) -> list[str]:
     """Describe each missing or mistyped column of the journal."""
     if not table.layout.is_own:
         return _wrong(found, _TYPES.required(table.layout))
     return [*_wrong(found, _EVENTS), *_wrong_ids(found)]
 
 
-def wrong_copies(found: dict[str, MysqlColumn]) -> list[str]:
+def wrong_copies(found: Mapping[str, MysqlColumn]) -> list[str]:
     """Describe each missing or mistyped column of the outbox."""
     return [*_wrong(found, _OUTBOX), *_wrong_ids(found)]
 
 
-def _wrong(found: dict[str, MysqlColumn], required: Required) -> list[str]:
-    return differences(required, {name: (one.kind, one.declared) for name, one in found.items()})
+def _wrong(found: Mapping[str, MysqlColumn], required: Required) -> list[str]:
+    types = {name: (found[name].kind, found[name].declared) for name in required if name in found}
+    return differences(required, types)
 
 
-def _wrong_ids(found: dict[str, MysqlColumn]) -> list[str]:
+def _wrong_ids(found: Mapping[str, MysqlColumn]) -> list[str]:
     ids = found.get("ordering")
     if ids is None or ids.numbers_rows:
         return []
@@ -82,7 +84,8 @@ def has_unique_key(session: MysqlSession, table: MysqlTable) -> bool:
     layout = table.layout
     if layout.is_own or layout.sequence_nr is None:
         return True
-    return any(unique <= set(layout.key) for unique in unique_keys(session, table.table))
+    key = {name.lower() for name in layout.key}
+    return any(unique <= key for unique in unique_keys(session, table.table))
 
 
 def lossy_columns(found: Mapping[str, MysqlColumn], table: MysqlTable) -> Iterator[Finding]:
@@ -90,16 +93,19 @@ def lossy_columns(found: Mapping[str, MysqlColumn], table: MysqlTable) -> Iterat
     layout = table.layout
     if layout.is_own:
         return
-    payload = found.get(layout.payload)
+    holder = reference(layout.payload).column
+    payload = found.get(holder)
     if payload is not None and 0 < payload.length <= _NARROW_MAX:
         yield warning(
-            f"{table.table}: column {layout.payload} is {payload.declared.upper()}, which holds "
+            f"{table.table}: column {holder} is {payload.declared.upper()}, which holds "
             f"only {payload.length:,} characters or bytes: a session without a strict sql_mode, "
             "or INSERT IGNORE, cuts a longer payload, and it is published cut",
             f"use {'LONGBLOB' if layout.binary else 'LONGTEXT'}",
         )
-    for name, column in found.items():
-        if loss := _loss(name, column, layout, copied=table.install is not None):
+    for name in layout.names:
+        if name not in found:
+            continue
+        if loss := _loss(name, found[name], layout, copied=table.install is not None):
             yield warning(f"{table.table}: column {name} {loss[0]}", loss[1])
 
 

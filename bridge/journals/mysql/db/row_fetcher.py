@@ -8,8 +8,8 @@ from bridge.core.model.rows import JournalRow
 from bridge.journals.mysql.db.catalog import columns, engine_of
 from bridge.journals.mysql.db.server import exact_collation
 from bridge.journals.mysql.db.session import MysqlSession
-from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements
-from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable
+from bridge.journals.mysql.db.statements import INLINE_BYTES, MysqlStatements, load
+from bridge.journals.mysql.db.table import BEFORE_TABLE, KEYS_TABLE, MysqlTable
 from bridge.journals.ports.journal import PageLimits
 from bridge.journals.shared.page_builder import Content, take_page
 from bridge.journals.shared.row_mapper import SORT_KEY, RawRow, RowMaker
@@ -23,6 +23,11 @@ def reading_statements(
     """Return the statements for the journal as it is now, and for pages within `limits`."""
     inline = max(1024, 4 * limits.max_bytes // limits.max_rows) if limits else INLINE_BYTES
     keyed = table.has_keys and engine_of(session, KEYS_TABLE) is not None
+    if table.reader is not None and table.is_unnumbered:  # an empty list spares scans of the table
+        app, journal = table.reader
+        keyed = engine_of(session, BEFORE_TABLE) is not None and bool(
+            session.value(load("binlog", "has_before"), {"app": app, "journal": journal})
+        )
     found = columns(session, table.table)
     return MysqlStatements(table, exact_collation(session), inline, found, keyed=keyed)
 

@@ -16,7 +16,14 @@ from bridge.drivers.urls import sqlalchemy_url
 from bridge.errors import BridgeError, ConfigError, OperatorError, SetupError, UnavailableError
 from bridge.redact import redact
 
-__all__ = ["LENIENT_MODE", "LockWaitError", "MysqlSession", "connect", "connect_options"]
+__all__ = [
+    "LENIENT_MODE",
+    "LockWaitError",
+    "MysqlSession",
+    "TooDeepError",
+    "connect",
+    "connect_options",
+]
 
 Rows = Sequence[tuple[Any, ...]]
 
@@ -37,11 +44,16 @@ _SETTINGS = (
 _UNKNOWN_OBJECT = frozenset({1054, 1146, 1305, 1360})  # also procedure and trigger
 _READ_ONLY = frozenset({1290, 1792, 1836})
 _BUSY = frozenset({1205, 1213, 1317, 1969, 3024})
+_TOO_DEEP = 3157
 _WRONG_OFFSET = 1220  # no event starts at this offset of a binlog file
 
 
 class LockWaitError(UnavailableError):
     """A statement timed out on a lock, or was interrupted; the session remains usable."""
+
+
+class TooDeepError(OperatorError):
+    """MySQL refused to parse a row's JSON; the session remains usable."""
 
 
 class MysqlSession:
@@ -209,6 +221,9 @@ def _error(error: Any, doing: str, driver: Any, *, reached: bool) -> BridgeError
     if code in _BUSY:
         hint = "another transaction holds a lock: end it if this persists"
         return LockWaitError(what, hint, code="database-unavailable")
+    if code == _TOO_DEEP:
+        hint = "correct or delete the row whose JSON has more than 100 levels"
+        return TooDeepError(what, hint, code="database-error")
     if code in _UNKNOWN_OBJECT:
         return SetupError(
             what, "run `bridge init`, or correct database, table and layout", code="journal-unfit"

@@ -13,7 +13,7 @@ from bridge.journals.mysql.db.column_sql import (
 from bridge.journals.mysql.db.table import MysqlTable, quoted
 from bridge.journals.shared.named_sql import named_statements
 from bridge.journals.shared.typed_ids import integer_id, uuid_bytes
-from bridge.layouts import Layout
+from bridge.layouts import Layout, reference
 
 __all__ = ["INLINE_BYTES", "MysqlStatements", "load"]
 
@@ -36,7 +36,8 @@ class MysqlStatements:
         collation: see `exact_collation`.
         inline_bytes: the largest value that comes with its row.
         columns: of the journal; needed by statements that read it.
-        keyed: events without sequence numbers are in `{journal}`, with those of `bridge_keys`.
+        keyed: events without sequence numbers are in `{journal}`, with those of `bridge_keys`,
+            or of `bridge_before` if the binary log is read.
     """
 
     def __init__(
@@ -50,7 +51,7 @@ class MysqlStatements:
     ) -> None:
         layout, columns = table.layout, columns or {}
         self.inline_bytes = inline_bytes
-        self._id_column = columns.get(layout.persistence_id[0])
+        self._id_column = None if _has_derived_id(layout) else columns.get(layout.persistence_id[0])
         row = RowExpressions(layout, columns, "raw", copied=table.reader is None)
         is_unicode = fragment("is_unicode", text="CONVERT(persistence_id USING utf8mb4)")
         exact = "journal.persistence_id"
@@ -69,17 +70,18 @@ class MysqlStatements:
             "content_type": layout.content_type_column or "NULL",
             "copied_tags": load("source", "tags_copied") if table.layout.tag_table else "tags",
             "numbered": "NOT NULL" if layout.sequence_nr else "NULL",
-            **_sources(table, layout, row, collation, keyed=keyed),
+            **_sources(table, columns, row, collation, keyed=keyed),
         }
         self._values["app"], self._values["reader"] = table.reader or ("", "")
         of_copy = {"id": self._values["read_id"], "tags": self._values["copied_tags"]}
         of_row = {"id": exact, "tags": "tags"}
+        is_backfill = self.get("backfill", "is_before" if table.reader else "is_backfill")
         self._values |= {
             "columns": self.get("read", "columns", **of_copy),
             "backfill_columns": self.get("read", "columns", **of_row),
             "content": self.get("read", "content", **of_copy),
             "backfill_content": self.get("read", "content", **of_row),
-            "is_backfill": self.get("backfill", "is_before" if table.reader else "is_backfill"),
+            "is_backfill": "TRUE" if table.numbers_events else is_backfill,
             "was_purged": self.get("backfill", "was_purged"),
             "backfill_rows": self.get("backfill", "rows"),
         }
@@ -113,17 +115,35 @@ class MysqlStatements:
         return self.get("read", name, **conditions), params
 
 
+def _has_derived_id(layout: Layout) -> bool:
+    return layout.optional_key or bool(reference(layout.persistence_id[0]).members)
+
+
+def _row_key(layout: Layout, found: Mapping[str, MysqlColumn]) -> str | None:
+    """Return the column that most likely has an index to find a row without a sequence number."""
+    if layout.identity is None:
+        return None
+    primary = [name for name, column in found.items() if column.is_primary]
+    return primary[0] if len(primary) == 1 else layout.id or layout.identity
+
+
 def _sources(
-    table: MysqlTable, layout: Layout, row: RowExpressions, collation: str, *, keyed: bool
+    table: MysqlTable,
+    found: Mapping[str, MysqlColumn],
+    row: RowExpressions,
+    collation: str,
+    *,
+    keyed: bool,
 ) -> dict[str, str]:
     """Return the journal as table expressions; each needs an alias after it."""
     width = MAX_ID_BYTES if table.reader else MAX_ID_CHARACTERS  # a narrow type sorts faster
-    raw_id = row.column(layout.persistence_id[0])
+    layout = table.layout
+    exact_id = f"CONVERT(LEFT({row.persistence_id}, {width}) USING utf8mb4) COLLATE {collation}"
+    raw_id = exact_id if _has_derived_id(layout) else row.column(layout.persistence_id[0])
+    row_key = _row_key(layout, found)
     number = row.column(layout.sequence_nr) if layout.sequence_nr else "0"
     columns = {
-        "persistence_id": (
-            f"CONVERT(LEFT({row.persistence_id}, {width}) USING utf8mb4) COLLATE {collation}"
-        ),
+        "persistence_id": exact_id,
         "sequence_nr": f"COALESCE({row.number}, 0)",
         "payload": row.payload,
         "tags": row.tags,
@@ -136,7 +156,7 @@ def _sources(
         "raw_id": raw_id,
         "raw_nr": number,
         # Together these find the row by an index.
-        "row_key": row.column(layout.identity) if layout.identity else raw_id,
+        "row_key": row.column(row_key) if row_key else raw_id,
         "row_nr": number,
     }
 
@@ -145,10 +165,15 @@ def _sources(
         return f"(SELECT {selected} FROM {quoted(table.table)} AS raw {join} WHERE {wanted})"
 
     journal = select(row.is_event if layout.sequence_nr else "FALSE")
+    key = f"{row.listed_key} COLLATE {collation}" if table.numbers_events else row.event_key
     if keyed:
-        join = f"STRAIGHT_JOIN bridge_keys AS known ON known.event_key = {row.event_key}"
-        numbers = dict.fromkeys(("sequence_nr", "raw_nr", "moment"), "known.number")
-        journal = select(row.is_event, join, **numbers)
-    order = {"moment": row.column(layout.id)} if layout.id else {}
-    waiting = select(row.is_event, "", event_key=row.event_key, **order)
+        app, reader = table.reader or ("", "")
+        join = load("backfill", "join_before" if table.reader else "join_keys")
+        known = "known.sequence_nr" if table.reader else "known.number"
+        numbers = dict.fromkeys(("sequence_nr", "raw_nr", "moment"), known)
+        journal = select(row.is_event, join.format(key=key, app=app, reader=reader), **numbers)
+    moment = row.column(layout.id) if layout.id else columns["moment"]
+    rising = found.get(layout.id or "")
+    age = moment if rising and rising.kind in INTEGER_TYPES else columns["moment"]
+    waiting = select(row.is_event, "", event_key=key, event_id=row.event_id, moment=moment, age=age)
     return {"journal": journal, "marked": select("TRUE"), "waiting": waiting}

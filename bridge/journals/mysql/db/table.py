@@ -70,13 +70,18 @@ class MysqlTable:
 
     @property
     def is_unnumbered(self) -> bool:
-        """Whether events get their sequence numbers as they are copied."""
+        """Whether events get their sequence numbers as they are copied or read."""
         return self.layout.sequence_nr is None
 
     @property
+    def numbers_events(self) -> bool:
+        """Whether such events are read from the binary log, so that the relay counts them."""
+        return self.is_unnumbered and self.reader is not None
+
+    @property
     def has_keys(self) -> bool:
-        """Whether such events have an identity, under which `bridge_keys` lists their numbers."""
-        return self.layout.identity is not None
+        """Whether the trigger's events have an identity, under which `bridge_keys` lists them."""
+        return self.layout.identity is not None and self.reader is None
 
     @property
     def triggers(self) -> dict[str, str]:

@@ -174,8 +174,8 @@ class MysqlDatabase:
         live = self._live()
         name = "entity" if self._table.install is None else "entity_outbox"
         if self._table.is_unnumbered:  # its table need not have an index on the id
-            purged = live.sql.for_entity("entity_was_purged", persistence_id, first, last)
-            name = name if live.session.value(*purged) else "entity"
+            lacking = live.sql.for_entity("entity_lacks_copies", persistence_id, first, last)
+            name = name if live.session.value(*lacking) else "entity"
         return live.rows.page(*live.sql.for_entity(name, persistence_id, first, last), limits)
 
     def recent(self, up_to: int, left_out: IdRanges, limit: int) -> Sequence[RowKey]:

@@ -14,6 +14,7 @@ from bridge.journals.mysql.db.session import connect
 from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import MysqlStatements
 from bridge.journals.mysql.db.table import KEYS_TABLE, MysqlTable, quoted
+from bridge.journals.mysql.setup.older_rows import reserved
 from bridge.journals.mysql.setup.unnumbered_events import all_have_keys
 from bridge.journals.ports.verify import (
     Numbers,
@@ -22,7 +23,7 @@ from bridge.journals.ports.verify import (
     source_event,
     state_by_id,
 )
-from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, row_content
+from bridge.journals.shared.verify_digests import MAX_TEXT_BYTES, RowContent, row_content
 from bridge.journals.shared.verify_source import (
     SqlSource,
     position_and_origin,
@@ -150,13 +151,20 @@ class MysqlSource(SqlSource):
     def _read(self, rows: Iterable[_Raw]) -> Iterator[SourceEvent]:
         for row in rows:
             pid, seq, tags, _, _, gone, _, digest, kind, time, *_ = row
-            known = None if len(tags or b"") > MAX_TEXT_BYTES else self._read_tags(decoded(tags))
-            content = None
-            if digest is not None and not gone and len(kind or b"") <= MAX_TEXT_BYTES:
-                text = digest if isinstance(digest, str) else digest.decode()
-                content = row_content(self._table.layout, bytes.fromhex(text), decoded(kind), time)
+            content = None if gone else self._content(digest, kind, time)
             state = self._state(self._cursor, row)
-            yield source_event((pid, seq or 0), known, state, content, gone=bool(gone))
+            yield source_event((pid, seq or 0), self._tags(tags), state, content, gone=bool(gone))
+
+    def _tags(self, tags: bytes | None) -> tuple[str, ...] | None:
+        return None if len(tags or b"") > MAX_TEXT_BYTES else self._read_tags(decoded(tags))
+
+    def _content(
+        self, digest: str | bytes | None, kind: bytes | None, time: int | None
+    ) -> RowContent | None:
+        if digest is None or len(kind or b"") > MAX_TEXT_BYTES:
+            return None
+        text = digest if isinstance(digest, str) else digest.decode()
+        return row_content(self._table.layout, bytes.fromhex(text), decoded(kind), time)
 
     def _raw(self, entities: Sequence[str] | None = None, **parts: str) -> Iterator[_Raw]:
         """Return every row, or those of some entities and of others that compare as equal.
@@ -220,6 +228,7 @@ class MysqlSource(SqlSource):
             return chain.from_iterable(self._session.blocks(statement, BLOCK_ROWS, params))
 
         state = read_state(self._session, "", self._table.table)
+        parts["reserved"] = str(reserved(state))
         listed = all_have_keys(self._session, self._table, state)
         yield from ((*row[:-1], row[-1] or not listed) for row in stream("unnumbered"))
         yield from stream("unnumbered_copies")

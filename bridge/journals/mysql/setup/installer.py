@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from bridge.journals.mysql.binlog.numbered_start import NumberedStart
 from bridge.journals.mysql.binlog.start import forget, renew_start
 from bridge.journals.mysql.db.catalog import engine_of
 from bridge.journals.mysql.db.required_columns import has_unique_key
@@ -17,6 +18,7 @@ from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
 from bridge.journals.mysql.setup.definer import Definer
 from bridge.journals.mysql.setup.inspect import inspect, preconditions
 from bridge.journals.mysql.setup.lock_retry import execute
+from bridge.journals.mysql.setup.older_rows import list_older_rows
 from bridge.journals.mysql.setup.trigger_change import TriggerChange, require_own_triggers
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.unnumbered_events import record_keys
@@ -41,13 +43,15 @@ class MysqlInstaller(Installer):
         self._relay = target.relay
         self._url = target.url
         self._table = target.table
+        self._start = target.start
         self._retry = LockRetry(random_pause(time.sleep, random.Random()), LOCK_LIMIT_S)
 
     def plan(self, relay_role: str | None) -> Sequence[str]:
         with self._connection() as (session, ddl):
             self._precheck(session, ddl)
             change = TriggerChange(session, self._table, ddl)
-            locked = [ddl.lock(), *change.steps(), _UNLOCK] if change.needs_lock else change.steps()
+            steps = change.steps(self._start)
+            locked = [ddl.lock(), *steps, _UNLOCK] if change.needs_lock else steps
             after = [*ddl.grants(relay_role), *change.probe_steps(relay_role)]
             return [step.sql for step in (*change.preparation(), *ddl.tables(), *locked, *after)]
 
@@ -56,7 +60,9 @@ class MysqlInstaller(Installer):
             self._precheck(session, ddl)
             self._change(session, ddl, relay_role)
             self._record(session, ddl)
-            if self._table.reader is not None:
+            if self._table.numbers_events:
+                NumberedStart(session, self._url, self._table, ddl.statements).renew(self._start)
+            elif self._table.reader is not None:
                 renew_start(session, self._url, self._table, ddl.statements)
 
     def removal_plan(self, relay_role: str | None, *, drop_events: bool) -> Sequence[str]:
@@ -107,13 +113,13 @@ class MysqlInstaller(Installer):
 
     def _change(self, session: MysqlSession, ddl: Ddl, relay_role: str | None) -> None:
         change = TriggerChange(session, self._table, ddl)
-        steps = change.steps()  # raises for unfixable problems before anything is changed
+        steps = change.steps(self._start)  # raises for unfixable problems before any change
         self._execute(session, [*change.preparation(), *ddl.tables()])
         change.require_capable_user()
         if change.needs_lock:
             self._execute(session, [ddl.lock()])
             # Rows may have been written since the first check.
-            steps = [*TriggerChange(session, self._table, ddl, change).steps(), _UNLOCK]
+            steps = [*TriggerChange(session, self._table, ddl, change).steps(self._start), _UNLOCK]
         self._execute(session, [*steps, *ddl.grants(relay_role), *change.probe_steps(relay_role)])
 
     def _precheck(self, session: MysqlSession, ddl: Ddl) -> None:
@@ -138,6 +144,7 @@ class MysqlInstaller(Installer):
             values[_INSTALLED_TIME] = str(newest)
         write_state(session, ("", table.table), values, once=True)
         Triggers(session, table).record()
+        list_older_rows(session, self._url, table, ddl.statements)
         record_keys(session, table, ddl.statements)
 
     def _require_no_events(self, session: MysqlSession, ddl: Ddl) -> None:

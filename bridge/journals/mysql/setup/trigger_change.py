@@ -11,7 +11,7 @@ from bridge.journals.mysql.setup.ddl import Ddl, MysqlStep
 from bridge.journals.mysql.setup.definer import Definer
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.mysql.setup.trigger_definitions import UNCOPIED
-from bridge.journals.mysql.setup.unnumbered_events import KEYED, all_have_keys, copying
+from bridge.journals.mysql.setup.unnumbered_events import KEYED, CopyOptions, all_have_keys, copying
 from bridge.journals.shared.interruptions import interrupted_state
 from bridge.journals.shared.witness import new_token
 
@@ -49,6 +49,7 @@ class TriggerChange:
         self._session = session
         self._table = table
         self._ddl = ddl
+        self._is_locked = earlier is not None
         self._triggers = triggers = Triggers(session, table)
         require_own_triggers(triggers, table)
         was_installed = "install" in triggers.state
@@ -69,8 +70,8 @@ class TriggerChange:
         ]
         return [*self._invalidate_cursors(), *misplaced]
 
-    def steps(self) -> list[MysqlStep]:
-        """Return the steps that replace the triggers.
+    def steps(self, start: str) -> list[MysqlStep]:
+        """Return the steps that replace the triggers of a journal with this ``start``.
 
         Raises:
             SetupError: events without sequence numbers cannot be copied.
@@ -80,8 +81,9 @@ class TriggerChange:
         table, triggers, locked = self._table, self._triggers, self.needs_lock
         steps = [MysqlStep(LENIENT_MODE), *self._invalidate_cursors()]
         if table.is_unnumbered:
-            sql, missed = self._ddl.statements, self.cause is not None
-            steps += map(MysqlStep, copying(self._session, table, sql, triggers, missed=missed))
+            sql = self._ddl.statements
+            options = CopyOptions(start, self.cause is not None, self._is_locked)
+            steps += map(MysqlStep, copying(self._session, table, sql, triggers, options))
         if locked:
             steps += [
                 MysqlStep(load("trigger", "forget_created").format(journal=literal(table.table))),

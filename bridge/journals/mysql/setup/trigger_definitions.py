@@ -43,8 +43,7 @@ def definitions(
     layout, tags = table.layout, table.layout.tag_table
     if table.install is None:
         return {}
-    row = RowExpressions(layout, columns, "NEW")
-    bodies = {INSERT_TRIGGER: _body(_copy(layout, row, collation), row.id_text, row.payload)}
+    bodies = {INSERT_TRIGGER: _insert_body(layout, columns, collation)}
     if tags is not None:
         tag = fragment("text", column=f"NEW.{quoted(tags.column)}")
         event = tagged_event("NEW", tags.keys)
@@ -55,6 +54,19 @@ def definitions(
         names = {"trigger": name, "table": quoted(on_table), "label": label}
         found[name] = Definition(label, _sql("create", body=bodies[name], **names))
     return found
+
+
+def _insert_body(layout: Layout, columns: Mapping[str, MysqlColumn], collation: str) -> str:
+    plain = RowExpressions(layout, columns, "NEW")
+    variables = {path: f"bridge_path_{n}" for n, path in enumerate(plain.paths)}
+    row = RowExpressions(layout, columns, "NEW", known=variables)
+    copy = _copy(layout, row, collation)
+    if not variables:
+        return _body(copy, row.id_text, row.payload)
+    assignments = (f"SET {name} = {plain.column(path)}" for path, name in variables.items())
+    copy = _sql("follow_paths", assignments=";\n    ".join(assignments), copy=copy)
+    body = _body(copy, row.id_text, row.payload)
+    return _sql("with_variables", variables=", ".join(variables.values()), body=body)
 
 
 def _copy(layout: Layout, row: RowExpressions, collation: str) -> str:

@@ -3,6 +3,7 @@
 import hashlib
 import json
 from collections.abc import Iterator, Mapping
+from typing import NamedTuple
 
 import structlog
 
@@ -13,16 +14,41 @@ from bridge.journals.mysql.db.session import MysqlSession
 from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, MysqlTable
+from bridge.journals.mysql.setup.older_rows import UNLISTED, reserving
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.ports.findings import Finding, error, warning
-from bridge.journals.ports.outbox import MAX_UNNUMBERED
 
-__all__ = ["KEYED", "all_have_keys", "check_keys", "copying", "record_keys", "warn_of_lost_rows"]
+__all__ = [
+    "KEYED",
+    "CopyOptions",
+    "all_have_keys",
+    "check_keys",
+    "copying",
+    "record_keys",
+    "warn_of_lost_rows",
+]
 
 _log = structlog.get_logger("bridge.journals")
 
 KEYED = "keyed"
 """Key in `bridge_state` of the identity by which `bridge_keys` lists every row of the journal."""
+
+MAX_COPIED = 50_000
+"""Up to this many rows are copied while writers wait; see `older_rows` for more."""
+
+
+class CopyOptions(NamedTuple):
+    """Decides which rows are copied.
+
+    Attributes:
+        start: the journal's ``start``.
+        missed: rows may have been written without the trigger.
+        is_locked: writers are waiting, so checks that scan a large table are not repeated.
+    """
+
+    start: str
+    missed: bool
+    is_locked: bool
 
 
 def check_keys(session: MysqlSession, table: MysqlTable, triggers: Triggers) -> Iterator[Finding]:
@@ -41,6 +67,8 @@ def check_keys(session: MysqlSession, table: MysqlTable, triggers: Triggers) -> 
             f"table {KEYS_TABLE} does not exist, or the user may not read it",
             "run `bridge init` with --relay-role",
         )
+    elif UNLISTED in triggers.state:
+        yield error(f"`bridge init` has not listed all rows of {table.table}", "run `bridge init`")
     elif triggers.have_format_2 and not all_have_keys(session, table, triggers.state):
         yield warning(
             f"{table.table} has rows that {KEYS_TABLE} does not list, since they are older than "
@@ -76,13 +104,9 @@ def copying(
     table: MysqlTable,
     sql: MysqlStatements,
     triggers: Triggers,
-    *,
-    missed: bool,
+    options: CopyOptions,
 ) -> list[str]:
     """Return the statements that precede a new trigger, while the journal is locked.
-
-    Args:
-        missed: rows may have been written without the trigger.
 
     Raises:
         SetupError: the rows cannot be copied quickly, or in their order.
@@ -90,13 +114,18 @@ def copying(
     is_new = "install" not in triggers.state and not triggers.installed
     own_tables = [OUTBOX, *([KEYS_TABLE] if table.has_keys else [])]
     found = [sql.get("install", "empty_table", table=name) for name in own_tables if is_new]
+    if is_new:
+        found.append(load("install", "forget_listing").format(table=literal(table.table)))
+    if is_new and table.has_keys and _only_lists(session, table, sql, options):
+        return [*found, *reserving(table)]
     known = load("install", "last_known") if table.has_keys else "0"
     found.append(sql.get("install", "last_number", known=known))
     if table.has_keys:
         if not is_new and not triggers.have_format_2:
             found += _keys_of_copies(table, sql)
         found.append(load("install", "keep_last_number"))
-    if is_new or (missed and all_have_keys(session, table, triggers.state)):
+    repairs = not is_new and options.missed and all_have_keys(session, table, triggers.state)
+    if repairs or (is_new and options.start != "now"):
         wanted = "TRUE" if is_new else load("install", "is_unknown")
         _require_copyable(session, table, sql, wanted)
         names = ["copy_waiting", *(["add_keys_of_waiting"] if table.has_keys else [])]
@@ -107,14 +136,42 @@ def copying(
     return found
 
 
+def _only_lists(
+    session: MysqlSession, table: MysqlTable, sql: MysqlStatements, options: CopyOptions
+) -> bool:
+    """Return whether the rows at the first installation get numbers, but no copies.
+
+    Raises:
+        SetupError: a backfill could not find them, or not in their order.
+    """
+    if options.start == "now":
+        return bool(_count(session, sql, "TRUE", 1))
+    if _count(session, sql, "TRUE", MAX_COPIED + 1) <= MAX_COPIED:
+        return False
+    if not options.is_locked:
+        _require_order(session, table, sql, "TRUE")
+        if session.value(sql.get("install", "has_unidentified")):
+            raise SetupError(
+                f"{table.table} holds events whose {table.layout.identity} is NULL, which a "
+                "backfill cannot find",
+                "give them an id, delete them, or set `start: now`",
+                code="install-conflict",
+            )
+    return True
+
+
+def _count(session: MysqlSession, sql: MysqlStatements, wanted: str, limit: int) -> int:
+    return int(session.value(sql.get("install", "count_waiting", wanted=wanted), {"limit": limit}))
+
+
 def _keys_of_copies(table: MysqlTable, sql: MysqlStatements) -> list[str]:
     layout = table.layout
     if layout.identity not in layout.headers:
         return []
     path = literal(f"$.{json.dumps(layout.identity, ensure_ascii=False)}")
     event_id = f"NULLIF(JSON_UNQUOTE(JSON_EXTRACT(metadata, {path})), 'null')"
-    key = fragment("event_key", event_id=event_id, id="persistence_id", payload="payload")
-    return [sql.get("install", "add_keys_of_copies", event_key=key, limit=str(MAX_UNNUMBERED))]
+    key = fragment("event_key", event_id=event_id, id="persistence_id", digest="SHA2(payload, 256)")
+    return [sql.get("install", "add_keys_of_copies", event_key=key, limit=str(MAX_COPIED))]
 
 
 def _identity(session: MysqlSession, table: MysqlTable) -> str:
@@ -132,14 +189,24 @@ def _require_copyable(
     Raises:
         SetupError: there are too many events, or two of one entity whose order is unknown.
     """
-    limit = {"limit": MAX_UNNUMBERED + 1}
-    if session.value(sql.get("install", "count_waiting", wanted=wanted), limit) > MAX_UNNUMBERED:
+    if _count(session, sql, wanted, MAX_COPIED + 1) > MAX_COPIED:
+        others = (
+            ""
+            if table.has_keys
+            else ", name their id column as `columns.event_id`, or set `start: now`"
+        )
         raise SetupError(
-            f"{table.table} holds more than {MAX_UNNUMBERED} events without sequence numbers, "
+            f"{table.table} holds more than {MAX_COPIED} events without sequence numbers, "
             "which would have to be copied while its writers wait",
-            "delete those that another relay has published already",
+            f"delete those that another relay has published already{others}",
             code="install-conflict",
         )
+    _require_order(session, table, sql, wanted)
+
+
+def _require_order(
+    session: MysqlSession, table: MysqlTable, sql: MysqlStatements, wanted: str
+) -> None:
     found = session.rows(sql.get("install", "without_order", wanted=wanted))
     if found:
         raise SetupError(

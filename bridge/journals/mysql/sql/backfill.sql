@@ -18,6 +18,14 @@ EXISTS (SELECT 1 FROM bridge_before AS earlier
           AND earlier.persistence_id = {stored_id}
           AND earlier.sequence_nr = journal.sequence_nr)
 
+-- name: join_keys
+-- These two give rows without sequence numbers the numbers under which they are listed.
+STRAIGHT_JOIN bridge_keys AS known ON known.event_key = {key}
+
+-- name: join_before
+STRAIGHT_JOIN bridge_before AS known
+ON known.app = '{app}' AND known.journal = '{reader}' AND known.persistence_id = {key}
+
 -- name: was_purged
 EXISTS (SELECT 1 FROM bridge_purged AS noted
         WHERE noted.persistence_id = {exact_id}

@@ -94,3 +94,29 @@ FROM JSON_TABLE(%(rows)s, '$[*]' COLUMNS (pid VARCHAR(255) CHARACTER SET utf8mb4
                                           nr BIGINT PATH '$[1]',
                                           transactions BIGINT PATH '$[2]',
                                           number BIGINT PATH '$[3]')) AS events
+
+-- name: logged_rows
+-- The limit makes the server decode each value once, and not in each expression that reads it.
+(SELECT bridge_row, {selected}
+ FROM JSON_TABLE('{rows}', '$[*]' COLUMNS (bridge_row FOR ORDINALITY, {declared})) AS sent
+ LIMIT {count})
+
+-- name: evaluate
+-- Returns strings as bytes, which no driver fails to decode.
+SELECT {is_event}, CONVERT({persistence_id} USING binary), COALESCE({number}, 0), {time},
+       CONVERT({payload} USING binary), CONVERT({tags} USING binary),
+       CONVERT({event_type} USING binary), CONVERT({metadata} USING binary)
+FROM {source} AS raw ORDER BY raw.bridge_row
+
+-- name: clock_us
+SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))
+
+-- name: floor
+SELECT MAX(age) FROM {waiting} AS waiting
+
+-- name: remove_before
+DELETE FROM bridge_before
+WHERE app = %(app)s AND journal = %(journal)s AND persistence_id IN %(keys)s
+
+-- name: has_before
+SELECT EXISTS (SELECT 1 FROM bridge_before WHERE app = %(app)s AND journal = %(journal)s)

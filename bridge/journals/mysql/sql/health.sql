@@ -28,7 +28,7 @@ SELECT tags FROM (SELECT LEFT(CONVERT({copied_tags} USING binary), 65536) AS tag
                   FROM {read_table} ORDER BY ordering DESC LIMIT %(rows)s) AS newest
 
 -- name: some_tag_lists
-SELECT LEFT(CONVERT(tags USING binary), 65536) FROM {journal} AS source LIMIT %(rows)s
+SELECT LEFT(CONVERT(tags USING binary), 65536) FROM {waiting} AS source LIMIT %(rows)s
 
 -- name: outbox_rows
 SELECT COUNT(*) FROM (SELECT 1 FROM {read_table} LIMIT %(limit)s) AS found

@@ -68,6 +68,23 @@ SELECT COUNT(*) FROM (SELECT 1 FROM {waiting} AS waiting WHERE {wanted} LIMIT %(
 SELECT persistence_id FROM {waiting} AS waiting WHERE {wanted}
 GROUP BY persistence_id, moment HAVING COUNT(*) > 1 LIMIT 1
 
+-- name: keys_in_order
+SELECT event_key FROM {waiting} AS waiting WHERE {wanted}
+GROUP BY event_key ORDER BY MIN(moment), MIN(row_key)
+
+-- name: has_unidentified
+SELECT EXISTS (SELECT 1 FROM {waiting} AS waiting WHERE event_key IS NULL)
+
+-- name: last_listed
+SELECT COALESCE(MAX(number), 0) FROM bridge_keys WHERE number < %(reserved)s
+
+-- name: add_keys
+-- The trigger has listed a key first if its event was inserted again meanwhile.
+INSERT IGNORE INTO bridge_keys (number, event_key) VALUES {values}
+
+-- name: forget_listing
+DELETE FROM bridge_state WHERE app = '' AND journal = {table} AND `key` IN ('reserved', 'unlisted')
+
 -- name: drop_trigger
 DROP TRIGGER IF EXISTS {trigger}
 

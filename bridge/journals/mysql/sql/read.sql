@@ -85,9 +85,12 @@ ORDER BY 2 LIMIT %(limit)s
 SELECT {backfill_columns}, NULL FROM {journal} AS journal WHERE {rows_of_entity}
 ORDER BY raw_nr LIMIT %(limit)s
 
--- name: entity_was_purged
+-- name: entity_lacks_copies
+-- Whether copies were purged, or the numbers are among those of rows that `bridge init` only listed.
 SELECT EXISTS (SELECT 1 FROM bridge_purged
                WHERE persistence_id = %(pid)s AND first_nr <= %(last)s AND last_nr >= %(first)s)
+    OR EXISTS (SELECT 1 FROM bridge_state
+               WHERE app = '' AND `key` = 'reserved' AND CAST(value AS SIGNED) > %(first)s)
 
 -- name: recent
 SELECT ordering, {read_id}, sequence_nr FROM {read_table}

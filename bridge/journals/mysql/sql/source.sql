@@ -17,6 +17,15 @@ IF({is_utf8}, CONVERT({column} USING utf8mb4), HEX({column}))
 -- name: is_utf8
 CONVERT(CONVERT({column} USING utf8mb4) USING binary) <=> {column}
 
+-- name: document
+-- A JSON column may hold its document as a string.
+IF(ASCII({text}) = 34 AND JSON_VALID({text}), JSON_UNQUOTE({text}), {text})
+
+-- name: member
+-- An object arrives as its JSON, and so does a string that holds JSON.
+IF(JSON_VALID({document}),
+   JSON_UNQUOTE(NULLIF(CONCAT(JSON_EXTRACT({document}, {path}), ''), 'null')), NULL)
+
 -- name: uuid
 LOWER(CONCAT_WS('-', HEX(SUBSTRING({column}, 1, 4)), HEX(SUBSTRING({column}, 5, 2)),
                 HEX(SUBSTRING({column}, 7, 2)), HEX(SUBSTRING({column}, 9, 2)),
@@ -54,6 +63,24 @@ IF({column} <=> NULL, 0,
 
 -- name: time_timestamp
 IF({column} <=> NULL, 0, CAST(FLOOR(NULLIF(UNIX_TIMESTAMP({column}), 0) * 1000) AS SIGNED))
+
+-- name: time_text
+-- The server would read an offset in the session's time zone, or not at all.
+CASE WHEN {text} IS NULL THEN 0
+     WHEN OCTET_LENGTH({text}) > 64 THEN NULL
+     WHEN {text} REGEXP '^[0-9]{{13}}$' THEN CAST({text} AS SIGNED)
+     WHEN {text} REGEXP '^[0-9]{{10}}([.][0-9]+)?$'
+     THEN CAST(FLOOR(CAST({text} AS DECIMAL(50, 25)) * 1000) AS SIGNED)
+     WHEN {text} REGEXP CONCAT('^[0-9]{{4}}(-[0-9][0-9]){{2}}([T ][0-9][0-9]:[0-9][0-9]',
+       '(:[0-9][0-9]([.][0-9]+)?)? ?(Z|UTC|[+-][0-9][0-9](:?[0-9][0-9])?)?)?$')
+     THEN TIMESTAMPDIFF(MICROSECOND, '1970-01-01', CAST(REPLACE(REGEXP_SUBSTR(UPPER({text}),
+            '^.{{10}}(.[0-9:]+([.][0-9]{{1,3}})?)?'), 'T', ' ') AS DATETIME(3))) DIV 1000
+          - ({zone} DIV 100 * 60 + {zone} MOD 100) * 60000 END
+
+-- name: zone
+-- The offset of a time in ISO 8601 as a number: -530 for -05:30, and 0 without one.
+CAST(RPAD(REPLACE(COALESCE(REGEXP_SUBSTR(SUBSTRING({text}, 11), '[+-].*'), ''), ':', ''), 5, '0')
+     AS SIGNED)
 
 -- name: time_none
 TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000
@@ -98,7 +125,7 @@ IF({is_utf8}, {metadata}, {problem})
 
 -- name: event_key
 IF({event_id} IS NULL, NULL, UNHEX(LEFT(SHA2(CONCAT_WS('/', SHA2({event_id}, 256),
-   COALESCE(SHA2({id}, 256), ''), SHA2({payload}, 256)), 256), 32)))
+   COALESCE(SHA2({id}, 256), ''), {digest}), 256), 32)))
 
 -- name: wanted
 NOT ({column} <=> {value})

@@ -27,6 +27,20 @@ BEGIN
   {copy};
 END
 
+-- name: with_variables
+BEGIN
+  DECLARE {variables} LONGTEXT CHARACTER SET utf8mb4;
+  {body};
+END
+
+-- name: follow_paths
+-- Follows each path into JSON once. MySQL's JSON_VALID fails at more than 100 levels of nesting.
+BEGIN
+    DECLARE CONTINUE HANDLER FOR 3157 BEGIN END;
+    {assignments};
+  END;
+  {copy}
+
 -- name: keep
 INSERT INTO bridge_outbox (ordering, persistence_id, sequence_nr, event_type, payload)
 VALUES (-(UUID_SHORT() & 9223372036854775807), {uncopied}, UUID_SHORT() & 9223372036854775807,

@@ -38,7 +38,7 @@ ORDER BY journal.paged_id, journal.sequence_nr
 -- name: unnumbered
 -- Rows without sequence numbers have no index to page by, so this is read as a stream.
 SELECT {exact_id}, known.number, journal.tags, copied.ordering, known.number, 0,
-       copied.ordering IS NULL, journal.digest, journal.event_type, journal.time_ms,
+       copied.ordering IS NULL AND known.number > {reserved}, journal.digest, journal.event_type, journal.time_ms,
        journal.event_key IS NULL
 FROM (SELECT persistence_id, event_key, {tag_bytes} AS tags, {digest} AS digest,
              {type_bytes} AS event_type, {time} AS time_ms
@@ -123,3 +123,7 @@ FROM {page} AS journal
 LEFT JOIN bridge_listed AS listed
   ON listed.persistence_id = {stored_id} AND listed.sequence_nr = journal.sequence_nr
 ORDER BY journal.paged_id, journal.sequence_nr
+
+-- name: identified_rows
+SELECT persistence_id, CONVERT(event_id USING binary), age, {tag_bytes}, {digest}, {type_bytes}, {time}
+FROM {waiting} AS source

@@ -1,0 +1,224 @@
+"""Map logged values to events with the layout's SQL, which the trigger and the backfill use too.
+
+A page's values are sent back to the server. A payload that no expression reads stays here.
+"""
+
+import hashlib
+import json
+import uuid
+from base64 import b64encode
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import groupby
+from typing import Any, NamedTuple
+
+from bridge.core.model.paging import PageLimits
+from bridge.core.model.rows import JournalRow
+from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.rows import RowValues
+from bridge.journals.mysql.binlog.table_map import ColumnKind, LoggedColumn
+from bridge.journals.mysql.binlog.values import Value, Withheld
+from bridge.journals.mysql.db.catalog import MysqlColumn, columns
+from bridge.journals.mysql.db.column_sql import RowExpressions
+from bridge.journals.mysql.db.row_fetcher import decoded
+from bridge.journals.mysql.db.session import MysqlSession, TooDeepError
+from bridge.journals.mysql.db.statements import load
+from bridge.journals.mysql.db.table import MysqlTable, quoted
+from bridge.journals.shared.page_builder import Content, take_page
+from bridge.layouts import TagColumn, reference
+
+__all__ = ["CommittedRow", "RowEvaluator"]
+
+_STATEMENT_BYTES = 524_288
+"""Values per statement, unless a single row has more."""
+
+_VALUE_OVERHEAD = 32
+_STATEMENT_OVERHEAD = 1_024
+
+
+class CommittedRow(NamedTuple):
+    """A row's values, the commit time of its transaction, and its sort key."""
+
+    logged: RowValues
+    committed_ms: int
+    place: tuple[str, int]
+
+
+class RowEvaluator:
+    """Converts the rows of one table, with queries in `session`.
+
+    Args:
+        as_keys: give each event its `RowExpressions.listed_key` as the persistence id.
+    """
+
+    def __init__(
+        self, session: MysqlSession, table: MysqlTable, limits: PageLimits, *, as_keys: bool = False
+    ) -> None:
+        self._session = session
+        self._display_name = table.table
+        self._layout = layout = table.layout
+        self._make = table.row_maker
+        self._limits = limits
+        self._as_keys = as_keys
+        self._payload = reference(layout.payload).column.lower()
+        prefixes = layout.tags.prefixes if isinstance(layout.tags, TagColumn) else ()
+        others = (*layout.key, *layout.headers, *prefixes, layout.tag_column, layout.timestamp)
+        more = (layout.event_type, layout.metadata, layout.identity, layout.skip and layout.skip[0])
+        self._not_payload = {reference(name).column.lower() for name in (*others, *more) if name}
+        # The log describes MariaDB's UUID as BINARY(16).
+        found = columns(session, table.table).items()
+        self._uuids = {name.lower() for name, column in found if column.kind == "uuid"}
+        self._packet_bytes = int(session.value("SELECT @@max_allowed_packet"))
+
+    def events(self, rows: Sequence[CommittedRow]) -> list[JournalRow]:
+        """Return the events among the rows, in their order.
+
+        Raises:
+            OperatorError: a row's values do not fit in a statement.
+        """
+        return [event for block in _blocks(rows) for event in self._events(block)]
+
+    def _events(self, rows: Sequence[CommittedRow]) -> Iterator[JournalRow]:
+        logged = rows[0].logged.columns
+        names = [column.name.lower() for column in logged]
+        kinds = {name: self._kind(column) for name, column in zip(names, logged, strict=True)}
+        at = names.index(self._payload)
+        is_copied = (
+            self._payload not in self._not_payload
+            and not reference(self._layout.payload).members
+            and kinds[self._payload] == ("blob" if self._layout.binary else "text")
+        )
+        sent = [
+            [
+                _digest(value) if is_copied and name == self._payload else _sent(value, kind)
+                for (name, kind), value in zip(kinds.items(), row.logged.values, strict=False)
+            ]
+            for row in rows
+        ]
+        for row, found in zip(rows, self._select(sent, kinds, is_copied=is_copied), strict=True):
+            is_event, pid, number, time, payload, *texts = found
+            if not is_event:
+                continue
+            values = row.logged.values
+            if is_copied:
+                payload = values[at] if isinstance(values[at], bytes) else None
+            payload_bytes, text_bytes = len(payload or b""), sum(len(text or b"") for text in texts)
+            for name, value in zip(names, values, strict=False):
+                if isinstance(value, Withheld):
+                    payload_bytes = value.size if name == self._payload else payload_bytes
+                    text_bytes += value.size if name in self._not_payload else 0
+            tags, kind, metadata = map(decoded, texts)
+            time = time if self._layout.timestamp else row.committed_ms
+            raw = (decoded(pid), number, None, 0, None, time, None, None, None, *row.place)
+            content = Content(payload_bytes, text_bytes, payload, tags, kind, None, metadata)
+            yield from take_page([raw], self._make, {raw: content}.get, self._limits)[0]
+
+    def _kind(self, column: LoggedColumn) -> str:
+        """Return the type that the expressions assume; those for a DATETIME take its string."""
+        if column.kind in (ColumnKind.INTEGER, ColumnKind.BIT):
+            return "bit" if column.kind is ColumnKind.BIT else "bigint"
+        if column.kind in (ColumnKind.SCALAR, ColumnKind.JSON) or column.charset != "binary":
+            return "text"
+        if column.padded_to == 16 and column.name.lower() in self._uuids:
+            return "uuid"
+        return "binary" if column.padded_to else "blob"
+
+    def _select(
+        self, sent: list[list[Any]], kinds: Mapping[str, str], *, is_copied: bool
+    ) -> Sequence[tuple[Any, ...]]:
+        source = _source(sent, kinds)
+
+        def expressions(unparsed: Collection[str] = ()) -> RowExpressions:
+            return RowExpressions(
+                self._layout,
+                {n: MysqlColumn(kinds[n.lower()], None, False) for n in self._layout.names},
+                "raw",
+                copied=False,
+                known=dict.fromkeys(unparsed, "NULL"),
+                payload_digest=f"CONVERT(raw.{quoted(self._payload)} USING utf8mb4)"
+                if is_copied
+                else None,
+            )
+
+        row = expressions()
+        try:
+            return self._evaluate(row, source, is_copied=is_copied)
+        except TooDeepError:
+            if len(sent) > 1:
+                return [self._select([one], kinds, is_copied=is_copied)[0] for one in sent]
+        unparsed = [path for path in row.paths if self._is_too_deep(row.column(path), source)]
+        return self._evaluate(expressions(unparsed), source, is_copied=is_copied)
+
+    def _is_too_deep(self, value: str, source: str) -> bool:
+        try:
+            self._session.rows(f"SELECT OCTET_LENGTH({value}) FROM {source} AS raw")
+        except TooDeepError:
+            return True
+        return False
+
+    def _evaluate(
+        self, row: RowExpressions, source: str, *, is_copied: bool
+    ) -> Sequence[tuple[Any, ...]]:
+        statement = load("binlog", "evaluate").format(
+            is_event=row.is_event,
+            persistence_id=row.listed_key if self._as_keys else row.persistence_id,
+            number=row.number,
+            time=row.time,
+            payload="NULL" if is_copied else row.payload,
+            tags=row.tags,
+            event_type=row.text(self._layout.event_type),
+            metadata=row.metadata,
+            source=source,
+        )
+        if (size := len(statement) + _STATEMENT_OVERHEAD) > self._packet_bytes:
+            raise OperatorError(
+                f"journal {self._display_name}: a row of the binary log needs a statement of "
+                f"{size:,} bytes, but max_allowed_packet is {self._packet_bytes:,}",
+                "raise max_allowed_packet on the server, and start again",
+                code="database-error",
+            )
+        return self._session.rows(statement)
+
+
+def _blocks(rows: Sequence[CommittedRow]) -> Iterator[list[CommittedRow]]:
+    """Yield runs of rows that have the same columns, and fit in a statement."""
+    for _, alike in groupby(rows, key=lambda row: id(row.logged.columns)):
+        block: list[CommittedRow] = []
+        room = _STATEMENT_BYTES
+        for row in alike:
+            size = row.logged.size + _VALUE_OVERHEAD * len(row.logged.columns)
+            if block and size > room:
+                yield block
+                block, room = [], _STATEMENT_BYTES
+            block.append(row)
+            room -= size
+        yield block
+
+
+def _sent(value: Value, kind: str) -> str | None:
+    """Return an integer in digits, and bytes in Base64; None for a value that was skipped."""
+    if isinstance(value, bytes):
+        return b64encode(str(uuid.UUID(bytes=value)).encode() if kind == "uuid" else value).decode()
+    return str(value) if isinstance(value, int) else None
+
+
+def _digest(value: Value) -> str | None:
+    if not isinstance(value, bytes):
+        return None
+    return b64encode(hashlib.sha256(value).hexdigest().encode()).decode()
+
+
+def _source(sent: list[list[Any]], kinds: Mapping[str, str]) -> str:
+    """Return the rows as a table expression; no value has a character that SQL must escape."""
+    declared, selected = [], []
+    for at, (name, kind) in enumerate(kinds.items()):
+        is_integer = kind in {"bigint", "bit"}
+        declared.append(f"v{at} {'DECIMAL(20)' if is_integer else 'LONGTEXT'} PATH '$[{at}]'")
+        value = f"v{at}" if is_integer else f"FROM_BASE64(v{at})"
+        value = f"CONVERT({value} USING utf8mb4)" if kind in {"text", "uuid"} else value
+        selected.append(f"{value} AS {quoted(name)}")
+    return load("binlog", "logged_rows").format(
+        selected=", ".join(selected),
+        declared=", ".join(declared),
+        rows=json.dumps(sent, separators=(",", ":")),
+        count=len(sent),
+    )

@@ -1,0 +1,141 @@
+"""The start position of a journal whose relay numbers the events, and the numbers of its backfill.
+
+The log may hold the only copy of an event. So `bridge init` replaces a start only after a reader
+has asked for that, and then keeps as much of the log as the server still has. A row that is in the
+log after the start is left out of the backfill.
+"""
+
+from itertools import count, islice
+
+from bridge.core.model.gtids import GtidState
+from bridge.errors import OperatorError
+from bridge.journals.mysql.binlog.gtid_range import oldest_retained
+from bridge.journals.mysql.binlog.reader import pending_keys
+from bridge.journals.mysql.binlog.reset_detector import NOTED_EVENT
+from bridge.journals.mysql.binlog.rows import UnreadableError
+from bridge.journals.mysql.binlog.start import (
+    ABANDONED,
+    BEGAN,
+    BLOCK_ROWS,
+    add_keys,
+    discard_start,
+    forget_keys,
+    forget_reset_log,
+    is_available,
+    open_snapshot,
+    start_position,
+)
+from bridge.journals.mysql.db.session import MysqlSession
+from bridge.journals.mysql.db.state import read_state, write_state
+from bridge.journals.mysql.db.statements import MysqlStatements, load
+from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.mysql.setup.older_rows import warn_of_unknown_order
+from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering
+from bridge.journals.shared.witness import REANCHOR
+
+__all__ = ["NumberedStart", "numbering_of", "request_start", "require_numbering"]
+
+_REQUESTED = "binlog_start_requested"
+"""Key of the reason why the start position or its numbers must not serve a new cursor."""
+
+
+def numbering_of(session: MysqlSession, reader: tuple[str, str]) -> Numbering | None:
+    """Return the numbers at the start position; None if there is none."""
+    found = read_state(session, *reader).get(NUMBERING_KEY)
+    return None if found is None else Numbering.parse(found)
+
+
+def request_start(session: MysqlSession, reader: tuple[str, str], why: str) -> None:
+    """Make the next `bridge init` set a new start position, with higher numbers."""
+    write_state(session, reader, {_REQUESTED: why})
+
+
+def require_numbering(session: MysqlSession, reader: tuple[str, str], known: Numbering) -> None:
+    """Raise `OperatorError` unless `bridge_before` still lists the backfill of `known`."""
+    why = read_state(session, *reader).get(_REQUESTED)
+    if why is None and numbering_of(session, reader) != known:
+        why = "it was replaced during the backfill"
+    if why is not None:
+        raise OperatorError(
+            f"journal {reader[1]}: its start position in the binary log cannot be used: {why}",
+            f"run `bridge init`, which sets a new start position; {REANCHOR}",
+            code="log-lost",
+        )
+
+
+class NumberedStart:
+    """The part of `bridge init` that sets the start position."""
+
+    def __init__(
+        self, session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
+    ) -> None:
+        self._session = session
+        self._url = url
+        self._table = table
+        self._sql = sql
+        self._reader = app, journal = table.reader or ("", "")
+        self._named = {"app": app, "journal": journal}
+
+    def renew(self, start: str) -> None:
+        """Set the start position, unless there is one that no reader has found unusable.
+
+        If this is interrupted, no new cursor starts until it is run again.
+        """
+        session, reader = self._session, self._reader
+        if forget_reset_log(session, reader, self._table.table):
+            discard_start(session, reader, "the binary log was reset")
+        state = read_state(session, *reader)
+        if {BEGAN, NUMBERING_KEY} <= state.keys() and not {_REQUESTED, ABANDONED} & state.keys():
+            return
+        request_start(session, reader, "`bridge init` has not finished")
+        forget_keys(session, reader)
+        retained = None if ABANDONED in state else self._retained()
+        with open_snapshot(session, self._url) as (snapshot, seen, until):
+            numbering = self._number_rows(snapshot, start)
+        began = seen if retained is None else retained
+        self._remove_logged(began, until)
+        with session.transaction():
+            write_state(session, reader, {BEGAN: str(began), NUMBERING_KEY: numbering.text})
+            for key in (_REQUESTED, ABANDONED, NOTED_EVENT):
+                session.rows(load("state", "forget"), {**self._named, "key": key})
+
+    def _retained(self) -> GtidState | None:
+        """Return the earlier start, or else the oldest position after it that the log has."""
+        began = start_position(self._session, self._reader)
+        if began is None or numbering_of(self._session, self._reader) is None:
+            return None
+        for since in (began, oldest_retained(self._session)):
+            if since.covers(began) and is_available(self._session, self._url, self._table, since):
+                return since
+        return None
+
+    def _number_rows(self, snapshot: MysqlSession, start: str) -> Numbering:
+        """Number the backfill. With ``start: now``, it is what was written since the first init."""
+        session, sql = self._session, self._sql
+        earlier = numbering_of(session, self._reader)
+        last = max(int(session.value(load("binlog", "clock_us"))), earlier.last if earlier else 0)
+        if start == "now" and (earlier is None or earlier.start != start):
+            highest = snapshot.value(sql.get("binlog", "floor"))
+            return Numbering(start, last, None if highest is None else int(highest))
+        floor = earlier.floor if earlier and start == "now" else None
+        wanted = "TRUE" if floor is None else f"age > {floor}"
+        warn_of_unknown_order(snapshot, self._table, sql, wanted)
+        statement = sql.get("install", "keys_in_order", wanted=wanted)
+        for block in snapshot.blocks(statement, BLOCK_ROWS):
+            keys = [(key, number) for (key,), number in zip(block, count(last + 1), strict=False)]
+            add_keys(session, self._reader, keys)
+            last += len(keys)
+        return Numbering(start, last, floor)
+
+    def _remove_logged(self, since: GtidState, until: GtidState) -> None:
+        """Take the rows that were inserted between two positions out of the backfill."""
+        session = self._session
+        if not session.value(load("binlog", "has_before"), self._named):
+            return
+        keys = pending_keys(session, self._url, self._table, since, until)
+        try:
+            while block := list(islice(keys, BLOCK_ROWS)):
+                session.rows(load("binlog", "remove_before"), {**self._named, "keys": block})
+        except UnreadableError as e:
+            discard_start(session, self._reader, e.what)
+            raise

@@ -1,0 +1,75 @@
+"""Number the rows without sequence numbers that predate the trigger, while writers continue.
+
+Under the journal's lock, `bridge init` only reserves the lowest numbers. Afterwards it lists the
+rows' keys under those numbers in `bridge_keys`. They get no copies: they are the backfill.
+"""
+
+from collections.abc import Mapping
+from itertools import count
+
+import structlog
+
+from bridge.journals.mysql.db.column_sql import literal
+from bridge.journals.mysql.db.session import MysqlSession, connect
+from bridge.journals.mysql.db.state import read_state
+from bridge.journals.mysql.db.statements import MysqlStatements, load
+from bridge.journals.mysql.db.table import MysqlTable
+
+__all__ = ["UNLISTED", "list_older_rows", "reserved", "reserving", "warn_of_unknown_order"]
+
+RESERVED_NUMBERS = 10**12
+"""More than any table has rows, so that they need not be counted under the lock."""
+
+UNLISTED = "unlisted"
+"""This key is in `bridge_state` until the last of these rows is listed."""
+
+_RESERVED = "reserved"
+_BLOCK_ROWS = 2_000
+
+_log = structlog.get_logger("bridge.journals")
+
+
+def reserved(state: Mapping[str, str]) -> int:
+    """Return the number up to which events never had a copy."""
+    return int(state.get(_RESERVED, 0))
+
+
+def reserving(table: MysqlTable) -> list[str]:
+    """Return the statements that make the trigger continue after the reserved numbers."""
+    write = load("install", "write_state")
+    values = {_RESERVED: str(RESERVED_NUMBERS), "copied_by_init": str(RESERVED_NUMBERS)}
+    return [
+        f"SET @bridge_last = {RESERVED_NUMBERS}",
+        load("install", "keep_last_number"),
+        *(
+            write.format(table=literal(table.table), key=literal(key), value=literal(value))
+            for key, value in (values | {UNLISTED: ""}).items()
+        ),
+    ]
+
+
+def list_older_rows(
+    session: MysqlSession, url: str, table: MysqlTable, sql: MysqlStatements
+) -> None:
+    """List the rows that `reserving` has left; an interrupted run continues where it stopped."""
+    state = read_state(session, "", table.table)
+    if UNLISTED not in state:
+        return
+    last = int(session.value(load("install", "last_listed"), {"reserved": reserved(state)}))
+    numbers, wanted = count(last + 1), load("install", "is_unknown")
+    with connect(url, "listing the backfill") as snapshot:
+        warn_of_unknown_order(snapshot, table, sql, wanted)
+        for block in snapshot.blocks(
+            sql.get("install", "keys_in_order", wanted=wanted), _BLOCK_ROWS
+        ):
+            values = ", ".join(f"({next(numbers)}, x'{key.hex()}')" for (key,) in block)
+            session.rows(load("install", "add_keys").format(values=values))
+    session.rows(load("state", "forget"), {"app": "", "journal": table.table, "key": UNLISTED})
+
+
+def warn_of_unknown_order(
+    session: MysqlSession, table: MysqlTable, sql: MysqlStatements, wanted: str
+) -> None:
+    """Log if no column orders two of the `wanted` rows of one entity."""
+    if session.rows(sql.get("install", "without_order", wanted=wanted)):
+        _log.warning("backfill_order_unknown", table=table.table)
