@@ -206,7 +206,7 @@ def test_waiting_events_that_cannot_be_copied_in_order_are_refused(
     with pytest.raises(SetupError, match="nothing shows their order"):
         subject.installer().install(None)
     assert len(subject.run("SHOW TABLES")) == 1
-    monkeypatch.setattr(unnumbered, "MAX_COPIED", 1)
+    monkeypatch.setattr(unnumbered, "MAX_UNNUMBERED", 1)
     with pytest.raises(SetupError, match="nothing shows their order"):
         subject.installer().install(None)
     subject.table = replace(subject.table, columns=replace(DEBEZIUM.shape, event_id=None))

@@ -33,7 +33,7 @@ class _Outbox(MysqlSubject):
 
 @pytest.fixture
 def outbox(mysql_url, monkeypatch):
-    monkeypatch.setattr("bridge.journals.mysql.setup.unnumbered_events.MAX_COPIED", 3)
+    monkeypatch.setattr("bridge.journals.mysql.setup.unnumbered_events.MAX_UNNUMBERED", 3)
     monkeypatch.setattr(older_rows, "_BLOCK_ROWS", 2)
     table = MysqlTable("debezium-outbox", "outbox", "outbox", None, _ORDERED)
     with closing(_Outbox(mysql_url, table)) as subject:

@@ -17,6 +17,7 @@ from bridge.journals.mysql.db.table import KEYS_TABLE, OUTBOX, MysqlTable
 from bridge.journals.mysql.setup.older_rows import UNLISTED, reserving
 from bridge.journals.mysql.setup.trigger_check import Triggers
 from bridge.journals.ports.findings import Finding, error, warning
+from bridge.journals.ports.outbox import MAX_UNNUMBERED
 
 __all__ = [
     "KEYED",
@@ -32,9 +33,6 @@ _log = structlog.get_logger("bridge.journals")
 
 KEYED = "keyed"
 """Key in `bridge_state` of the identity by which `bridge_keys` lists every row of the journal."""
-
-MAX_COPIED = 50_000
-"""Up to this many rows are copied while writers wait; see `older_rows` for more."""
 
 
 class CopyOptions(NamedTuple):
@@ -146,7 +144,7 @@ def _only_lists(
     """
     if options.start == "now":
         return bool(_count(session, sql, "TRUE", 1))
-    if _count(session, sql, "TRUE", MAX_COPIED + 1) <= MAX_COPIED:
+    if _count(session, sql, "TRUE", MAX_UNNUMBERED + 1) <= MAX_UNNUMBERED:
         return False
     if not options.is_locked:
         _require_order(session, table, sql, "TRUE")
@@ -171,7 +169,7 @@ def _keys_of_copies(table: MysqlTable, sql: MysqlStatements) -> list[str]:
     path = literal(f"$.{json.dumps(layout.identity, ensure_ascii=False)}")
     event_id = f"NULLIF(JSON_UNQUOTE(JSON_EXTRACT(metadata, {path})), 'null')"
     key = fragment("event_key", event_id=event_id, id="persistence_id", digest="SHA2(payload, 256)")
-    return [sql.get("install", "add_keys_of_copies", event_key=key, limit=str(MAX_COPIED))]
+    return [sql.get("install", "add_keys_of_copies", event_key=key, limit=str(MAX_UNNUMBERED))]
 
 
 def _identity(session: MysqlSession, table: MysqlTable) -> str:
@@ -189,14 +187,14 @@ def _require_copyable(
     Raises:
         SetupError: there are too many events, or two of one entity whose order is unknown.
     """
-    if _count(session, sql, wanted, MAX_COPIED + 1) > MAX_COPIED:
+    if _count(session, sql, wanted, MAX_UNNUMBERED + 1) > MAX_UNNUMBERED:
         others = (
             ""
             if table.has_keys
             else ", name their id column as `columns.event_id`, or set `start: now`"
         )
         raise SetupError(
-            f"{table.table} holds more than {MAX_COPIED} events without sequence numbers, "
+            f"{table.table} holds more than {MAX_UNNUMBERED} events without sequence numbers, "
             "which would have to be copied while its writers wait",
             f"delete those that another relay has published already{others}",
             code="install-conflict",
