@@ -1,21 +1,13 @@
 """Assemble the configuration, and a report of what was left out or assumed."""
 
-import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from io import StringIO
-from textwrap import wrap
 from typing import Any, Final
 
-from pydantic import ValidationError
-from ruamel.yaml import YAML
-
-from bridge.config import Config
-from bridge.config.validation_errors import explain
-from bridge.config.values import NAME_LENGTH_MAX
 from bridge.config.variables import expand, referenced
 from bridge.errors import ConfigError
+from bridge.ops.config_text import app_name, commented_yaml, masked_controls, validated
 from bridge.ops.debezium_import.connector import Connector
 from bridge.ops.debezium_import.database import outbox_table
 from bridge.ops.debezium_import.records import RouterTranslation, router_prefix
@@ -66,7 +58,6 @@ _BROKER_OPTIONS: Final = (
     "schema.history.internal.kafka.bootstrap.servers",
 )
 _LOCAL_BROKER: Final = "localhost:9092"
-_COMMENT_WIDTH: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,9 +91,8 @@ def translate(
     outbox = outbox_table(connector, table)
     router = router_prefix(connector)
     records = RouterTranslation(connector, router, outbox, column_types)
-    name = re.sub(r"[^a-z0-9]+", "-", connector.get("name").lower())[:NAME_LENGTH_MAX].strip("-")
     config = {
-        "app": app or name or "outbox",
+        "app": app or app_name(connector.get("name")),
         "kafka": {"bootstrap_servers": _brokers(connector, bootstrap_servers)},
         "journals": {"outbox": outbox.journal_keys | {"columns": records.columns}},
         "topics": topics_section(connector, router),
@@ -115,14 +105,10 @@ def translate(
         if not any(fnmatchcase(option, glob) for glob in _NOT_NEEDED):
             known = (text for glob, text in _DIFFERENCES.items() if fnmatchcase(option, glob))
             connector.reject(option, next(known, ""))
-    text = StringIO()
-    text.writelines(f"{line}\n" for line in _report(connector))
-    yaml = YAML()
-    yaml.width = 10_000
-    yaml.indent(sequence=4, offset=2)
-    yaml.dump(config, text)
-    names = [_printable(option) for option in sorted(connector.unsupported)]
-    return Translation(text.getvalue(), names, len(connector.assumptions))
+    names = [masked_controls(option) for option in sorted(connector.unsupported)]
+    return Translation(
+        commented_yaml(_report(connector), config), names, len(connector.assumptions)
+    )
 
 
 def _brokers(connector: Connector, given: str | None) -> str:
@@ -138,34 +124,18 @@ def _validate(config: dict[str, Any], url: str) -> None:
     expanded = expand(url, dict.fromkeys(referenced(url), "1"))
     journal = config["journals"]["outbox"] | {"url": expanded}
     try:
-        Config.model_validate(config | {"journals": {"outbox": journal}})
-    except ValidationError as error:
-        problems = "; ".join(map(str, explain(error, {})))
+        validated(config | {"journals": {"outbox": journal}})
+    except ConfigError as error:
         raise ConfigError(
-            f"connector: its translation is not a valid configuration: {problems}",
+            f"connector: its translation is not a valid configuration: {error.what}",
             "correct the argument, or change the option in a copy of the file",
         ) from None
 
 
-def _report(connector: Connector) -> Iterator[str]:
+def _report(connector: Connector) -> dict[str, list[str]]:
     unsupported = sorted(connector.unsupported.items())
-    for title, items in (
-        ("No equivalent", [f"{name}: {why}" if why else name for name, why in unsupported]),
-        ("Assumed; check before the cut-over", connector.assumptions),
-        ("Not needed", [", ".join(connector.unread)] if connector.unread else []),
-    ):
-        if items:
-            yield f"# {title}:"
-        for item in items:
-            yield from wrap(
-                _printable(item),
-                _COMMENT_WIDTH,
-                initial_indent="#   - ",
-                subsequent_indent="#     ",
-                break_long_words=False,
-                break_on_hyphens=False,
-            )
-
-
-def _printable(text: str) -> str:
-    return "".join(character if character.isprintable() else "?" for character in text)
+    return {
+        "No equivalent": [f"{name}: {why}" if why else name for name, why in unsupported],
+        "Assumed; check before the cut-over": connector.assumptions,
+        "Not needed": [", ".join(connector.unread)] if connector.unread else [],
+    }
