@@ -12,6 +12,7 @@ from bridge.cli.config import config
 from bridge.cli.cursors import cursors
 from bridge.cli.cut_over import cut_over
 from bridge.cli.demo import demo
+from bridge.cli.discover import discover
 from bridge.cli.dlq import dlq
 from bridge.cli.importing import import_
 from bridge.cli.install import init, uninstall
@@ -38,6 +39,7 @@ def version() -> None:
 
 _COMMANDS: Final[tuple[click.Command, ...]] = (
     demo,
+    discover,
     init,
     uninstall,
     check,

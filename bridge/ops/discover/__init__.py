@@ -1,0 +1,1 @@
+"""`bridge discover`: propose a configuration for the outbox table of a database."""

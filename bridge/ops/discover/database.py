@@ -1,0 +1,193 @@
+"""Read a database's catalog, a few rows and the role's privileges, in read-only transactions."""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from pathlib import Path
+from typing import Any, Final
+from uuid import UUID
+
+from sqlalchemy import Connection, NullPool, column, create_engine, literal_column, select, table
+from sqlalchemy import text as statement
+from sqlalchemy.exc import DBAPIError
+from sqlalchemy.sql import quoted_name
+
+from bridge.config.backends.known import backend_of, url_problem
+from bridge.drivers.engines import connection_error, limit_waits, require_extra
+from bridge.drivers.extras import mysql_driver
+from bridge.drivers.failures import outage, refused
+from bridge.drivers.urls import sqlalchemy_url
+from bridge.errors import ConfigError, SetupError
+from bridge.journals.shared.named_sql import named_statements
+from bridge.ops.discover.tables import ColumnFacts, Obstacle, TableFacts
+
+__all__ = ["BINLOG_SETTINGS", "DatabaseSurvey"]
+
+_TIMEOUT_S: Final = 10
+_ROWS: Final = 20
+_VALUE_LIMIT: Final = 500_000
+"""Characters of a sampled value. JSON that is cut here looks like plain text."""
+
+_KINDS: Final = {
+    "uuid": r"uuid|binary\(16\)",
+    "boolean": r"bool(ean)?|tinyint\(1\)",
+    "array": r"(text|character varying)\[\]",
+    "text": r"(tiny|medium|long|ci)?text|n?(var)?char(acter)?( varying)?(\(\d+\))?|clob",
+    "enum": "enum",
+    "json": "jsonb?",
+    "bytes": "bytea|(medium|long)?blob|varbinary",
+    "integer": "(tiny|small|medium|big)?int(eger)?",
+    "time": "timestamp( with(out)? time zone)?|datetime",
+}
+BINLOG_SETTINGS: Final = {
+    "log_bin": "ON",
+    "binlog_format": "ROW",
+    "binlog_row_image": "FULL",
+    "binlog_row_metadata": "FULL",
+    "log_bin_compress": "OFF",
+    "binlog_transaction_compression": "OFF",
+    "gtid_mode": "ON",
+    "binlog_order_commits": "ON",
+    "sync_binlog": "1",
+    "innodb_flush_log_at_trx_commit": "1",
+}
+_GRANT: Final = re.compile(r"GRANT (.+?) ON (?:\*|`(.+)`)\.\* TO ")
+
+
+class DatabaseSurvey:
+    """Queries the database of a URL. Each call uses a connection of its own."""
+
+    def __init__(self, url: str) -> None:
+        if problem := url_problem(url):
+            raise ConfigError(f"DATABASE_URL {problem}")
+        self._backend = backend_of(url)
+        drivers = {"postgresql": "psycopg", "mysql": mysql_driver(), "sqlite": "pysqlite"}
+        if (name := self._backend.name) not in drivers:
+            what = f"discover does not support {self._backend.title}"
+            raise SetupError(what, "write bridge.yaml by hand", code="unsupported")
+        parsed = sqlalchemy_url(url, "DATABASE_URL")
+        driver = parsed.drivername.partition("+")[2].lower() or drivers[name]
+        parsed = parsed.set(drivername=f"{name}+{driver}")
+        require_extra(parsed)
+        self.name = parsed.database or ""
+        if name == "sqlite" and not Path(self.name).is_file():  # connecting would create it
+            raise refused("database-unknown", f"SQLite: cannot open {self.name}")
+        self._sql = named_statements("bridge.ops.discover", name)
+        self._engine = create_engine(parsed, poolclass=NullPool)
+        limit_waits(self._engine)
+
+    def tables(self) -> list[TableFacts]:
+        """Return all tables that the role can see, without rows."""
+        columns: dict[tuple[str, str], dict[str, ColumnFacts]] = defaultdict(dict)
+        keys: dict[tuple[str, str], dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+        with self._reading() as conn:
+            for schema, name, one, declared, null, rises in self._rows(conn, "columns"):
+                kinds = (kind for kind in _KINDS if re.fullmatch(_KINDS[kind], declared.lower()))
+                facts = ColumnFacts(next(kinds, "other"), bool(null), bool(rises))
+                columns[schema, name][one] = facts
+            for schema, name, index, one in self._rows(conn, "unique_keys"):
+                keys[schema, name][index].add(one)
+        return [
+            TableFacts(*name, found, tuple(map(frozenset, keys[name].values())))
+            for name, found in columns.items()
+        ]
+
+    def sampled(self, facts: TableFacts) -> TableFacts:
+        """Add a few rows, the newest if an index finds them; none if they cannot be read."""
+        quote = self._engine.dialect.identifier_preparer.quote_identifier
+        selected: list[Any] = []
+        for name, one in facts.columns.items():
+            is_packed = one.kind == "uuid" and self._backend.name == "mysql"
+            form = self._sql.get("bytes" if is_packed else one.kind, self._sql["text"])
+            # Both `quote` and `literal_column` double a % for the driver.
+            value = form.format(column=quote(name).replace("%%", "%"), limit=_VALUE_LIMIT)
+            selected.append(literal_column(value).label(f"value {len(selected)}"))
+        source = table(quoted_name(facts.name, quote=True), schema=facts.schema or None)
+        rising = [name for name, one in facts.columns.items() if one.rises]
+        order: list[Any] = [column(name).desc() for name in rising if {name} in facts.unique]
+        query = select(*selected).select_from(source).order_by(*order).limit(_ROWS)
+        with self._reading() as conn:
+            try:
+                found = conn.execute(query).all()
+            except DBAPIError:  # no privilege, or a lock: the output says that no row was read
+                return facts
+        kinds = [one.kind for one in facts.columns.values()]
+        rows = (dict(zip(facts.columns, map(_printed, kinds, row), strict=True)) for row in found)
+        return replace(facts, rows=tuple(rows))
+
+    def obstacles(self, facts: TableFacts) -> list[Obstacle]:
+        """Return the settings and privileges that `bridge init` or the relay would miss."""
+        with self._reading() as conn:
+            if self._backend.name != "postgresql":
+                return [*self._mysql_obstacles(conn, facts)] if "session" in self._sql else []
+            driver: Any = conn.connection.driver_connection
+            names = {"schema": facts.schema, "table": facts.name}
+            found = self._rows(conn, "obstacles", announced_pid=driver.info.backend_pid, **names)
+            return list(map(Obstacle._make, found))
+
+    def _mysql_obstacles(self, conn: Connection, facts: TableFacts) -> Iterator[Obstacle]:
+        account, database, engine = self._rows(conn, "session", table=facts.name)[0]
+        if engine != "InnoDB":
+            yield Obstacle("all", False, f"move the table from {engine} to InnoDB")
+        settings = {name: value for name, value in conn.exec_driver_sql("SHOW GLOBAL VARIABLES")}  # noqa: C416
+        for name, needed in BINLOG_SETTINGS.items():
+            if settings.get(name, needed) != needed:  # some exist in only one of the products
+                yield Obstacle("log", False, f"set {name} = {needed}")
+        held: set[str] = set()
+        held_globally: set[str] = set()
+        for (line,) in conn.exec_driver_sql("SHOW GRANTS"):
+            if (grant := _GRANT.match(line)) and _covers(grant[2] or "%", database):
+                (held if grant[2] else held_globally).update(re.split(", ?", grant[1]))
+        is_mariadb = "MariaDB" in settings["version"]
+        xa = [] if is_mariadb else ["XA_RECOVER_ADMIN"]
+        monitor = "BINLOG MONITOR" if is_mariadb else "REPLICATION CLIENT"
+        is_guarded = (settings["log_bin"], settings.get("log_bin_trust_function_creators"))
+        here = _backticked(database)
+        tables = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "CREATE TEMPORARY TABLES"]
+        needs: list[tuple[Any, str, list[str]]] = [
+            ("all", here, tables),
+            ("trigger", here, ["TRIGGER", "LOCK TABLES"]),
+            ("trigger", "*", ["PROCESS", *xa, *(["SUPER"] if is_guarded == ("ON", "OFF") else [])]),
+            ("log", "*", ["REPLICATION SLAVE", monitor, *xa]),
+        ]
+        user = "@".join(map(_backticked, account.rsplit("@", 1)))
+        for blocks, scope, privileges in needs:
+            has = held_globally if scope == "*" else held | held_globally
+            lacking = ", ".join(name for name in privileges if name not in has)
+            if lacking and "ALL PRIVILEGES" not in has:
+                yield Obstacle(blocks, True, f"GRANT {lacking} ON {scope}.* TO {user};")
+
+    def _rows(self, conn: Connection, name: str, **params: object) -> Sequence[Any]:
+        return conn.execute(statement(self._sql[name]), params).all()
+
+    @contextmanager
+    def _reading(self) -> Iterator[Connection]:
+        try:
+            with self._engine.connect() as conn:
+                product = "mariadb" if getattr(conn.dialect, "is_mariadb", False) else "mysql"
+                steps = [self._sql.get(f"limit_{product}"), *self._sql["begin"].split(";")]
+                for step in filter(None, steps):
+                    conn.exec_driver_sql(step.format(seconds=_TIMEOUT_S))
+                yield conn
+        except DBAPIError as error:
+            what = f"{self._backend.title}: {' '.join(str(error.orig).split())}"
+            raise connection_error(error.orig, what, reached=False) or outage(what) from None
+
+
+def _printed(kind: str, value: Any) -> Any:
+    if kind == "uuid" and isinstance(value, bytes):
+        return str(UUID(bytes=value)) if len(value) == 16 else value.decode(errors="replace")
+    return value
+
+
+def _covers(granted: str, database: str) -> bool:
+    """Match a database against the name in a grant, which is a LIKE pattern."""
+    glob = re.sub(r"\\?.", lambda c: {"%": "*", "_": "?"}.get(c[0], f"[{c[0][-1]}]"), granted)
+    return fnmatchcase(database, glob)
+
+
+def _backticked(name: str) -> str:
+    return f"`{name.replace('`', '``')}`"

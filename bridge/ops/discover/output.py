@@ -1,0 +1,78 @@
+"""Write a proposal as YAML, with its guesses in comments and without passwords."""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from ruamel.yaml.comments import CommentedMap
+from ruamel.yaml.scalarstring import DoubleQuotedScalarString
+
+from bridge.ops.config_text import commented_yaml
+from bridge.ops.discover.guessing import Guess, Guesses
+from bridge.ops.discover.proposal import Proposal, Settings
+from bridge.ops.text import printable
+
+__all__ = ["proposal_yaml", "url_without_secrets"]
+
+_SECRETS: Final = {
+    "DB_PASSWORD": r"(://[^:/@]*:)[^/]+(?=@)|([?&]passw(?:or)?d=)[^&]*",
+    "DB_SSL_PASSWORD": r"([?&]ssl_?(?:key_)?password=)[^&]*()",
+}
+# Helm reads YAML 1.1, in which these words are no strings.
+_PLAIN: Final = re.compile(r"(?!(?i:y|n|yes|no|on|off)$)[A-Za-z_$/][\w$.:/@{}-]*")
+
+
+def url_without_secrets(url: str, environ: Mapping[str, str]) -> tuple[str, list[str]]:
+    """Return the value of ``url``, and the variables in it that the user has yet to set."""
+    names = [
+        name for name in environ if environ[name] == url and re.fullmatch("[A-Z][A-Z0-9_]*", name)
+    ]
+    if names:
+        return f"${{{min(names, key=lambda name: name != 'DATABASE_URL')}}}", []
+    text, needed = _literal(url), []
+    for name, pattern in _SECRETS.items():
+        text, count = re.subn(pattern, rf"\1\2${{{name}}}", text)
+        needed += [name] if count else []
+    return text, needed
+
+
+def proposal_yaml(
+    settings: Settings, proposal: Proposal, report: Mapping[str, list[str]], url: str | None
+) -> str:
+    """Return `bridge.yaml`; without `url`, the chart's values, which take it from a Secret."""
+    secret = f"{settings.app}-db"
+    source = {"url": url} if url else {"url_file": f"/etc/bridge/secrets/{secret}/url"}
+    journal = _section(proposal.keys)
+    journal.insert(0, *next(iter(source.items())))
+    if columns := _section(proposal.columns):
+        journal["columns"] = columns
+    document = settings.document(journal) | {"app": _scalar(settings.app)}
+    if url is None:
+        document = {"config": document, "secretMounts": [secret], "init": {"enabled": True}}
+    return commented_yaml(report, document)
+
+
+def _section(guesses: Guesses) -> CommentedMap:
+    section = CommentedMap()
+    for key, guess in guesses.items():
+        if guess.value is not None:
+            section[key] = _scalar(guess.value)
+            if guess.reason:
+                section.yaml_add_eol_comment(_mark(guess), key, column=0)
+    return section
+
+
+def _mark(guess: Guess) -> str:
+    return f"# {'UNSURE' if guess.unsure else 'guess'}: {printable(guess.reason)}"
+
+
+def _scalar(value: Any) -> Any:
+    if isinstance(value, list):
+        return value[0] if len(value) == 1 else value
+    if not isinstance(value, str):
+        return value
+    return _literal(value) if _PLAIN.fullmatch(value) else DoubleQuotedScalarString(_literal(value))
+
+
+def _literal(text: str) -> str:
+    return text.replace("${", "$${")

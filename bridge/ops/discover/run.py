@@ -1,0 +1,103 @@
+"""Survey a database, and report the proposal."""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from bridge.errors import SetupError
+from bridge.ops.config_text import app_name, validated
+from bridge.ops.discover.database import DatabaseSurvey
+from bridge.ops.discover.guessing import likelihood
+from bridge.ops.discover.output import proposal_yaml, url_without_secrets
+from bridge.ops.discover.proposal import JOURNAL, Proposal, Settings, candidates, not_found, propose
+from bridge.ops.discover.sample import sample_record
+from bridge.ops.discover.tables import TableFacts
+from bridge.ops.text import printable
+
+__all__ = ["DiscoveredConfig", "discover_config"]
+
+_SAMPLED_SHAPES: Final = 10
+_SAMPLED_MEMBERS: Final = 5
+"""Of tables of one shape, so many are tried until one has rows."""
+
+
+class DiscoveredConfig(NamedTuple):
+    """The output, lines for the operator, and the error if the output cannot be used yet."""
+
+    yaml: str
+    notes: list[str]
+    error: SetupError | None
+
+
+def discover_config(
+    url: str,
+    bootstrap_servers: str,
+    *,
+    app: str | None,
+    table: str | None,
+    helm: bool,
+    environ: Mapping[str, str],
+) -> DiscoveredConfig:
+    """Propose a configuration; raise `SetupError` if there is no table to propose one for."""
+    survey = DatabaseSurvey(url)
+    name = app or app_name(survey.name.rpartition("/")[2].removesuffix(".db"))
+    settings = Settings(url, name, bootstrap_servers)
+    validated(settings.document({"url": url, "layout": "bridge"}))  # the arguments alone
+    tables = [t for t in survey.tables() if "bridge_" not in (t.schema[:7], t.name[:7])]
+    groups = candidates(tables, table)
+    groups[:_SAMPLED_SHAPES] = [_sampled(survey, group) for group in groups[:_SAMPLED_SHAPES]]
+    # The rows may show that a table is no journal after all.
+    groups = [group for group in groups if table or likelihood(group[0], tables)]
+    if not groups:
+        raise not_found(tables, table)
+    proposal = propose(settings, groups, tables, survey.obstacles(groups[0][0]))
+    shown_url, variables = url_without_secrets(url, environ)
+    todo = [f"Set the environment variable {variable}." for variable in variables]
+    if helm:
+        todo = [f'kubectl create secret generic {name}-db --from-literal=url="$DATABASE_URL"']
+    record, parked = sample_record(proposal)
+    advice = {
+        "Before `bridge init`": [*(one.remedy for one in proposal.required), *todo],
+        "To read the log without a trigger, or many tables, run discover again after this": [
+            one.remedy for one in proposal.for_log
+        ],
+        f"{len(parked)} of {len(proposal.table.rows)} sampled rows would be parked": parked[:1],
+    }
+    no_record = "none: no row was read, so the guesses rest on names and types alone"
+    report = advice | {"Sample record": record or ([] if proposal.table.rows else [no_record])}
+    notes = _summary(proposal)
+    for title, items in advice.items():
+        notes += [f"{title}:", *(f"  {item}" for item in items)] if items else []
+    yaml = proposal_yaml(settings, proposal, report, None if helm else shown_url)
+    return DiscoveredConfig(yaml, list(map(printable, notes)), _error(proposal, record, parked))
+
+
+def _sampled(survey: DatabaseSurvey, group: list[TableFacts]) -> list[TableFacts]:
+    """Move a table that has rows to the front."""
+    for one in group[:_SAMPLED_MEMBERS]:
+        if (sampled := survey.sampled(one)).rows:
+            return [sampled, *(other for other in group if other is not one)]
+    return group
+
+
+def _summary(proposal: Proposal) -> list[str]:
+    journal = proposal.config.journals[JOURNAL]
+    how = "with a trigger" if journal.install else "without a trigger"
+    table = ".".join(filter(None, [journal.schema_name, journal.table]))
+    guesses = (proposal.keys | proposal.columns).items()
+    return [
+        f"{table}: layout {journal.layout}, ordering {journal.effective_ordering}, {how}",
+        *(f"Check {key}: {guess.value}: {guess.reason}" for key, guess in guesses if guess.unsure),
+    ]
+
+
+def _error(proposal: Proposal, record: list[str], parked: list[str]) -> SetupError | None:
+    if required := proposal.required:
+        return SetupError(
+            "`bridge init` would fail with this role on this server",
+            "do what is listed above; the printed configuration is then ready",
+            code="database-privilege" if required[0].is_grant else "database-settings",
+        )
+    if parked and not record:
+        what = "none of the sampled rows could be published"
+        return SetupError(what, "correct `columns` in the output", code="journal-unfit")
+    return None

@@ -1,0 +1,34 @@
+-- name: begin
+SET SESSION time_zone = '+00:00', lock_wait_timeout = {seconds};
+START TRANSACTION READ ONLY
+
+-- name: limit_mariadb
+SET SESSION max_statement_time = {seconds}
+
+-- name: limit_mysql
+SET SESSION max_execution_time = {seconds}000
+
+-- name: columns
+SELECT '', table_name, column_name,
+       IF(column_type IN ('binary(16)', 'tinyint(1)'), column_type, data_type),
+       is_nullable = 'YES', extra = 'auto_increment'
+FROM information_schema.columns
+WHERE table_schema = DATABASE() AND table_name IN (
+  SELECT table_name FROM information_schema.tables
+  WHERE table_schema = DATABASE() AND table_type <> 'VIEW')
+ORDER BY table_name, ordinal_position
+
+-- name: unique_keys
+SELECT '', table_name, index_name, column_name FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND non_unique = 0
+ORDER BY index_name <> 'PRIMARY', index_name
+
+-- name: text
+LEFT(CONVERT({column} USING utf8mb4), {limit})
+
+-- name: bytes
+LEFT({column}, {limit})
+
+-- name: session
+SELECT CURRENT_USER(), DATABASE(), engine FROM information_schema.tables
+WHERE table_schema = DATABASE() AND table_name = :table

@@ -1,0 +1,19 @@
+-- name: begin
+PRAGMA query_only = ON
+
+-- name: columns
+SELECT '', t.name, c.name, c.type, NOT c."notnull", c.pk = 1 AND upper(c.type) = 'INTEGER'
+FROM sqlite_master t, pragma_table_info(t.name) c
+WHERE t.type = 'table' AND t.sql NOT LIKE 'CREATE VIRTUAL%'
+ORDER BY t.name, c.cid
+
+-- name: unique_keys
+SELECT '', t.name, i.name, c.name
+FROM sqlite_master t, pragma_index_list(t.name) i, pragma_index_info(i.name) c
+WHERE t.type = 'table' AND i."unique" AND NOT i.partial
+
+-- name: text
+substr(CAST({column} AS TEXT), 1, {limit})
+
+-- name: bytes
+substr(CAST({column} AS BLOB), 1, {limit})

@@ -1,0 +1,66 @@
+"""The facts about a database from which a configuration is proposed."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from bridge.layouts.references import member_at, reference
+
+__all__ = ["ColumnFacts", "Obstacle", "SampledRow", "TableFacts", "value_at"]
+
+SampledRow = Mapping[str, str | bytes | None]
+"""Values as the database prints them; bytes only in columns of kind ``bytes``."""
+
+
+class ColumnFacts(NamedTuple):
+    """A column.
+
+    Attributes:
+        kind: text, enum, json, bytes, uuid, integer, time, boolean, array or other.
+        rises: the database assigns its values from a sequence.
+    """
+
+    kind: str
+    nullable: bool = False
+    rises: bool = False
+
+
+@dataclass(frozen=True)
+class TableFacts:
+    """A table, with its unique keys and a few rows. Only PostgreSQL has a `schema`."""
+
+    schema: str
+    name: str
+    columns: Mapping[str, ColumnFacts]
+    unique: tuple[frozenset[str], ...] = ()
+    rows: tuple[SampledRow, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{self.schema}.{self.name}".removeprefix(".")
+
+    def values(self, name: str) -> list[object]:
+        """Return the sampled values of a column or path, without NULL and empty strings."""
+        return [found for row in self.rows if (found := value_at(row, name)) not in (None, "")]
+
+
+class Obstacle(NamedTuple):
+    """A server setting or a missing privilege that rules out some ways of reading a table.
+
+    Attributes:
+        blocks: ``log`` is the orderings wal and binlog; ``pattern``, many tables in one journal.
+        remedy: a statement if `is_grant`, else advice.
+    """
+
+    blocks: Literal["all", "log", "trigger", "pattern"]
+    is_grant: bool
+    remedy: str
+
+
+def value_at(row: SampledRow, name: str | None) -> object:
+    """Return a row's column, or the value at a path into it; None if there is none."""
+    column, members = reference(name or "")
+    value = row.get(column)
+    try:
+        return member_at(str(value), members) if members else value
+    except (ValueError, RecursionError):
+        return None
