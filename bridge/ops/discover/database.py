@@ -33,7 +33,7 @@ _VALUE_LIMIT: Final = 500_000
 
 _KINDS: Final = {
     "uuid": r"uuid|binary\(16\)",
-    "boolean": r"bool(ean)?|tinyint\(1\)",
+    "boolean": r"bool(ean)?|bit|tinyint\(1\)",
     "array": r"(text|character varying)\[\]",
     "text": r"(tiny|medium|long|ci)?text|n?(var)?char(acter)?( varying)?(\(\d+\))?|clob",
     "enum": "enum",

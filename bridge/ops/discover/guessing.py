@@ -46,10 +46,12 @@ _TYPE: Final = (
     f"{_OF}(type|name|class|kind)(name|id)?|payloadtype|(ce|detail)type",
     f"type(name)?|kind|{_OF}",
     "name|class(name)?|(.*event|action|operation|command|data|body)(type|name)?|manifest|op",
+    "routingkey",
 )
 _TOPIC: Final = (
     f"({_OF}|kafka|target|destination)?(topic|destination)(name)?",
-    f"{_ENTITY}(type|name)|category|(channel|queue|exchange)(name)?",
+    f"{_ENTITY}(type|name)",
+    "category|(channel|queue|exchange)(name)?",
     "routingkey|subject",
 )
 _EVENT_ID: Final = (f"({_OF}|outbox)(id|uuid|guid|identifier)", "id|uuid|guid")
@@ -58,6 +60,7 @@ _TIME: Final = (
     f"(created?|creation|inserted|added|enqueued|recorded|stored){_WHEN}*|time(stamp)?|ts",
 )
 _METADATA: Final = (f"({_OF}|kafka)?headers?(json)?", f"{_OF}?meta(data)?(json)?")
+_WRAPPER: Final = "|".join((*_METADATA, *_PAYLOAD[:3], "context|properties|attributes"))
 _SEQUENCE: Final = ".*(version|revision|position|playhead|seq(uence)?(n[or]|num|number)?)|number"
 _NO_ENTITY: Final = (
     ".*(tenant|correlation|causation|trace|span|request|transaction|tx|idempotenc[ey]|dedup\\w*"
@@ -104,7 +107,8 @@ def _members(table: TableFacts, column: str, path: tuple[str, ...] = ()) -> dict
             continue
         if all(_json_object(value) for value in values):
             found[written(column, (*path, name))] = "json"
-            found |= _members(table, column, (*path, name))
+            if re.fullmatch(_WRAPPER, _plain(name)):
+                found |= _members(table, column, (*path, name))
         elif (types := set(map(type, values))) <= {str, int}:
             found[written(column, (*path, name))] = "text" if str in types else "integer"
     return found
@@ -129,7 +133,7 @@ def _kinds(table: TableFacts) -> dict[str, str]:
 
 
 class _Guesser:
-    """Assigns columns to the keys of ``columns``, each column at most once."""
+    """Assigns columns to the keys of ``columns``."""
 
     def __init__(self, table: TableFacts) -> None:
         self._table = table
@@ -160,7 +164,8 @@ class _Guesser:
         is_empty = bool(self._table.rows) and not self._table.values(name)
         unsure = bool(others or warning) or is_empty or ranks[name] >= _TRUSTED or "$." in name
         self.found[key] = Guess(name, reason, unsure)
-        self._free.pop(name, None)
+        if key != "event_type":  # a routing key also names the topic
+            self._free.pop(name, None)
         return name
 
     def _candidates(self, patterns: tuple[str, ...], kinds: Collection[str]) -> dict[str, int]:
@@ -217,10 +222,11 @@ class _Guesser:
         required = [n for n in unique if n in scalars and not table.columns[n].nullable]
         if names := [name for name in named if name in required] or required:
             self.found["event_id"] = Guess(names[0], "it is unique")
-        elif names := named or ([] if rising else [*_ranked(_EVENT_ID, _SCALARS, self._paths)]):
+        elif not rising and (names := named or [*_ranked(_EVENT_ID, _SCALARS, self._paths)]):
             self.found["event_id"] = Guess(names[0], "by its name; it must be unique", True)
-        if names and _plain(names[0]) in map(_plain, _ranked(_EVENT_ID, _SCALARS, scalars)):
-            self._free.pop(names[0], None)
+        if named:
+            self.found["headers"] = Guess(named[0])
+        self._free = {name: kind for name, kind in self._free.items() if name not in named}
         if rising:
             self.found["id"] = Guess(rising[0], "the database assigns it")
             del self._free[rising[0]]
@@ -240,6 +246,9 @@ class _Guesser:
         if min(ranks.values(), default=_TRUSTED) >= _TRUSTED:
             columns = [n for n in entities if n in self._free and {n} not in table.unique]
             ranks = dict.fromkeys(numbered, 1) | ranks | dict.fromkeys(columns, len(_KEY))
+        if self.found["event_type"].value == "none":  # NATS has subjects in place of topics
+            ranks.pop("subject", None)
+        ranks = dict(sorted(ranks.items(), key=lambda one: {one[0]} in table.unique))
         identity = self.found.get("event_id") or self.found.get("id")
         name = self._take("persistence_id", ranks)
         if name is None:
@@ -324,14 +333,30 @@ def mappings(table: TableFacts, beside: Collection[TableFacts] = ()) -> Iterator
         is_binary = table.columns[reference(layout.payload).column].kind == "bytes"
         if is_binary != layout.binary:
             found["payload_format"] = Guess("bytes" if is_binary else "text")
-        has_key = layout.persistence_id != (layout.identity,)
-        if not has_key or (table.rows and not table.values(layout.persistence_id[0])):
-            found |= {key: custom[key] for key in ("persistence_id",) if key in custom}
-            found |= {key: custom[key] for key in ("optional_key",) if key in custom}
-        yield found
+        yield found | dict(_missing_in(layout, table, custom))
     if custom:
         yield {"layout": Guess("custom"), **custom}
         yield {"layout": Guess("custom"), **{k: custom[k] for k in custom if k != "sequence_nr"}}
+
+
+def _missing_in(layout: Layout, table: TableFacts, custom: Guesses) -> Iterator[tuple[str, Guess]]:
+    """Mark a layout's key or type that this table does not fill, or use a column that it adds."""
+    for key, name in (
+        ("persistence_id", layout.persistence_id[0]),
+        ("event_type", layout.event_type),
+    ):
+        if name and name != layout.identity and (table.values(name) or not table.rows):
+            continue
+        guess = custom.get(key, Guess(None))
+        is_new = guess.value not in (None, "none", *layout.references)
+        if is_new and not guess.unsure:
+            yield key, guess
+            if key == "persistence_id" and "optional_key" in custom:
+                yield "optional_key", custom["optional_key"]
+        elif name or is_new:
+            reason = "the event id, so events have no order" if name == layout.identity else "empty"
+            others = _alternatives([guess.value] if is_new else [])
+            yield key, Guess(name or "none", f"{reason}{others}", True)
 
 
 def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:

@@ -62,6 +62,13 @@ def test_a_built_in_layout_is_recognised_under_any_table_name(name):
     assert THIRD_PARTY_LAYOUTS[proposed(*tables).keys["layout"].value] == layout
 
 
+def test_a_layout_without_a_key_is_marked_unless_the_table_adds_one():
+    columns = "id:uuid listener_id event_type serialized_event publication_date:time"
+    assert "no order" in unsure(proposed(table("event_publication", columns)))["persistence_id"]
+    found = proposed(table("event_publication", f"{columns} aggregate_id"))
+    assert values(found.columns) == {"persistence_id": "aggregate_id"}
+
+
 def test_plain_names_are_guessed_without_doubt():
     columns = "Id:serial EventId:uuid AggregateType AggregateId Type Payload:bytes Headers:json?"
     row = ("1", "e-1", "order", "o-1", "Placed", b'{"n": 1}', {"trace": "t"}, "1700000000000")
@@ -71,6 +78,7 @@ def test_plain_names_are_guessed_without_doubt():
         "payload_format": "bytes",
         "content_type": "application/json",
         "event_id": "EventId",
+        "headers": "EventId",
         "id": "Id",
         "event_type": "Type",
         "persistence_id": "AggregateId",
