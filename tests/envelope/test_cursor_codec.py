@@ -228,7 +228,8 @@ def test_bytes_of_the_first_version_are_read_for_ever(kind: str) -> None:
 def test_every_golden_file_belongs_to_a_test() -> None:
     names = {f"cursor-v1-{kind}.hex" for kind in _GOLDEN_CURSORS}
     names |= {f"cursor-v2-window{kind}.hex" for kind in _SECOND}
-    names |= {"cursor-v3-gaps.hex", "cursor-v5-window.hex", "cursor-v6-window.hex", "cursor-v7-wal.hex"}
+    names |= {"cursor-v3-gaps.hex", "cursor-v5-window.hex", "cursor-v6-window.hex"}
+    names |= {"cursor-v7-wal.hex"}
     names |= {f"cursor-v4-{kind}.hex" for kind in _FOURTH}
     assert {path.name for path in _GOLDEN.iterdir()} == names
 

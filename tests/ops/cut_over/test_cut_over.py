@@ -48,7 +48,7 @@ def test_on_mariadb_and_mysql(tmp_path, mysql_url, kafka, app, keeps_rows):
 
 
 @pytest.mark.parametrize("keeps_rows", [False, True])
-@pytest.mark.parametrize("ordering", ["wal"])
+@pytest.mark.parametrize("ordering", ["wal", "binlog"])
 @pytest.mark.sampled
 def test_without_a_trigger(request, ordering, keeps_rows, tmp_path, kafka, app):
     url = request.getfixturevalue("database_url" if ordering == "wal" else "logged_url")
