@@ -1,11 +1,14 @@
 """The layouts of libraries, on PostgreSQL tables of their shapes."""
 
 from datetime import UTC, datetime, timedelta
+from itertools import product
 
 import pytest
 
 from tests.integration.libraries.stage import WAYS
 from tests.integration.libraries.tables import TABLES
+
+_ALWAYS_RUN = {("cap", "wal"), ("masstransit", "trigger")}
 
 
 def _require_records(stage, expected):
@@ -19,9 +22,13 @@ def _require_records(stage, expected):
             assert abs(datetime.fromisoformat(record.time) - datetime.now(UTC)) < timedelta(hours=1)
 
 
-@pytest.mark.sampled
-@pytest.mark.parametrize("way", WAYS)
-@pytest.mark.parametrize("layout", TABLES)
+@pytest.mark.parametrize(
+    ("layout", "way"),
+    [
+        pytest.param(*case, marks=() if case in _ALWAYS_RUN else pytest.mark.slow)
+        for case in product(TABLES, WAYS)
+    ],
+)
 def test_each_row_is_published_once_whatever_happens_to_it_later(stage, layout, way):
     table, expected = TABLES[layout], []
 
