@@ -63,7 +63,7 @@ def test_a_commands_options_and_arguments_are_listed(name):
     options = {opt for one in parameters if isinstance(one, click.Option) for opt in one.opts}
     assert set(re.findall(r"`(-[\w-]+)", cells)) == options - _GLOBAL_OPTIONS
     arguments = [one for one in parameters if isinstance(one, click.Argument)]
-    assert len(re.findall(r"`[A-Z:]+`", cells)) == len(arguments)
+    assert len(re.findall(r"`[A-Z:_]+`", cells)) == len(arguments)
 
 
 def test_every_key_that_a_json_function_builds_is_documented():

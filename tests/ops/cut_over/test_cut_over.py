@@ -48,12 +48,17 @@ def test_on_mariadb_and_mysql(tmp_path, mysql_url, kafka, app, keeps_rows):
 
 
 @pytest.mark.parametrize("keeps_rows", [False, True])
-@pytest.mark.parametrize("ordering", ["wal", "binlog"])
-@pytest.mark.sampled
-def test_without_a_trigger(request, ordering, keeps_rows, tmp_path, kafka, app):
-    url = request.getfixturevalue("database_url" if ordering == "wal" else "logged_url")
-    outbox = Outbox(tmp_path, url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
-    outbox.configure({"ordering": ordering})
+def test_from_the_wal(tmp_path, database_url, kafka, app, keeps_rows):
+    outbox = Outbox(tmp_path, database_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
+    outbox.configure({"ordering": "wal"})
+    _assert_only_pending_events_are_published(outbox)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("keeps_rows", [False, True])
+def test_from_the_binary_log(tmp_path, logged_url, kafka, app, keeps_rows):
+    outbox = Outbox(tmp_path, logged_url, kafka.bootstrap_servers, app, keeps_rows=keeps_rows)
+    outbox.configure({"ordering": "binlog"})
     _assert_only_pending_events_are_published(outbox)
 
 
