@@ -43,8 +43,8 @@ _KEY: Final = (
     "aggregate|entity|subject",
 )
 _TYPE: Final = (
-    f"{_OF}(type|name|class|kind)(name|id)?|payloadtype|(ce|detail)type",
-    f"type(name)?|kind|{_OF}",
+    f"x?{_OF}(type|name|class|kind)(name|id)?|x?(payload|ce|detail)type",
+    f"type(name|id)?|kind|x?valuetype|{_OF}",
     "name|class(name)?|(.*event|action|operation|command|data|body)(type|name)?|manifest|op",
     "routingkey",
 )
@@ -84,11 +84,15 @@ def _plain(name: str) -> str:
     return re.sub("[^a-z0-9]", "", reference(name).header.lower())
 
 
-def _json_object(value: object) -> dict[str, Any] | None:
+def _parsed(value: object) -> object:
     try:
-        found = json.loads(value) if isinstance(value, str | bytes) else value
+        return json.loads(value) if isinstance(value, str | bytes) else value
     except (ValueError, RecursionError):
         return None
+
+
+def _json_object(value: object) -> dict[str, Any] | None:
+    found = _parsed(value)
     return found if isinstance(found, dict) else {} if found == [] else None
 
 
@@ -99,7 +103,8 @@ def _holds_json(table: TableFacts, name: str) -> bool:
 
 def _members(table: TableFacts, column: str, path: tuple[str, ...] = ()) -> dict[str, str]:
     """Return the kinds of the members that all sampled values of a JSON column have."""
-    objects = [_json_object(value) or {} for value in table.values(written(column, path))]
+    documents = table.values(written(column, path))
+    objects = [_json_object(one) or _json_object(_parsed(one)) or {} for one in documents]
     found: dict[str, str] = {}
     for name in list(objects[0] if objects and len(path) < _DEPTH else ())[:_MAX_MEMBERS]:
         values = [one.get(name) for one in objects]
@@ -240,7 +245,7 @@ class _Guesser:
         table = self._table
         keys = [key for key in table.unique if key <= {*self._free}]
         numbered = {pair[0]: pair[1] for key in keys if (pair := _numbered_by(key))}
-        references = _ranked((f".+{_ID}",), _SCALARS, self._free | self._paths)
+        references = _ranked((f".*{_ID}",), _SCALARS, self._free | self._paths)
         entities = [n for n in references if not re.fullmatch(_NO_ENTITY, _plain(n))]
         ranks = self._candidates(_KEY, _SCALARS)
         if min(ranks.values(), default=_TRUSTED) >= _TRUSTED:
@@ -252,7 +257,7 @@ class _Guesser:
         identity = self.found.get("event_id") or self.found.get("id")
         name = self._take("persistence_id", ranks)
         if name is None:
-            others = _alternatives(entities or references)
+            others = _alternatives(dict.fromkeys([*entities, *references]))
             reason = f"no key found, so events have no order{others}"
             self.found["persistence_id"] = Guess(identity and identity.value, reason, True)
         elif name in numbered and table.columns[numbered[name]][:2] == ("integer", False):

@@ -93,6 +93,8 @@ def test_the_printed_grants_are_enough(stage, role):
     found = discover(stage, url=role)
     assert (found.code, "database-privilege" in found.err) == (3, True), found
     assert "${DB_PASSWORD}" in found.out
+    if not stage.is_postgres:  # which trusts every local login
+        assert "database-login" in discover(stage, url=role.replace("pw@", "wrong@")).err
     stage.sql(*re.findall(r"^  ((?:GRANT|ALTER) .*);$", found.err, re.MULTILINE))
     assert discover(stage, url=role).code == 0
     relay(stage)
@@ -132,6 +134,9 @@ def test_usual_mistakes(stage):
     assert re.search("no journal or outbox table.*--table.*orders", refused(), re.DOTALL)
     assert "table outbx was not found" in refused("--table", "outbx")
     assert "no column looks like a payload" in refused("--table", "orders")
+    stage.sql("CREATE TABLE outbox (id serial, payload json)", "INSERT INTO outbox (id) VALUES (1)")
+    parked = discover(stage)
+    assert (parked.code, "1 of 1 sampled rows would be parked" in parked.err) == (3, True), parked
     assert "not a valid name" in refused("--app", "My App")
     parsed = make_url(stage.url)
     stranger = parsed.set(username="nobody", password=PASSWORD).render_as_string(False)

@@ -126,6 +126,13 @@ def test_an_ambiguous_key_is_marked_with_its_alternatives(columns, key, alternat
     assert alternative in unsure(found)["persistence_id"]
 
 
+def test_ids_inside_json_are_only_named_as_possible_keys():
+    row = ("1", json.dumps(json.dumps({"id": "u-1"})), {"__TypeId__": "Made", "sessionId": "s"})
+    found = proposed(table("outbox", "id:serial payload:json headers:json", row))
+    assert found.columns["event_type"].value == "headers$.__TypeId__"
+    assert unsure(found)["persistence_id"].endswith("or payload$.id, headers$.sessionId")
+
+
 @pytest.mark.parametrize(("unique", "number"), [("id", None), ("aggregate_id version", "version")])
 def test_a_version_is_a_sequence_number_only_in_a_unique_key(unique, number):
     found = proposed(table("events", f"{PLAIN} version:integer", unique=("id", unique)))
