@@ -246,6 +246,7 @@ class _Guesser:
         keys = [key for key in table.unique if key <= {*self._free}]
         numbered = {pair[0]: pair[1] for key in keys if (pair := _numbered_by(key))}
         references = _ranked((f".*{_ID}",), _SCALARS, self._free | self._paths)
+        references.pop(self.found["event_type"].value, None)
         entities = [n for n in references if not re.fullmatch(_NO_ENTITY, _plain(n))]
         ranks = self._candidates(_KEY, _SCALARS)
         if min(ranks.values(), default=_TRUSTED) >= _TRUSTED:
