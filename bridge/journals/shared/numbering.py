@@ -15,7 +15,7 @@ from bridge.errors import SetupError
 
 __all__ = ["NUMBERING_KEY", "Numbering", "warn_of_older_rows"]
 
-NUMBERING_KEY: Final = "numbering"
+NUMBERING_KEY: Final = "log_numbers"
 """The key of a reader's `Numbering` in `bridge_state`."""
 
 _log = structlog.get_logger("bridge.journals")
