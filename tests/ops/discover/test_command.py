@@ -84,7 +84,7 @@ def test_the_unedited_output_relays_the_table(stage):
     stage.sql(_TABLE, _INSERT.format(1))
     found = discover(stage)
     assert (found.code, "start: now" in found.err) == (0, True), found
-    assert "ordering: wal" in found.out or not stage.is_postgres
+    assert f"ordering: {stage.log_ordering}" in found.out
     relay(stage)
     assert "--table" not in discover(stage).out  # bridge's own tables are no candidates
 
