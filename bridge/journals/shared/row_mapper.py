@@ -24,6 +24,7 @@ from bridge.layouts import Layout, TagColumn, TagFormat, reference
 from bridge.layouts.references import member_at
 
 __all__ = [
+    "BAD_VALUE",
     "PROBLEM_PREFIX",
     "RAW_PREFIX",
     "SORT_KEY",
@@ -31,7 +32,9 @@ __all__ = [
     "RowMaker",
     "distinct_tags",
     "manifest",
+    "metadata_parser",
     "row_maker",
+    "tag_parser",
     "usable_id",
 ]
 
@@ -51,13 +54,15 @@ a metadata column, a JSON object of the headers follows, and then the metadata c
 PROBLEM_PREFIX = "problem:"
 """In place of metadata: SQL could not read the event, for the reason that follows."""
 
+BAD_VALUE = (ValueError, TypeError, AttributeError, RecursionError)
+"""What the parsers raise for a value that no event can hold."""
+
 _Tags = tuple[str, ...]
 _Metadata = tuple[tuple[str, str], ...]
 
 _MAX_CACHED = 10_000
 _MAX_CACHED_LENGTH = 1_000
 _INT64 = range(-(2**63), 2**63)
-_BAD_VALUE = (ValueError, TypeError, AttributeError, RecursionError)
 _DECODER = json.JSONDecoder()
 _PLAIN = r'"([^"\\\x00-\x1f]+)"'  # a JSON string that is not empty and has no escapes
 _ONE_PLAIN_MEMBER = re.compile(rf"\{{{_PLAIN}: ?{_PLAIN}\}}")
@@ -65,8 +70,8 @@ _ONE_PLAIN_MEMBER = re.compile(rf"\{{{_PLAIN}: ?{_PLAIN}\}}")
 
 def row_maker(layout: Layout) -> RowMaker:
     """Return the converter for raw rows of a layout."""
-    tags_of = _cached(_tag_parser(layout))
-    metadata_of = _metadata_parser(layout)
+    tags_of = _cached(tag_parser(layout))
+    metadata_of = metadata_parser(layout)
     typed_payload = layout.typed_payload
     content_type, stores_type = layout.content_type, layout.content_type_column is not None
 
@@ -86,7 +91,7 @@ def row_maker(layout: Layout) -> RowMaker:
                 return new_row(
                     (pid, number, payload, tags, timestamp, event_type, media_type, metadata, key)
                 )
-        except _BAD_VALUE:
+        except BAD_VALUE:
             pass  # the checks below name the column
         row = JournalRow("", 0, payload, (), 0, event_type, media_type, (), key)
         return _checked_row(raw, row, tags_of, metadata_of)
@@ -120,11 +125,11 @@ def _checked_row(
     metadata: _Metadata = ()
     try:
         tags = tags_of(raw[4]) if raw[4] else ()
-    except _BAD_VALUE as e:
+    except BAD_VALUE as e:
         problems.append(f"its tags {_quoted(raw[4])} cannot be read: {_cause(e)}")
     try:
         metadata = metadata_of(raw[8]) if raw[8] else ()
-    except _BAD_VALUE as e:
+    except BAD_VALUE as e:
         if isinstance(raw[8], str) and raw[8].startswith(PROBLEM_PREFIX):
             problems.insert(0, raw[8].removeprefix(PROBLEM_PREFIX))
         else:
@@ -185,14 +190,15 @@ def _cause(error: Exception) -> str:
 
 def distinct_tags(layout: Layout, texts: Iterable[str | None], limit: int) -> list[str]:
     """Return up to `limit` tags of tags columns, sorted. Invalid columns are skipped."""
-    parse, found = _tag_parser(layout), dict[str, None]()
+    parse, found = tag_parser(layout), dict[str, None]()
     for text in filter(None, texts):
-        with suppress(*_BAD_VALUE):
+        with suppress(*BAD_VALUE):
             found |= dict.fromkeys(parse(text))
     return sorted(islice(found, limit))
 
 
-def _tag_parser(layout: Layout) -> Callable[[str], _Tags]:
+def tag_parser(layout: Layout) -> Callable[[str], _Tags]:
+    """Return the parser of a raw row's tags."""
     tags = layout.tags
     if not isinstance(tags, TagColumn) or tags.prefixes:
         return _json_tags
@@ -227,7 +233,8 @@ def _tag_list(found: object) -> _Tags:
     return tuple(dict.fromkeys(tag for tag in tags if tag))
 
 
-def _metadata_parser(layout: Layout) -> Callable[[str], _Metadata]:
+def metadata_parser(layout: Layout) -> Callable[[str], _Metadata]:
+    """Return the parser of a raw row's metadata."""
     parse = _own_metadata if layout.is_own else _foreign_metadata
     if layout.headers and layout.metadata:
         parse = _headers_and_metadata

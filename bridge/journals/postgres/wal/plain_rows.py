@@ -1,8 +1,8 @@
-"""Convert logged rows of plain values to raw rows, column by column and without the server.
+"""Convert logged rows of plain values to events, column by column and without the server.
 
-The SQL of `source.sql` defines what a layout means. This module covers the cases in which that SQL
-only copies a printed value, or nearly so, and returns the same raw rows. It declines a page with
-anything else. Values must be in UTF-8.
+The SQL of `source.sql` and the row mapper define what a layout means. This module covers the cases
+in which that SQL only copies a printed value, or nearly so, and returns the same events. It
+declines a page with anything else, such as a row that must be parked. Values must be in UTF-8.
 """
 
 import json
@@ -10,14 +10,14 @@ import re
 from binascii import a2b_hex
 from collections.abc import Callable, Collection, Sequence
 from datetime import UTC, datetime, timedelta
-from itertools import filterfalse
-from json.encoder import encode_basestring as json_string
-from operator import add
-from typing import Any
+from itertools import filterfalse, repeat
+from operator import attrgetter
+from typing import Any, TypeVar
 
-from bridge.core.model.limits import MAX_ID_BYTES
+from bridge.core.model.limits import MAX_ID_BYTES, STAND_IN_PREFIX, EventLimits
+from bridge.core.model.rows import JournalRow, new_row
 from bridge.journals.postgres.wal.decoding import WalRow
-from bridge.journals.shared.row_mapper import RawRow
+from bridge.journals.shared.row_mapper import BAD_VALUE, manifest, metadata_parser, tag_parser
 from bridge.layouts import FixedTags, Layout, TagColumn, reference
 
 __all__ = ["PlainRows"]
@@ -32,7 +32,12 @@ _UNQUOTED_ARRAY = re.compile(r'\{([^"{}]*)\}')
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 
+_ESCAPED = 6
+"""JSON has at most so many bytes for one of a string. Limits apply to tags and headers as JSON."""
+
+_T = TypeVar("_T")
 _Texts = Sequence[str | None]
+_Tags = tuple[str, ...]
 
 
 class _NotPlainError(ValueError):
@@ -48,6 +53,9 @@ class _Page:
         self._types = dict(zip(names, rows[0].types, strict=True))
         values = zip(*[row.values for row in rows], strict=True)
         self._values = dict(zip(names, values, strict=True))
+
+    def largest(self, name: str) -> int:
+        return max(map(len, filter(None, self._values.get(name, ()))), default=0)
 
     def printed(self, name: str, types: Collection[str]) -> Sequence[Any]:
         if self._types.get(name) not in types:  # a path has none
@@ -67,7 +75,10 @@ class _Page:
             values = list(map(b"/".join, zip(*parts, values, strict=True)))
         if max(map(len, values)) > MAX_ID_BYTES:
             raise _NotPlainError
-        return list(map(bytes.decode, values))
+        ids = list(map(bytes.decode, values))
+        if STAND_IN_PREFIX in "".join(ids):
+            raise _NotPlainError
+        return ids
 
     def integers(self, name: str) -> list[int]:
         return list(map(int, self.required(name, _INTEGERS)))
@@ -85,11 +96,13 @@ class _Page:
             return [None] * self.count
         return [None if value is None else value.decode() for value in self.printed(name, types)]
 
-    def converted(self, name: str, types: Collection[str], convert: Callable[[str], str]) -> _Texts:
-        """Convert each distinct value once."""
+    def parsed(
+        self, name: str, types: Collection[str], parse: Callable[[str], tuple[_T, ...]]
+    ) -> list[tuple[_T, ...]]:
+        """Parse each distinct value once; NULL and the empty string hold nothing."""
         values = self.printed(name, types)
-        found = {value: convert(value.decode()) for value in set(values) - {None}}
-        return list(map(found.get, values))
+        found = {value: parse(value.decode()) if value else () for value in set(values)}
+        return list(map(found.__getitem__, values))
 
 
 class PlainRows:
@@ -97,85 +110,85 @@ class PlainRows:
 
     Args:
         names: of the columns in a `WalRow`.
-        max_bytes: the size of the largest plain row.
     """
 
-    def __init__(self, layout: Layout, names: Sequence[str], max_bytes: int) -> None:
+    def __init__(self, layout: Layout, names: Sequence[str], limits: EventLimits) -> None:
         self._layout = layout
         self._names = names
-        self._max_bytes = max_bytes
+        self._limits = limits
+        self._parse_tags, self._parse_metadata = tag_parser(layout), metadata_parser(layout)
+        tags = layout.tags
+        prefixes = tags.prefixes if isinstance(tags, TagColumn) else ()
+        own = (layout.tag_column, layout.event_type, layout.content_type_column, layout.metadata)
+        self._described_by = [name for name in (*own, *prefixes, *layout.headers) if name]
+        self._fixed_bytes = len(json.dumps([self._described_by, str(tags)]))
 
-    def raw_rows(self, rows: Sequence[WalRow]) -> list[RawRow] | None:
-        """Return a raw row for each of these rows of the same types; None unless all are plain."""
-        limit = self._max_bytes
-        if isinstance(rows[0].types, str) or any(r.left_out or r.size > limit for r in rows):
+    def events(self, rows: Sequence[WalRow]) -> list[JournalRow] | None:
+        """Return the event of each of these rows of the same types; None unless all are plain."""
+        if isinstance(rows[0].types, str) or any(map(attrgetter("left_out"), rows)):
             return None
-        page = _Page(self._names, rows)
+        page, layout = _Page(self._names, rows), self._layout
+        if layout.skip or layout.binary_payload or not self._is_within_limits(page):
+            return None
         try:
-            columns = _own(page) if self._layout.is_own else self._third_party(page, self._layout)
-        except ValueError:
+            numbers = page.integers(layout.sequence_nr) if layout.sequence_nr else [0] * page.count
+            payloads = page.payloads(layout.payload, binary=layout.binary)
+            media = layout.content_type_column
+            columns = (
+                page.ids(*layout.persistence_id),
+                numbers,
+                payloads,
+                self._tags(page),
+                _times(page, layout),
+                map(manifest, payloads) if layout.typed_payload else page.texts(layout.event_type),
+                page.texts(media, _STRINGS) if media else repeat(layout.content_type, page.count),
+                self._metadata(page),
+                map(attrgetter("sort_key"), rows),
+            )
+        except BAD_VALUE:
             return None
-        ids, numbers, payloads, tags, times, *texts = columns
-        sizes = list(map(len, payloads))
-        for column in filter(any, (ids, tags, *texts)):
-            sizes = list(map(add, sizes, _lengths(column)))
-        if max(sizes) > limit:
-            return None
-        sort_keys = zip(*[row.sort_key for row in rows], strict=True)
-        return list(
-            zip(ids, numbers, payloads, sizes, tags, times, *texts, *sort_keys, strict=True)
-        )
+        return list(map(new_row, zip(*columns, strict=True))) if min(numbers) >= 0 else None
 
-    def _third_party(self, page: _Page, layout: Layout) -> list[Sequence[Any]]:
-        """Return the columns of raw rows, except for the size and the sort key."""
-        if (layout.headers and layout.metadata) or layout.skip or layout.binary_payload:
+    def _is_within_limits(self, page: _Page) -> bool:
+        payload = page.largest(self._layout.payload) // (2 if self._layout.binary else 1)
+        metadata = _ESCAPED * (self._fixed_bytes + sum(map(page.largest, self._described_by)))
+        return self._limits.size_problem(payload, metadata) is None
+
+    def _tags(self, page: _Page) -> Sequence[_Tags]:
+        match self._layout.tags:
+            case FixedTags(tags):
+                return [self._parse_tags(json.dumps(tags))] * page.count
+            case TagColumn(name) if self._layout.is_own:
+                return page.parsed(name, {"text[]"}, _array)
+            case TagColumn(name, "commas" | "json", None, ()):
+                return page.parsed(name, _PRINTED_AS_CAST, self._parse_tags)
+            case TagColumn(name, "value", None, ()):
+                return page.parsed(name, _STRINGS, lambda tag: (tag,))
+            case TagColumn(name, "value", None, prefixes):
+                columns = (page.required(one, _PRINTED_AS_CAST) for one in (*prefixes, name))
+                return [(b".".join(parts).decode(),) for parts in zip(*columns, strict=True)]
+        raise _NotPlainError
+
+    def _metadata(self, page: _Page) -> Sequence[tuple[tuple[str, str], ...]]:
+        """Return the headers, sorted by name and without empty ones."""
+        layout = self._layout
+        if layout.metadata and layout.headers:
             raise _NotPlainError
-        return [
-            page.ids(*layout.persistence_id),
-            page.integers(layout.sequence_nr) if layout.sequence_nr else [0] * page.count,
-            page.payloads(layout.payload, binary=layout.binary),
-            _tags(page, layout),
-            _times(page, layout),
-            page.texts(layout.event_type),
-            page.texts(None),
-            _headers(page, layout.headers) if layout.headers else page.texts(layout.metadata),
-        ]
+        if layout.metadata:
+            return page.parsed(layout.metadata, _PRINTED_AS_CAST, self._parse_metadata)
+        found: Sequence[tuple[tuple[str, str], ...]] = [()] * page.count
+        for header, name in sorted({reference(n).header: n for n in layout.headers}.items()):
+            pairs = zip(found, page.texts(name), strict=True)
+            found = [(*before, (header, text)) if text else before for before, text in pairs]
+        return found
 
 
-def _own(page: _Page) -> list[Sequence[Any]]:
-    return [
-        page.ids("persistence_id"),
-        page.integers("sequence_nr"),
-        page.payloads("payload", binary=True),
-        page.converted("tags", {"text[]"}, _json_array),
-        page.integers("timestamp_ms"),
-        page.texts("event_type", _STRINGS),
-        page.texts("content_type", _STRINGS),
-        [None if text == "{}" else text for text in page.texts("metadata", {"jsonb"})],
-    ]
-
-
-def _tags(page: _Page, layout: Layout) -> _Texts:
-    match layout.tags:
-        case FixedTags(tags):
-            return [json.dumps(tags, ensure_ascii=False)] * page.count
-        case TagColumn(name, "commas" | "json", None):
-            return page.converted(name, _PRINTED_AS_CAST, str)
-        case TagColumn(name, "value", None, ()):
-            return page.converted(name, _STRINGS, json_string)
-        case TagColumn(name, "value", None, prefixes):
-            columns = (page.required(one, _PRINTED_AS_CAST) for one in (*prefixes, name))
-            return [json_string(b".".join(parts).decode()) for parts in zip(*columns, strict=True)]
-        case _:
-            raise _NotPlainError
-
-
-def _json_array(printed: str) -> str:
+def _array(printed: str) -> _Tags:
     found = _UNQUOTED_ARRAY.fullmatch(printed)
     tags = found[1].split(",") if found and found[1] else []
     if found is None or "NULL" in tags:
         raise _NotPlainError
-    return f"[{','.join(map(json_string, tags))}]"
+    return tuple(dict.fromkeys(tags))
 
 
 def _times(page: _Page, layout: Layout) -> list[int]:
@@ -188,18 +201,3 @@ def _times(page: _Page, layout: Layout) -> list[int]:
     # Infinity, years before Christ and years after 9999 raise `ValueError`.
     times = map(datetime.fromisoformat, map(bytes.decode, page.required(name, _TIMES)))
     return [((t if t.tzinfo else t.replace(tzinfo=UTC)) - _EPOCH) // _MILLISECOND for t in times]
-
-
-def _headers(page: _Page, names: Sequence[str]) -> list[str]:
-    """Return JSON objects as jsonb prints them: with short names first, and here without NULL."""
-    members = []
-    columns = {reference(name).header: name for name in names}
-    for name in sorted(columns, key=lambda name: (len(name.encode()), name)):
-        key, texts = json_string(name), page.texts(columns[name])
-        members.append(["" if text is None else f", {key}: {json_string(text)}" for text in texts])
-    return [f"{{{joined[2:]}}}" for joined in map("".join, zip(*members, strict=True))]
-
-
-def _lengths(texts: _Texts) -> list[int]:
-    """Return the sizes in UTF-8."""
-    return [(len(text) if text.isascii() else len(text.encode())) if text else 0 for text in texts]

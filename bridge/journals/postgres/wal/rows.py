@@ -99,7 +99,7 @@ class WalRowConverter:
         self._is_backfill = sql.SQL("false") if table.numbers_events else queries.is_backfill
         self._small = min(limits.event.payload_bytes, limits.event.metadata_bytes)
         self._is_utf8 = conn.info.parameter_status("server_encoding") == "UTF8"
-        self._plain = PlainRows(layout, read_columns(table), self._small)
+        self._plain = PlainRows(layout, read_columns(table), limits.event)
         conn.adapters.register_dumper(_Column, _ColumnDumper)
 
     def rows(self, found: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
@@ -113,12 +113,14 @@ class WalRowConverter:
         types = found[0].types
         count = next((i for i, row in enumerate(found) if row.types != types), len(found))
         alike = found[:count]
-        contents: dict[tuple[int, ...], Content] = {}
-        raws = self._plain.raw_rows(alike) if self._is_utf8 else None
-        if raws is None:
-            raws, contents = self._evaluated(alike)
-        elif not self._table.numbers_events and self._has_backfill:
-            raws = self._without_backfill(raws)
+        if not self._is_utf8 or (events := self._plain.events(alike)) is None:
+            return self._converted_by_server(alike)
+        if not self._table.numbers_events and self._has_backfill:
+            events = self._without_backfill(events)
+        return events, len(alike)
+
+    def _converted_by_server(self, alike: Sequence[WalRow]) -> tuple[list[JournalRow], int]:
+        raws, contents = self._evaluated(alike)
         make = self._queries.row_maker
         rows, used = take_page(raws, make, lambda raw: contents[raw[SORT_KEY:]], self._limits)
         if used == len(raws):
@@ -168,14 +170,14 @@ class WalRowConverter:
         """Whether the table had rows at the slot's start. A new slot ends this session."""
         return bool(self._conn.execute(self._names.statement("has_backfill").encode()).fetchall())
 
-    def _without_backfill(self, raws: list[RawRow]) -> list[RawRow]:
+    def _without_backfill(self, events: list[JournalRow]) -> list[JournalRow]:
         params = {
-            "ids": _Column([raw[0].encode() for raw in raws]),
-            "numbers": "{" + ",".join([str(raw[1]) for raw in raws]) + "}",
+            "ids": _Column([one.persistence_id.encode() for one in events]),
+            "numbers": "{" + ",".join([str(one.sequence_nr) for one in events]) + "}",
         }
         statement = compose("wal", "in_backfill", is_backfill=self._queries.is_backfill).encode()
         listed = {number for (number,) in self._conn.execute(statement, params)}
-        return [raw for number, raw in enumerate(raws, start=1) if number not in listed]
+        return [one for number, one in enumerate(events, start=1) if number not in listed]
 
     def _content(self, raw: Sequence[Any], left_out: Mapping[str, int]) -> Content:
         strings = [raw[index] for index in _STRINGS]

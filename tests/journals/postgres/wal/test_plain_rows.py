@@ -18,6 +18,7 @@ from tests.journals.postgres.subject import PostgresSubject
 from tests.journals.postgres.wal.test_schemas import table_of
 
 _TOASTED = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, 3000) AS n)"
+_TOO_LARGE = f"repeat('x', {WIDE.event.payload_bytes + 1})"
 _TEXTS = ["''", "' '", r"""E'q"\\/\'\b\f\n\r\t\x01\x7f'""", "'é日😀\u2028'", "'NULL'", "'a,,b'"]
 _JSON = ["'{}'", """'{"b": 1.50, "a": ["é\\n", 1e3], "_t": "T"}'""", "'null'", """'"a"'""", "'[1]'"]
 _BYTES = ["''", r"'\x00ff275c'", f"{_TOASTED}::bytea"]
@@ -26,8 +27,8 @@ _Columns = dict[str, tuple[str, list[str], list[str]]]
 """Name → type, plain values starting with the usual one, and values that need the server."""
 
 _KEY: _Columns = {
-    "id": ("varchar", ["'p'", *_TEXTS, "'bridge-invalid-key:1'"], ["NULL", "repeat('é', 1025)"]),
-    "nr": ("bigint", ["#", "-1", "9223372036854775807"], ["NULL"]),
+    "id": ("varchar", ["'p'", *_TEXTS], ["NULL", "repeat('é', 1025)", "'bridge-invalid-key:1'"]),
+    "nr": ("bigint", ["#", "9223372036854775807"], ["NULL", "-1"]),
 }
 _LAYOUT = Layout("ev", ("id",), "nr", "body", TagColumn("tag"), timestamp="at")
 _TIMES = ["'epoch'", "'1969-12-31 23:59:58.9999'", "'2024-02-29 01:02:03.1239+05:30'", "'0001-1-1'"]
@@ -43,7 +44,7 @@ _CASES: dict[str, tuple[Layout | None, _Columns]] = {
         replace(_LAYOUT, tags=TagColumn("tag", "commas"), time_format="ms", typed_payload=True),
         {
             **_KEY,
-            "body": ("text", [*_TEXTS, *_JSON, _TOASTED], ["NULL", "repeat('x', 2000000)"]),
+            "body": ("text", [*_TEXTS, *_JSON, _TOASTED], ["NULL", _TOO_LARGE]),
             "tag": ("text", ["'a'", "NULL", *_TEXTS], ["repeat('x', 2000000)"]),
             "at": ("bigint", ["1", "-1"], ["NULL"]),
         },
@@ -68,7 +69,7 @@ _CASES: dict[str, tuple[Layout | None, _Columns]] = {
             **_KEY,
             "body": ("bytea", _BYTES, ["NULL"]),
             "at": ("timestamp", _TIMES, _ODD_TIMES),
-            "more": ("text", ["NULL", *_JSON, *_TEXTS], []),
+            "more": ("text", ["NULL", *_JSON[:3], "''"], [*_JSON[3:], *_TEXTS[1:]]),
         },
     ),
     "joined": (
@@ -101,14 +102,16 @@ _CASES: dict[str, tuple[Layout | None, _Columns]] = {
 
 @pytest.fixture
 def compared(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
-    """Compare each plain page with the server's raw rows; list which rows were plain."""
+    """Compare each plain page with the server's events; list which rows were plain."""
     were_plain: list[bool] = []
     convert = WalRowConverter.rows
 
     def rows(converter: WalRowConverter, found: Any) -> tuple[list[JournalRow], int]:
-        raws = converter._plain.raw_rows(found)
-        were_plain.extend([raws is not None] * len(found))
-        assert raws is None or (raws, {}) == converter._evaluated(found)
+        events = converter._plain.events(found)
+        were_plain.extend([events is not None] * len(found))
+        if events is not None:
+            assert (events, len(found)) == converter._converted_by_server(found)
+            assert {type(row) for row in converter._converted_by_server(found)[0]} == {JournalRow}
         return convert(converter, found)
 
     monkeypatch.setattr(WalRowConverter, "rows", rows)
@@ -137,7 +140,7 @@ def _insert(subject: PostgresSubject, columns: _Columns, changes: list[dict[str,
 
 
 @pytest.mark.parametrize("case", _CASES)
-def test_awkward_values_give_the_servers_raw_rows(
+def test_awkward_values_give_the_servers_events(
     subject: PostgresSubject, compared: list[bool], case: str
 ) -> None:
     layout, columns = _CASES[case]
@@ -190,7 +193,7 @@ def test_a_layout_without_a_time_gets_the_servers(
     subject.installer().install(None)
     subject.run("INSERT INTO ev VALUES ('p', 1, '', 'a')")
     [plain] = Reading(subject).poll()
-    monkeypatch.setattr(PlainRows, "raw_rows", lambda *_: None)
+    monkeypatch.setattr(PlainRows, "events", lambda *_: None)
     [evaluated] = Reading(subject).poll()
     assert 0 < plain.timestamp_ms <= evaluated.timestamp_ms
     assert plain._replace(timestamp_ms=0) == evaluated._replace(timestamp_ms=0)
