@@ -164,3 +164,19 @@ def test_lost_cursors_cost_no_event_that_only_the_log_has(outbox, kafka):
     outbox.write("a", 3, delete=True)
     outbox.drain()
     assert outbox.values() == {"a": [1, 2, 3]}
+
+
+def test_the_columns_of_the_digest_cannot_change_before_the_backfill_is_published(outbox):
+    outbox.write("a", 1)
+    outbox.configure()
+    outbox.bridge.call("init")
+    outbox.configure(columns={"persistence_id": "type"})
+    outbox.bridge.call("init")
+    refused = outbox.bridge.end_of_run("relay", "--until-caught-up")
+    assert (refused.code, "listed the existing rows by" in refused.err) == (3, True)
+    outbox.configure()
+    outbox.drain()
+    outbox.write("a", 2)
+    outbox.configure(columns={"event_id": "type"})
+    outbox.drain()
+    assert outbox.values() == {"a": [1, 2]}

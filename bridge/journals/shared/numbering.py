@@ -12,8 +12,9 @@ from typing import Final, Self
 import structlog
 
 from bridge.errors import SetupError
+from bridge.layouts import Layout
 
-__all__ = ["NUMBERING_KEY", "Numbering", "warn_of_older_rows"]
+__all__ = ["NUMBERING_KEY", "Numbering", "digested_columns", "warn_of_older_rows"]
 
 NUMBERING_KEY: Final = "log_numbers"
 """The key of a reader's `Numbering` in `bridge_state`."""
@@ -30,11 +31,13 @@ class Numbering:
         last: the backfill's last number; the first event of the log gets the next.
         floor: with ``start: now``, the table's highest id or time at the first `bridge init`. Rows
             up to it are in no backfill. None if there were no rows.
+        listed_by: the `digested_columns` of the backfill's rows; None if it has none.
     """
 
     start: str
     last: int
     floor: int | None
+    listed_by: str | None = None
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -55,6 +58,29 @@ class Numbering:
                 "set it back, or run `bridge uninstall` and `bridge init`",
                 code="journal-unfit",
             )
+
+    def require_columns(self, display_name: str, layout: Layout) -> None:
+        """Raise `SetupError` if the backfill would not find the rows that `init` has listed."""
+        if self.listed_by not in (None, now := digested_columns(layout)):
+            raise SetupError(
+                f"journal {display_name} has the columns {now}, but `bridge init` listed the "
+                f"existing rows by {self.listed_by}",
+                "set them back until those rows are published, or run `bridge uninstall` and "
+                "`bridge init`",
+                code="journal-unfit",
+            )
+
+
+def digested_columns(layout: Layout) -> str:
+    """Return the settings that decide under which digest a row is listed, as JSON."""
+    return json.dumps(
+        {
+            "event_id": layout.identity,
+            "persistence_id": layout.persistence_id,
+            "optional_key": layout.optional_key,
+            "payload": layout.payload,
+        }
+    )
 
 
 def warn_of_older_rows(display_name: str) -> None:

@@ -110,6 +110,8 @@ class BinlogJournal:
             with self._requesting_start(session, cursor.position):
                 self._require_same_transaction(live, cursor)
         position = self._first_position(live) if cursor is None else cursor.position
+        if live.numbering and self._writes_checkpoint and isinstance(position, BackfillPosition):
+            live.numbering.require_columns(self._table.table, self._table.layout)
         return Attached(identity, position, self._begin(live, position))
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002

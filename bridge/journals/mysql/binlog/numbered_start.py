@@ -30,7 +30,7 @@ from bridge.journals.mysql.db.state import read_state, write_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.setup.older_rows import warn_of_unknown_order
-from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering
+from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
 from bridge.journals.shared.witness import REANCHOR
 
 __all__ = ["NumberedStart", "numbering_of", "request_start", "require_numbering"]
@@ -121,11 +121,13 @@ class NumberedStart:
         wanted = "TRUE" if floor is None else f"age > {floor}"
         warn_of_unknown_order(snapshot, self._table, sql, wanted)
         statement = sql.get("install", "keys_in_order", wanted=wanted)
+        listed_by = None
         for block in snapshot.blocks(statement, BLOCK_ROWS):
             keys = [(key, number) for (key,), number in zip(block, count(last + 1), strict=False)]
             add_keys(session, self._reader, keys)
             last += len(keys)
-        return Numbering(start, last, floor)
+            listed_by = digested_columns(self._table.layout)
+        return Numbering(start, last, floor, listed_by)
 
     def _remove_logged(self, since: GtidState, until: GtidState) -> None:
         """Take the rows that were inserted between two positions out of the backfill."""

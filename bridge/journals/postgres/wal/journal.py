@@ -198,6 +198,8 @@ class WalJournal(PostgresReader):
         now = slot_status(session.conn, session.names)
         require_retained(self.display_name, session.slot, now, position)
         if not isinstance(position, WalPosition):
+            if session.numbering is not None and self._renews:
+                session.numbering.require_columns(self.display_name, self._table.layout)
             return []
         session.at = position
         if self._table.numbers_events:  # each number is new, so the dedupe window needs no keys

@@ -16,7 +16,7 @@ from bridge.journals.postgres.db.connection import connect
 from bridge.journals.postgres.db.durability import lsn
 from bridge.journals.postgres.wal.publication_watch import partitions_entry, write_state
 from bridge.journals.postgres.wal.slot import Slot, WalNames, numbering_of, slot_status
-from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering
+from bridge.journals.shared.numbering import NUMBERING_KEY, Numbering, digested_columns
 
 __all__ = [
     "create_publication",
@@ -149,7 +149,9 @@ def _number_before(conn: Connection[Any], names: WalNames, start: str) -> Number
         return Numbering(start, base, floor)
     floor = earlier.floor if earlier and start == "now" else None
     statement = names.statement("number_before", base=sql.Literal(base), floor=sql.Literal(floor))
-    return Numbering(start, base + conn.execute(statement.encode()).rowcount, floor)
+    count = conn.execute(statement.encode()).rowcount
+    listed_by = digested_columns(names.table.layout) if count else None
+    return Numbering(start, base + count, floor, listed_by)
 
 
 def _await_commits(conn: Connection[Any], names: WalNames) -> None:
