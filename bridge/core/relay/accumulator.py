@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from bridge.core.model.numbering import last_number
 from bridge.core.model.parking import ParkedEntity, ParkingKey, ReleaseRequest
 from bridge.core.model.positions import Position
 from bridge.core.model.rows import JournalRow, RowKey
@@ -143,12 +142,7 @@ class Accumulator(Generic[R]):
         self, block: EncodedBlock[R], page: PageRead[R], steps: list[BatchStep[R]]
     ) -> None:
         """Add one step for the regular rows at the block's start, and one for each other row."""
-        if self._is_affected(block, page):
-            regular = 0
-        elif last_number(page.window):  # the relay has numbered the rows, so each number is new
-            regular = len(block.rows)
-        else:
-            regular = self._dedupe.observe_next(block.rows)
+        regular = 0 if self._is_affected(block, page) else self._dedupe.observe_next(block.rows)
         if regular == len(block.rows):
             steps.append(BatchStep(block, page.window, None))
             return

@@ -2,10 +2,11 @@
 
 from dataclasses import replace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.core.model.positions import SequencePosition
+from bridge.core.model.positions import BackfillPosition, SequencePosition, WalPosition
 from bridge.core.model.rows import JournalRow, RowKey
 from bridge.core.relay.accumulator import Accumulator
 from bridge.core.relay.batching import BatchLimits, EncodedBlock, rows_taken, single_rows
@@ -71,3 +72,11 @@ def test_a_limit_cuts_a_block_and_only_its_last_part_ends_the_page():
         (3, SequencePosition(6)),
         (1, _END),
     ]
+
+
+@pytest.mark.parametrize("window", [BackfillPosition(True, ("a", 1)), WalPosition(7), _START])
+def test_a_duplicate_in_a_block_is_dropped_at_any_position(window):
+    accumulator = Accumulator(_settings(BatchLimits(9, 1_000, 9)), _LateMarker())
+    accumulator.reset(window, [RowKey("a", 1)])
+    accumulator.accept(PageRead([_block([RowKey("a", 1)])], window, window, True, (), 1))
+    assert accumulator.duplicates_dropped == 1
