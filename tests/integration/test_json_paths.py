@@ -83,3 +83,16 @@ def test_on_sqlite(tmp_path, kafka, app):
     }
     parked = json.loads(stage.bridge.call("dlq", "list", "--json"))["orders"]["parked"]
     assert {entity["persistence_id"] for entity in parked} == {"bad", "now"}
+
+
+def test_repeated_keys_are_refused_also_with_a_path(tmp_path, database_url, kafka, app):
+    outbox = OutboxStage(tmp_path, database_url, kafka.bootstrap_servers, app)
+    outbox.sql(
+        "CREATE TABLE ev (id text, nr int, body text)",
+        """INSERT INTO ev VALUES ('a', 1, '{"data": 1}'), ('a', 1, '{"data": 2}')""",
+    )
+    keys = {"persistence_id": "id", "sequence_nr": "nr", "tags": "a"}
+    paths = {"payload": "body$.data", "event_type": "body$.type", "timestamp": "body$.at"}
+    outbox.configure(layout="custom", table="ev", ordering="snapshot", columns=keys | paths)
+    refused = outbox.bridge.end_of_call("init")
+    assert (refused.code, "holds several events 'a'/1" in refused.err) == (3, True)

@@ -1,7 +1,7 @@
 """Install bridge's objects in a PostgreSQL database, and uninstall them."""
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import psycopg
 import structlog
@@ -35,6 +35,7 @@ from bridge.journals.postgres.setup.trigger_proof import check_trigger_runs
 from bridge.journals.postgres.setup.triggers import TableTraits, WaitingRows
 from bridge.journals.shared.lock_retry import LockRetry
 from bridge.journals.shared.messages import holds_events
+from bridge.layouts import FixedTags, reference
 
 __all__ = ["install", "plan_for", "uninstall"]
 
@@ -180,11 +181,10 @@ def _precheck(conn: Connection, table: JournalTable, start: str) -> _Survey:
         _require_all_rows(conn, table, journal)
     risks = [*check_key(conn, table, journal), *_missed_rows(table, damage)]
     if is_new:
-        risks += check_copy(table)
-    if is_new and not layout.parses_text:  # else these queries need functions that come later
         if layout.sequence_nr and not traits.unique_key:
-            _require_distinct_keys(conn, table)
-        risks += _uncertain_order(conn, table) if start != "now" else ()
+            _require_distinct_keys(conn, _without_parsing(table))
+        risks += check_copy(table)
+        risks += _uncertain_order(conn, table) if start != "now" and not layout.parses_text else ()
     for risk in risks:
         _log.warning("install_warning", what=risk.what, hint=risk.hint)
     return _Survey(members, traits, damage)
@@ -218,6 +218,16 @@ def _missed_rows(table: JournalTable, damage: Damage) -> Iterator[Finding]:
     yield warning(
         f"rows may have been written to {table.display_name} that no relay has seen", hint
     )
+
+
+def _without_parsing(table: JournalTable) -> JournalTable:
+    """Leave out what needs the functions that parse text: `init` has not created them yet."""
+    layout = table.layout
+    if not layout.parses_text:
+        return table
+    payload, tags = reference(layout.payload).column, FixedTags(())
+    keys = replace(layout, payload=payload, tags=tags, timestamp=None, event_type=None)
+    return replace(table, columns=replace(keys, headers=(), metadata=None))
 
 
 def _require_distinct_keys(conn: Connection, table: JournalTable) -> None:
