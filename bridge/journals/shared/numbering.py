@@ -14,7 +14,13 @@ import structlog
 from bridge.errors import SetupError
 from bridge.layouts import Layout
 
-__all__ = ["NUMBERING_KEY", "Numbering", "digested_columns", "warn_of_older_rows"]
+__all__ = [
+    "NUMBERING_KEY",
+    "Numbering",
+    "digested_columns",
+    "require_listed_columns",
+    "warn_of_older_rows",
+]
 
 NUMBERING_KEY: Final = "log_numbers"
 """The key of a reader's `Numbering` in `bridge_state`."""
@@ -59,16 +65,17 @@ class Numbering:
                 code="journal-unfit",
             )
 
-    def require_columns(self, display_name: str, layout: Layout) -> None:
-        """Raise `SetupError` if the backfill would not find the rows that `init` has listed."""
-        if self.listed_by not in (None, now := digested_columns(layout)):
-            raise SetupError(
-                f"journal {display_name} has the columns {now}, but `bridge init` listed the "
-                f"existing rows by {self.listed_by}",
-                "set them back until those rows are published, or run `bridge uninstall` and "
-                "`bridge init`",
-                code="journal-unfit",
-            )
+
+def require_listed_columns(display_name: str, listed_by: str | None, layout: Layout) -> None:
+    """Raise `SetupError` if the backfill would not find the rows that `init` has listed."""
+    if listed_by not in (None, now := digested_columns(layout)):
+        raise SetupError(
+            f"journal {display_name} has the columns {now}, but `bridge init` listed the "
+            f"existing rows by {listed_by}",
+            "set them back until those rows are published, or run `bridge uninstall` and "
+            "`bridge init`",
+            code="journal-unfit",
+        )
 
 
 def digested_columns(layout: Layout) -> str:

@@ -103,3 +103,15 @@ def test_more_rows_than_are_copied_under_the_lock(outbox, monkeypatch):
     outbox.installer().install(None)
     outbox.write(60_001, 60_001)
     assert _values(Reading(outbox).poll()) == list(range(1, 60_002))
+
+
+def test_listed_rows_are_not_skipped_under_other_columns(outbox):
+    outbox.installer().install(None)
+    listed = outbox.table
+    outbox.table = replace(listed, columns=replace(_ORDERED, persistence_id=("id",)))
+    outbox.installer().install(None)
+    with pytest.raises(SetupError, match="listed the existing rows by"):
+        Reading(outbox)
+    outbox.table = listed
+    outbox.installer().install(None)
+    assert _values(Reading(outbox).poll()) == [1, 2, 3, 4, 5]

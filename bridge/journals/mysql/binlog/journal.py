@@ -45,7 +45,7 @@ from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.findings import refuse
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.numbering import Numbering
+from bridge.journals.shared.numbering import Numbering, require_listed_columns
 from bridge.journals.shared.witness import Witness, mismatch
 
 __all__ = ["BinlogJournal"]
@@ -111,7 +111,7 @@ class BinlogJournal:
                 self._require_same_transaction(live, cursor)
         position = self._first_position(live) if cursor is None else cursor.position
         if live.numbering and self._writes_checkpoint and isinstance(position, BackfillPosition):
-            live.numbering.require_columns(self._table.table, self._table.layout)
+            require_listed_columns(self._table.table, live.numbering.listed_by, self._table.layout)
         return Attached(identity, position, self._begin(live, position))
 
     def read(self, position: Position, *, settle: bool) -> Page:  # noqa: ARG002

@@ -24,6 +24,7 @@ from bridge.journals.mysql.db.table import MysqlTable
 from bridge.journals.mysql.polling.catalog_watch import OutboxWatch
 from bridge.journals.mysql.polling.outbox import MysqlPurgedEvents
 from bridge.journals.mysql.setup.inspect import require_fit
+from bridge.journals.mysql.setup.older_rows import require_same_columns
 from bridge.journals.mysql.setup.unnumbered_events import warn_of_lost_rows
 from bridge.journals.ports.backend import ReaderOptions
 from bridge.journals.ports.journal import PageLimits
@@ -90,6 +91,8 @@ class MysqlDatabase:
     def backfill_beginning(self) -> BackfillPosition:
         """Return the first position of the backfill."""
         live = self._live()
+        if self._writes_checkpoint:  # before the first cursor records the routing
+            require_same_columns(live.session, self._table)
         warn_of_lost_rows(live.session, self._table)
         return live.backfill.beginning()
 
@@ -97,7 +100,9 @@ class MysqlDatabase:
         self, position: BackfillPosition, limits: PageLimits
     ) -> tuple[list[JournalRow], bool]:
         """Return a page of the backfill, and whether more follows."""
-        page = self._live().backfill.read(position, limits)
+        live = self._live()
+        require_same_columns(live.session, self._table)
+        page = live.backfill.read(position, limits)
         self._watch(has_rows=True)
         return page
 

@@ -14,8 +14,16 @@ from bridge.journals.mysql.db.session import MysqlSession, connect
 from bridge.journals.mysql.db.state import read_state
 from bridge.journals.mysql.db.statements import MysqlStatements, load
 from bridge.journals.mysql.db.table import MysqlTable
+from bridge.journals.shared.numbering import digested_columns, require_listed_columns
 
-__all__ = ["UNLISTED", "list_older_rows", "reserved", "reserving", "warn_of_unknown_order"]
+__all__ = [
+    "UNLISTED",
+    "list_older_rows",
+    "require_same_columns",
+    "reserved",
+    "reserving",
+    "warn_of_unknown_order",
+]
 
 RESERVED_NUMBERS = 10**12
 """More than any table has rows, so that they need not be counted under the lock."""
@@ -24,6 +32,7 @@ UNLISTED = "unlisted"
 """This key is in `bridge_state` until the last of these rows is listed."""
 
 _RESERVED = "reserved"
+_LISTED_BY = "listed_by"
 _BLOCK_ROWS = 2_000
 
 _log = structlog.get_logger("bridge.journals")
@@ -38,14 +47,21 @@ def reserving(table: MysqlTable) -> list[str]:
     """Return the statements that make the trigger continue after the reserved numbers."""
     write = load("install", "write_state")
     values = {_RESERVED: str(RESERVED_NUMBERS), "copied_by_init": str(RESERVED_NUMBERS)}
+    values |= {UNLISTED: "", _LISTED_BY: digested_columns(table.layout)}
     return [
         f"SET @bridge_last = {RESERVED_NUMBERS}",
         load("install", "keep_last_number"),
         *(
             write.format(table=literal(table.table), key=literal(key), value=literal(value))
-            for key, value in (values | {UNLISTED: ""}).items()
+            for key, value in values.items()
         ),
     ]
+
+
+def require_same_columns(session: MysqlSession, table: MysqlTable) -> None:
+    """Raise `SetupError` if rows are listed under digests that the layout no longer gives."""
+    listed_by = read_state(session, "", table.table).get(_LISTED_BY)
+    require_listed_columns(table.table, listed_by, table.layout)
 
 
 def list_older_rows(

@@ -83,7 +83,8 @@ SELECT COALESCE(MAX(number), 0) FROM bridge_keys WHERE number < %(reserved)s
 INSERT IGNORE INTO bridge_keys (number, event_key) VALUES {values}
 
 -- name: forget_listing
-DELETE FROM bridge_state WHERE app = '' AND journal = {table} AND `key` IN ('reserved', 'unlisted')
+DELETE FROM bridge_state WHERE app = '' AND journal = {table}
+  AND `key` IN ('reserved', 'unlisted', 'listed_by')
 
 -- name: drop_trigger
 DROP TRIGGER IF EXISTS {trigger}

@@ -45,7 +45,7 @@ from bridge.journals.postgres.wal.slot_creation import create_slot
 from bridge.journals.postgres.wal.stream import WalStream
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
-from bridge.journals.shared.numbering import Numbering, warn_of_older_rows
+from bridge.journals.shared.numbering import Numbering, require_listed_columns, warn_of_older_rows
 
 __all__ = ["WalJournal"]
 
@@ -199,7 +199,8 @@ class WalJournal(PostgresReader):
         require_retained(self.display_name, session.slot, now, position)
         if not isinstance(position, WalPosition):
             if session.numbering is not None and self._renews:
-                session.numbering.require_columns(self.display_name, self._table.layout)
+                listed_by = session.numbering.listed_by
+                require_listed_columns(self.display_name, listed_by, self._table.layout)
             return []
         session.at = position
         if self._table.numbers_events:  # each number is new, so the dedupe window needs no keys

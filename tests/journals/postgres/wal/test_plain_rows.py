@@ -18,6 +18,7 @@ from tests.journals.postgres.subject import PostgresSubject
 from tests.journals.postgres.wal.test_schemas import table_of
 
 _TOASTED = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, 3000) AS n)"
+_LARGE = "repeat('x', 2000000)"
 _TOO_LARGE = f"repeat('x', {WIDE.event.payload_bytes + 1})"
 _TEXTS = ["''", "' '", r"""E'q"\\/\'\b\f\n\r\t\x01\x7f'""", "'é日😀\u2028'", "'NULL'", "'a,,b'"]
 _JSON = ["'{}'", """'{"b": 1.50, "a": ["é\\n", 1e3], "_t": "T"}'""", "'null'", """'"a"'""", "'[1]'"]
@@ -44,7 +45,7 @@ _CASES: dict[str, tuple[Layout | None, _Columns]] = {
         replace(_LAYOUT, tags=TagColumn("tag", "commas"), time_format="ms", typed_payload=True),
         {
             **_KEY,
-            "body": ("text", [*_TEXTS, *_JSON, _TOASTED], ["NULL", _TOO_LARGE]),
+            "body": ("text", [*_TEXTS, *_JSON, _TOASTED, _LARGE], ["NULL", _TOO_LARGE]),
             "tag": ("text", ["'a'", "NULL", *_TEXTS], ["repeat('x', 2000000)"]),
             "at": ("bigint", ["1", "-1"], ["NULL"]),
         },
