@@ -116,8 +116,8 @@ class ParkingRecords:
         if isinstance(row, UnreadableRow) and row.is_partial:
             return "it cannot be parked until that limit is raised"
         topic = self._dead_letters
-        if topic.retention_ms >= 0 or topic.cleanup_policy != "delete":
-            needed = "retention.ms=-1 and cleanup.policy=delete"
+        if max(topic.retention_ms, topic.retention_bytes) >= 0 or topic.cleanup_policy != "delete":
+            needed = "retention.ms=-1, retention.bytes=-1 and cleanup.policy=delete"
             return f"it cannot be parked until topic {topic.name} has {needed}"
         return None
 

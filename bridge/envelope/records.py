@@ -51,7 +51,7 @@ class TopicFacts:
     Attributes:
         topic_id: Kafka's topic id, which changes if the topic is recreated.
         max_message_bytes: the broker's limit for a record batch.
-        retention_ms: -1 means forever.
+        retention_ms, retention_bytes: -1 means forever.
         timestamp_before_max_ms, timestamp_after_max_ms: how far a record's timestamp may be from
             the broker's clock.
         append_time: the topic uses LogAppendTime, so no limit on timestamps applies.
@@ -67,6 +67,7 @@ class TopicFacts:
     timestamp_after_max_ms: int
     append_time: bool
     cleanup_policy: str = "delete"
+    retention_bytes: int = -1
 
     @property
     def limits_time(self) -> bool:

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -48,11 +49,12 @@ def test_an_unreadable_event_stays_unreadable():
     assert (copy, copy.reason, copy.tags_known) == (row, "why", False)
 
 
-def test_an_event_is_not_parked_in_a_topic_that_would_delete_its_only_copy():
+@pytest.mark.parametrize("limit", [{"retention_ms": 60_000}, {"retention_bytes": 1 << 30}])
+def test_an_event_is_not_parked_in_a_topic_that_would_delete_its_only_copy(limit):
     row = JournalRow("a", 1, b"{}", ("t",), 0, None, None, (), ())
     unsendable = EncodedRow("a", 1, (), (), 0, (), "too large", row)
     change = ParkingChange("a", ParkedEntity("a", ((1, 1),), 1, "too large", 0))
-    letters = replace(_TOPIC, max_message_bytes=10_000, retention_ms=60_000)
+    letters = replace(_TOPIC, max_message_bytes=10_000, **limit)
     parking = ParkingRecords("/shop", letters, letters, 0, copies=True)
     assert "until topic dlq has retention.ms=-1" in parking.park(unsendable, change).problem
 

@@ -380,4 +380,5 @@ def _facts(description: TopicDescription, settings: Mapping[str, str]) -> TopicF
         timestamp_after_max_ms=number("message.timestamp.after.max.ms", NO_LIMIT_MS),
         append_time=settings.get("message.timestamp.type") == "LogAppendTime",
         cleanup_policy=settings.get("cleanup.policy", "unknown"),
+        retention_bytes=number("retention.bytes", -1),
     )
