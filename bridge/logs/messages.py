@@ -54,7 +54,7 @@ MESSAGES: Final[Mapping[str, str]] = {
     "install_warning": "`bridge init` continues despite a risk; `what` and `hint` name it.",
     "purged_rows_left_out": "Rows of the table are not published: their copies were purged.",
     "backfill_order_unknown": "Nothing shows the order of an entity's rows from before `init`.",
-    "older_rows_left_out": "A new cursor starts inside the log; older rows are not published.",
+    "older_rows_left_out": "A new cursor starts after the first rows; they are not published.",
     "table_joined_late": "A table was renamed into the journal; its older rows are not published.",
     "message_not_transactional": "A non-transactional logical decoding message is not published.",
     "event_deleted_while_read": "An event was deleted before its payload was read.",

@@ -59,3 +59,12 @@ def test_start_now_copies_none_and_a_repair_leaves_them_out_too(outbox):
     outbox.drain()
     assert outbox.values() == {"a": [4, 5]}
     assert outbox.verified() == {"unidentified": 3, "compared": 2}
+
+
+def test_a_start_from_the_beginning_warns_of_the_rows_that_init_left_out(outbox):
+    outbox.configure(ordering="snapshot", start="now")
+    outbox.bridge.call("init")
+    outbox.write("a", 4)
+    outbox.configure(ordering="snapshot")
+    assert "older_rows_left_out" in outbox.bridge.end_of_run("relay", "--until-caught-up").err
+    assert outbox.values() == {"a": [4]}

@@ -91,5 +91,5 @@ def digested_columns(layout: Layout) -> str:
 
 
 def warn_of_older_rows(display_name: str) -> None:
-    """Log that a new cursor starts inside the log, because a relay has released its beginning."""
+    """Log that a new cursor cannot start at the first row, although it should."""
     _log.warning("older_rows_left_out", table=display_name)

@@ -25,6 +25,7 @@ from bridge.journals.postgres.db.pages import PostgresPageReader, read_backfill
 from bridge.journals.postgres.db.read_queries import ReadQueries
 from bridge.journals.postgres.db.reader_base import PostgresReader
 from bridge.journals.postgres.db.row_fetcher import read_rows
+from bridge.journals.postgres.db.state import PostgresState
 from bridge.journals.postgres.db.table import JournalTable
 from bridge.journals.postgres.polling.catalog_watch import CatalogWatch
 from bridge.journals.postgres.polling.outbox import PostgresPurgedEvents
@@ -33,6 +34,7 @@ from bridge.journals.postgres.setup.bypassed_rows import rows_without_number
 from bridge.journals.shared.duplicate_filter import DuplicateFilter
 from bridge.journals.shared.factories import SqlTarget
 from bridge.journals.shared.messages import wrong_ordering
+from bridge.journals.shared.numbering import warn_of_older_rows
 from bridge.journals.shared.witness import REANCHOR
 
 __all__ = ["PostgresJournal"]
@@ -117,7 +119,11 @@ class PostgresJournal(PostgresReader):
         self._conn = self._readers = None
 
     def _warn_of_lost_numbers(self, conn: Connection[TupleRow]) -> None:
-        if not self._table.layout.sequence_nr and (rows := rows_without_number(conn, self._table)):
+        if self._table.layout.sequence_nr:
+            return
+        if PostgresState(("", self._table.table), self._table).get(conn, "floor") is not None:
+            warn_of_older_rows(self.display_name)  # `bridge init` ran with `start: now`
+        elif rows := rows_without_number(conn, self._table):
             _log.warning("purged_rows_left_out", table=self.display_name, rows=rows)
 
     def _first_position(self, conn: Connection[TupleRow]) -> Position:
