@@ -7,7 +7,14 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from bridge.config.section import Violation, refuse
-from bridge.config.values import Identifier, JsonPath, OneOrMany, ValueReference
+from bridge.config.values import (
+    Identifier,
+    IdentifierOrAbsent,
+    JsonPath,
+    OneOrMany,
+    ReferenceOrAbsent,
+    ValueReference,
+)
 from bridge.layouts import (
     BRIDGE,
     THIRD_PARTY_LAYOUTS,
@@ -30,8 +37,6 @@ _CUSTOM: Final = Layout(
     tags=FixedTags(()),
 )
 _SAME: Final = ("sequence_nr", "payload", "timestamp", "event_type", "metadata", "id", "event_id")
-_ABSENT: Final = "none"
-"""In place of a column: the table lacks the layout's."""
 
 References = Annotated[tuple[ValueReference, ...], Field(strict=False), OneOrMany]
 
@@ -39,7 +44,8 @@ References = Annotated[tuple[ValueReference, ...], Field(strict=False), OneOrMan
 class Columns(BaseModel):
     """A journal's column names. Keys that are left out keep the layout's value.
 
-    All but `sequence_nr`, `id` and `deleted` may be paths into JSON, such as ``body$.order.id``.
+    All but `sequence_nr`, `id` and `deleted` may be paths into JSON, such as ``body."order"."id"``.
+    ``false`` says that the table lacks a column of the layout.
 
     Attributes:
         persistence_id: the columns that form the id, joined by ``/`` if there are several.
@@ -67,19 +73,19 @@ class Columns(BaseModel):
 
     persistence_id: References | None = None
     optional_key: bool | None = None
-    sequence_nr: Identifier | None = None
+    sequence_nr: IdentifierOrAbsent | None = None
     payload: ValueReference | None = None
     payload_format: Literal["text", "bytes"] | None = None
     content_type: str | None = None
-    timestamp: ValueReference | None = None
+    timestamp: ReferenceOrAbsent | None = None
     timestamp_format: TimeFormat | None = None
-    event_type: ValueReference | None = None
+    event_type: ReferenceOrAbsent | None = None
     event_type_path: JsonPath | None = None
     headers: References | None = None
-    metadata: ValueReference | None = None
+    metadata: ReferenceOrAbsent | None = None
     deleted: Identifier | None = None
-    id: Identifier | None = None
-    event_id: ValueReference | None = None
+    id: IdentifierOrAbsent | None = None
+    event_id: ReferenceOrAbsent | None = None
     tags: Annotated[tuple[str, ...], Field(strict=False), OneOrMany] | None = None
     tags_column: References | None = None
     tags_format: TagFormat | None = None
@@ -87,7 +93,7 @@ class Columns(BaseModel):
 
     @model_validator(mode="after")
     def _tags_fit_together(self) -> "Columns":
-        refuse([*self._tag_problems(), *self._path_problems()])
+        refuse(self._tag_problems())
         return self
 
     def _tag_problems(self) -> Iterator[Violation]:
@@ -106,15 +112,10 @@ class Columns(BaseModel):
         elif self.tags_path and (self.tags_column[1:] or reference(self.tags_column[0]).members):
             yield ("tags_path",), "needs tags_column to be one column without a path"
 
-    def _path_problems(self) -> Iterator[Violation]:
-        for key in ("sequence_nr", "id", "deleted"):
-            if "$." in (getattr(self, key) or ""):
-                yield (key,), "must be a column, not a path"
-
     def over(self, layout: Layout) -> Layout:
         """Return `layout` with these columns applied."""
-        given: dict[str, Any] = {key: value for key in _SAME if (value := getattr(self, key))}
-        given |= {key: None for key in given if given[key] == _ABSENT and key != "payload"}
+        values = {key: getattr(self, key) for key in _SAME}
+        given: dict[str, Any] = {k: v or None for k, v in values.items() if v is not None}
         if self.optional_key is not None:
             given["optional_key"] = self.optional_key
         if self.persistence_id:

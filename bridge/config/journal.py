@@ -13,7 +13,7 @@ from bridge.config.secret_files import read_secret
 from bridge.config.section import Violation, refuse
 from bridge.errors import ConfigError
 from bridge.layouts import FixedTags, Layout, reference
-from bridge.layouts.references import MESSAGE, SCHEMA, TABLE
+from bridge.layouts.references import MESSAGE
 
 __all__ = ["Journal", "Watermark"]
 
@@ -35,7 +35,7 @@ class Journal(JournalKeys):
             derived["install"] = None if alone else "outbox"
             columns = data.get("columns")
             given = columns.get("sequence_nr") if isinstance(columns, dict) else None
-            if (given or layout.sequence_nr or "none") == "none":
+            if not (layout.sequence_nr if given is None else given):
                 # bridge assigns their sequence numbers, so a late commit is not an error.
                 derived["on_inversion"] = "late"
         return derived | data
@@ -140,22 +140,19 @@ def _layout_problems(journal: Journal, layout: Layout) -> Iterator[Violation]:
 
 def _reference_problems(journal: Journal, layout: Layout) -> Iterator[Violation]:
     if layout.sequence_nr and any(reference(name).members for name in layout.persistence_id):
-        what = "must be columns, not paths; or set `sequence_nr: none` to have events numbered"
+        what = "must be columns, not paths; or set `sequence_nr: false` to have events numbered"
         yield ("columns", "persistence_id"), what
     if layout.binary and reference(layout.payload).members:
         yield ("columns", "payload_format"), "must be text: the payload is a path into JSON"
     headers = [reference(name).header for name in dict.fromkeys(layout.headers)]
     if repeated := [name for name in headers if headers.count(name) > 1]:
         yield ("columns", "headers"), f"two values would become the header {repeated[0]}"
-    columns = {reference(name).column for name in layout.references} - {""}
-    if columns & {SCHEMA, TABLE} and not journal.has_many_tables:
-        what = "need a * in `table` or `schema`, ordering wal, and no sequence_nr"
-        yield ("columns",), f"{SCHEMA} and {TABLE} {what}"
+    values = [reference(name) for name in layout.references if name]
     if journal.message_prefix is None:
-        if MESSAGE in columns:
-            yield ("columns",), "a path without a column needs message_prefix: write column$.name"
-    elif columns - {MESSAGE} or layout.binary:
-        what = "must all be paths such as $.id, or $ for the whole text: a message has no columns"
+        if any(value.column == MESSAGE and value.members for value in values):
+            yield ("columns",), 'a path from $ needs message_prefix: write column."name"'
+    elif any(value.column != MESSAGE for value in values) or layout.binary:
+        what = 'must all be paths such as $."id", or $ for the whole text: a message has no columns'
         yield ("columns",), what
 
 

@@ -165,6 +165,8 @@ class JournalKeys(Section):
     def effective_layout(self) -> Layout:
         """The layout with `columns` applied."""
         layout = layout_of(self.layout, self.columns)
+        if self.has_many_tables:
+            layout = replace(layout, has_many_tables=True)
         if self.numbers_events and layout.identity and layout.identity not in layout.headers:
             # Only this header ties a record to its row.
             return replace(layout, headers=(*layout.headers, layout.identity))

@@ -1,6 +1,7 @@
 """Types of single configuration values, with their named bounds."""
 
 import re
+from collections.abc import Callable
 from string import Formatter
 from typing import Annotated, Final, Literal
 
@@ -50,6 +51,7 @@ __all__ = [
     "EventBytes",
     "HoldRetryMs",
     "Identifier",
+    "IdentifierOrAbsent",
     "IntervalMs",
     "JsonPath",
     "LogBytes",
@@ -60,6 +62,7 @@ __all__ = [
     "Percent",
     "PollIntervalMs",
     "Port",
+    "ReferenceOrAbsent",
     "RegistryTimeoutMs",
     "ReplicationFactor",
     "RetentionMs",
@@ -161,12 +164,24 @@ def _value_reference(value: str) -> str:
     try:
         _identifier(reference(value).column)
     except ValueError:
-        if "$." not in value:
+        if '"' not in value:
             raise
-        raise problem("is not a valid path: expected column$.name or column$.name.name") from None
+        expected = 'column."name" or column."name"."name"'
+        raise problem(f"is not a valid path: expected {expected}") from None
     if not value.isprintable():
         raise problem("is not a valid path: it must be printable")
     return value
+
+
+def _or_absent(check: Callable[[str], str]) -> BeforeValidator:
+    """Also accept ``false`` for a column that the table lacks: any word could be a name."""
+
+    def validate(value: object) -> object:
+        if value is not False and not isinstance(value, str):
+            raise problem("expected the name of a column, or false if there is none")
+        return value if value is False else check(value)
+
+    return BeforeValidator(validate)
 
 
 def _json_path(value: str) -> str:
@@ -231,6 +246,8 @@ Name = Annotated[str, AfterValidator(_name)]
 SettingValue = Annotated[str, BeforeValidator(_setting)]
 Identifier = Annotated[str, AfterValidator(_identifier)]
 ValueReference = Annotated[str, AfterValidator(_value_reference)]
+IdentifierOrAbsent = Annotated[str | Literal[False], _or_absent(_identifier)]
+ReferenceOrAbsent = Annotated[str | Literal[False], _or_absent(_value_reference)]
 JsonPath = Annotated[str, AfterValidator(_json_path)]
 BootstrapServers = Annotated[str, BeforeValidator(_joined), AfterValidator(_servers)]
 SourceUri = Annotated[str, AfterValidator(_source)]

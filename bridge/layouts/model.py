@@ -91,6 +91,7 @@ class Layout:
         optional_key: an event whose persistence id is NULL is an entity of its own, whose id is
             the value of `identity`.
         is_own: `bridge init` creates the table, with a commit order of its own.
+        has_many_tables: ``$schema`` and ``$table`` name a row's table, and are not its columns.
     """
 
     table: str
@@ -115,6 +116,7 @@ class Layout:
     content_type_column: str | None = None
     is_own: bool = False
     optional_key: bool = False
+    has_many_tables: bool = False
 
     @property
     def key(self) -> tuple[str, ...]:
@@ -158,7 +160,8 @@ class Layout:
     def names(self) -> tuple[str, ...]:
         """The table's distinct columns that are read, except `binary_payload`."""
         columns = (reference(name).column for name in self.references)
-        return tuple(dict.fromkeys(name for name in columns if name not in (SCHEMA, TABLE)))
+        computed = (SCHEMA, TABLE) if self.has_many_tables else ()
+        return tuple(dict.fromkeys(name for name in columns if name not in computed))
 
     @property
     def parses_text(self) -> bool:

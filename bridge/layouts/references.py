@@ -1,7 +1,8 @@
 """References to the values of a row: a column, or a path into the JSON that a column holds.
 
-``content$.headers.id`` is the member `id` of the member `headers` of the column `content`. A member
-whose name has a dot is written in double quotes. A string on the way is parsed as JSON in turn.
+``content."headers"."id"`` is the member `id` of the member `headers` of the column `content`. The
+quotes mark a path, because a column's name may hold any other character. A string on the way is
+parsed as JSON in turn.
 """
 
 import json
@@ -13,13 +14,13 @@ from typing import Final, NamedTuple
 __all__ = ["MESSAGE", "SCHEMA", "TABLE", "Reference", "member_at", "reference", "written"]
 
 MESSAGE: Final = "$"
-"""The only column of a logical decoding message: its content. ``$.id`` is a path into it."""
+"""The only column of a logical decoding message: its content. ``$."id"`` is a path into it."""
 
 SCHEMA: Final = "$schema"
 TABLE: Final = "$table"
 """With `SCHEMA`, the columns that name a row's table in a journal of several tables."""
 
-_MEMBER: Final = r'\.(?:"([^"\\]+)"|([^."\\]+))'
+_MEMBER: Final = r'\."([^"\\]+)"'
 
 
 class Reference(NamedTuple):
@@ -31,27 +32,23 @@ class Reference(NamedTuple):
     @property
     def header(self) -> str:
         """The name of the header that the value becomes."""
-        if self.members:
-            return self.members[-1]
-        return self.column[1:] if self.column in (SCHEMA, TABLE) else self.column
+        return self.members[-1] if self.members else self.column
 
 
 @cache
 def reference(text: str) -> Reference:
     """Parse a reference; raise `ValueError` if its path is malformed."""
-    column, separator, rest = text.partition("$.")
+    column, separator, rest = text.partition('."')
     if not separator:
         return Reference(text)
-    if not re.fullmatch(f"(?:{_MEMBER})+", path := f".{rest}"):
+    if not re.fullmatch(f"(?:{_MEMBER})+", path := separator + rest):
         raise ValueError(f"{text!r} has no valid path")
-    members = tuple(quoted or plain for quoted, plain in re.findall(_MEMBER, path))
-    return Reference(column or MESSAGE, members)
+    return Reference(column, tuple(re.findall(_MEMBER, path)))
 
 
 def written(column: str, members: Iterable[str]) -> str:
     """Return the text that `reference` parses into these parts."""
-    path = "".join(f'."{name}"' if "." in name else f".{name}" for name in members)
-    return f"{'' if column == MESSAGE else column}${path}" if path else column
+    return column + "".join(f'."{name}"' for name in members)
 
 
 def member_at(document: str, members: Iterable[str]) -> object:

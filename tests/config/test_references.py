@@ -18,10 +18,10 @@ def _journal(columns=None, **keys):
     ("text", "column", "members", "header"),
     [
         ("body", "body", (), "body"),
-        ("body$.a.cap-id", "body", ("a", "cap-id"), "cap-id"),
-        ('body$."a.b".c', "body", ("a.b", "c"), "c"),
-        ("$.id", "$", ("id",), "id"),
-        ("$table", "$table", (), "table"),
+        ('body."a"."cap-id"', "body", ("a", "cap-id"), "cap-id"),
+        ('body."a.b"."c"', "body", ("a.b", "c"), "c"),
+        ('$."id"', "$", ("id",), "id"),
+        ("a$.b", "a$.b", (), "a$.b"),
     ],
 )
 def test_a_reference_is_parsed_and_written_back(text, column, members, header):
@@ -32,16 +32,16 @@ def test_a_reference_is_parsed_and_written_back(text, column, members, header):
 @pytest.mark.parametrize(
     ("columns", "keys", "message"),
     [
-        ({"payload": "body$."}, {}, "is not a valid path"),
-        ({"payload": "body$.a..b"}, {}, "is not a valid path"),
-        ({"payload": "$.a"}, {}, "needs message_prefix"),
-        ({"payload": "body$.a", "payload_format": "bytes"}, {}, "must be text"),
-        ({"sequence_nr": "body$.n"}, {}, "must be a column"),
-        ({"sequence_nr": "n", "persistence_id": "body$.k"}, {}, "`sequence_nr: none`"),
-        ({"event_id": "none"}, {}, "only it identifies an event"),
-        ({"headers": ["body$.a.id"]}, {}, "two values would become the header id"),
+        ({"payload": 'body."a".b'}, {}, "is not a valid path"),
+        ({"payload": 'body."a".."b"'}, {}, "is not a valid path"),
+        ({"payload": '$."a"'}, {}, "needs message_prefix"),
+        ({"payload": 'body."a"', "payload_format": "bytes"}, {}, "must be text"),
+        ({"sequence_nr": 'body."n"'}, {}, "is not a valid SQL name"),
+        ({"sequence_nr": "n", "persistence_id": 'body."k"'}, {}, "`sequence_nr: false`"),
+        ({"event_id": False}, {}, "only it identifies an event"),
+        ({"event_type": True}, {}, "or false if there is none"),
+        ({"headers": ['body."a"."id"']}, {}, "two values would become the header id"),
         ({"sequence_nr": "n", "optional_key": True}, {}, "without sequence numbers"),
-        ({"persistence_id": "$schema"}, {}, "need a * in"),
         ({}, {"message_prefix": "outbox"}, "a message has no columns"),
         ({}, {"message_prefix": "outbox", "ordering": "auto"}, "needs `ordering: wal`"),
         ({}, {"message_prefix": "bridge"}, "the relay's own"),
@@ -58,7 +58,14 @@ def test_the_event_id_is_a_header_and_the_key_of_a_table_without_one():
     assert (layout.persistence_id, layout.headers) == (("id",), ("id",))
 
 
-def test_none_removes_a_column_of_the_layout():
+def test_false_removes_a_column_of_the_layout():
     given = {"url": "postgresql://db/shop", "layout": "debezium-outbox", "source": "/s"}
-    journal = Journal.model_validate(given | {"columns": {"event_type": "none"}})
+    journal = Journal.model_validate(given | {"columns": {"event_type": False}})
     assert "type" not in journal.effective_layout.names
+
+
+@pytest.mark.parametrize("name", ["none", "false", "a$.b", "a.b", "$", "$.id", "$schema", "$table"])
+def test_every_name_that_the_releases_accepted_is_still_a_column(name):
+    layout = _journal({"event_type": name, "headers": [name]}, ordering="auto").effective_layout
+    assert name in layout.names
+    assert reference(layout.event_type).header == name

@@ -91,12 +91,6 @@ CASES = [
         "url: mysql://h/db\n    ordering: binlog\n    layout: cap\n    table: outbox_*",
         ["orders.table", "must name one table"],
     ),
-    (
-        f"{JOURNAL}\n    {LAYOUT}",
-        "url: mysql://h/db\n    ordering: binlog\n    layout: cap\n"
-        "    columns: {tags_column: $table}",
-        ["orders.columns", "ordering wal"],
-    ),
     (JOURNAL, "url: mysql://h/db\n    schema: s", ["orders.schema", "no schemas"]),
     (
         JOURNAL,

@@ -170,7 +170,7 @@ MYSQL_UNNUMBERED_BINLOG = replace(
     journal={
         **MYSQL_BINLOG.journal,
         "table": "outbox",
-        "columns": {"sequence_nr": "none", "event_id": "sequence_nr"},
+        "columns": {"sequence_nr": False, "event_id": "sequence_nr"},
     },
     foreign_tables=(*_FOREIGN_TABLES, "CREATE TABLE outbox LIKE events"),
     insert=f"{MYSQL_BINLOG.insert};{MYSQL_BINLOG.insert.replace('events', 'outbox')};"

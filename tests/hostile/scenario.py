@@ -96,7 +96,7 @@ class Scenario:
             written, writing_s = _Killer(self, bridge, reader, app, on_start).accompany(writers)
             bridge.run("relay", "--until-caught-up", timeout_s=_CATCHING_UP_LIMIT_S)
             records = map(as_raw, reader.read())
-            if self.target.journal.get("columns", {}).get("sequence_nr") == "none":
+            if self.target.journal.get("columns", {}).get("sequence_nr") is False:
                 records = with_writers_numbers(records)
             return Outcome(
                 written=len(written),

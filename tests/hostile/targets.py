@@ -261,7 +261,7 @@ UNNUMBERED_WAL = replace(
         "layout": "actor-ts",
         "table": "outbox",
         "ordering": "wal",
-        "columns": {"sequence_nr": "none", "event_id": "sequence_nr"},
+        "columns": {"sequence_nr": False, "event_id": "sequence_nr"},
     },
     foreign_tables=(*_FOREIGN_TABLES, "CREATE TABLE outbox (LIKE events)"),
     insert=(

@@ -7,15 +7,15 @@ import pytest
 from tests.integration.outbox_stage import OutboxStage
 
 _COLUMNS = {
-    "persistence_id": 'body$.head."order.id"',
+    "persistence_id": 'body."head"."order.id"',
     "optional_key": True,
     "event_id": "id",
-    "payload": "body$.data",
-    "event_type": "body$.head.event-type",
-    "timestamp": "body$.head.at",
-    "tags_column": "body$.head.topics",
+    "payload": 'body."data"',
+    "event_type": 'body."head"."event-type"',
+    "timestamp": 'body."head"."at"',
+    "tags_column": 'body."head"."topics"',
     "tags_format": "commas",
-    "headers": ["body$.head.trace"],
+    "headers": ['body."head"."trace"'],
     "metadata": "extra",
 }
 
@@ -55,7 +55,7 @@ def test_on_postgresql(ordering, kind, tmp_path, database_url, kafka, app):
     reasons = {entity["persistence_id"]: entity["reason"] for entity in parked}
     assert "no time" in reasons.pop("time")
     assert "no time" in reasons.pop("now")
-    assert "no valid JSON at body$.data" in reasons.pop("payload")
+    assert 'no valid JSON at body."data"' in reasons.pop("payload")
     assert list(reasons) == (["7"] if kind == "text" else [])
     assert '"data": null' in stage.bridge.call("dlq", "show", "payload", "--payload")
     assert stage.bridge.verify()["coverage"]["compared"] == 6
@@ -92,7 +92,7 @@ def test_repeated_keys_are_refused_also_with_a_path(tmp_path, database_url, kafk
         """INSERT INTO ev VALUES ('a', 1, '{"data": 1}'), ('a', 1, '{"data": 2}')""",
     )
     keys = {"persistence_id": "id", "sequence_nr": "nr", "tags": "a"}
-    paths = {"payload": "body$.data", "event_type": "body$.type", "timestamp": "body$.at"}
+    paths = {"payload": 'body."data"', "event_type": 'body."type"', "timestamp": 'body."at"'}
     outbox.configure(layout="custom", table="ev", ordering="snapshot", columns=keys | paths)
     refused = outbox.bridge.end_of_call("init")
     assert (refused.code, "holds several events 'a'/1" in refused.err) == (3, True)

@@ -12,11 +12,11 @@ _BY_TENANT = {
     "tags_column": ["$schema", "aggregatetype"],
 }
 _MESSAGES = {
-    "persistence_id": "$.key",
-    "payload": "$.body",
-    "event_id": "$.id",
-    "event_type": "$.type",
-    "tags_column": "$.topic",
+    "persistence_id": '$."key"',
+    "payload": '$."body"',
+    "event_id": '$."id"',
+    "event_type": '$."type"',
+    "tags_column": '$."topic"',
 }
 
 
@@ -100,7 +100,7 @@ def test_messages_are_published_without_any_table(stage):
     headers = dict(stage.records()[0].headers)
     assert (headers["id"], headers["ce_type"]) == (b"a1", b"Made")
     [parked] = json.loads(stage.bridge.call("dlq", "list", "--json"))["orders"]["parked"]
-    assert "no valid JSON at $.body" in parked["reason"]
+    assert 'no valid JSON at $."body"' in parked["reason"]
     assert "is no JSON" in stage.bridge.call("dlq", "show", parked["persistence_id"], "--payload")
     assert stage.verified() == {"compacted": 3, "parked": 1, "compared": 0}
 

@@ -133,8 +133,8 @@ def _ranked(
 
 def _kinds(table: TableFacts) -> dict[str, str]:
     """Return the kinds of the columns that a configuration can name."""
-    usable = (name for name in table.columns if name.isprintable() and name != "none")
-    return {name: table.columns[name].kind for name in usable if not re.search(r'"|\$\.', name)}
+    usable = (name for name in table.columns if name.isprintable() and '"' not in name)
+    return {name: table.columns[name].kind for name in usable}
 
 
 class _Guesser:
@@ -167,7 +167,7 @@ class _Guesser:
         name, *others = sorted(ranks, key=lambda name: not self._table.values(name))
         reason = "by its name" + (f"; {warning}" if warning else "") + _alternatives(others)
         is_empty = bool(self._table.rows) and not self._table.values(name)
-        unsure = bool(others or warning) or is_empty or ranks[name] >= _TRUSTED or "$." in name
+        unsure = bool(others or warning) or is_empty or ranks[name] >= _TRUSTED or '"' in name
         self.found[key] = Guess(name, reason, unsure)
         if key != "event_type":  # a routing key also names the topic
             self._free.pop(name, None)
@@ -239,7 +239,7 @@ class _Guesser:
     def _type(self) -> None:
         if not self._take("event_type", self._candidates(_TYPE, _STRINGS)):
             others = _ranked((*_TOPIC, ".*type"), _STRINGS, self._free)
-            self.found["event_type"] = Guess("none", f"none found{_alternatives(others)}", True)
+            self.found["event_type"] = Guess(False, f"none found{_alternatives(others)}", True)
 
     def _key(self) -> None:
         table = self._table
@@ -252,7 +252,7 @@ class _Guesser:
         if min(ranks.values(), default=_TRUSTED) >= _TRUSTED:
             columns = [n for n in entities if n in self._free and {n} not in table.unique]
             ranks = dict.fromkeys(numbered, 1) | ranks | dict.fromkeys(columns, len(_KEY))
-        if self.found["event_type"].value == "none":  # NATS has subjects in place of topics
+        if not self.found["event_type"].value:  # NATS has subjects in place of topics
             ranks.pop("subject", None)
         ranks = dict(sorted(ranks.items(), key=lambda one: {one[0]} in table.unique))
         identity = self.found.get("event_id") or self.found.get("id")
@@ -354,7 +354,7 @@ def _missing_in(layout: Layout, table: TableFacts, custom: Guesses) -> Iterator[
         if name and name != layout.identity and (table.values(name) or not table.rows):
             continue
         guess = custom.get(key, Guess(None))
-        is_new = guess.value not in (None, "none", *layout.references)
+        is_new = guess.value not in (None, False, *layout.references)
         if is_new and not guess.unsure:
             yield key, guess
             if key == "persistence_id" and "optional_key" in custom:
@@ -362,7 +362,7 @@ def _missing_in(layout: Layout, table: TableFacts, custom: Guesses) -> Iterator[
         elif name or is_new:
             reason = "the event id, so events have no order" if name == layout.identity else "empty"
             others = _alternatives([guess.value] if is_new else [])
-            yield key, Guess(name or "none", f"{reason}{others}", True)
+            yield key, Guess(name or False, f"{reason}{others}", True)
 
 
 def likelihood(table: TableFacts, beside: Collection[TableFacts] = ()) -> int:

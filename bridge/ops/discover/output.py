@@ -19,7 +19,7 @@ _SECRETS: Final = {
     "DB_SSL_PASSWORD": r"([?&]ssl_?(?:key_)?password=)[^&]*()",
 }
 # Helm reads YAML 1.1, in which these words are no strings.
-_PLAIN: Final = re.compile(r"(?!(?i:y|n|yes|no|on|off)$)[A-Za-z_$/][\w$.:/@{}-]*")
+_PLAIN: Final = re.compile(r'(?!(?i:y|n|yes|no|on|off)$)[A-Za-z_$/][\w$.:/@{}"-]*')
 
 
 def url_without_secrets(url: str, environ: Mapping[str, str]) -> tuple[str, list[str]]:

@@ -50,7 +50,7 @@ def test_django_without_its_publish_command(stage, way):
         "django-outbox-pattern",
         way,
         {"topics": {"map": {"/topic/orders.v1": f"{stage.app}.orders"}}},
-        columns={"persistence_id": "body$.id"},
+        columns={"persistence_id": 'body."id"'},
     )
     assert _kinds(records) == {("orders", "1", "bridge.event")}
     assert all(record.headers["dop-msg-id"] == record.headers["id"] for record in records)
@@ -87,10 +87,10 @@ def test_axon_with_jpa_and_large_objects_is_refused(stage):
 @each_way
 def test_watermill(stage, way):
     tables = {"table": "watermill_orders"}
-    columns = {"persistence_id": "metadata$.order", "tags": "watermill_orders"}
+    columns = {"persistence_id": 'metadata."order"', "tags": "watermill_orders"}
     if way == "wal":
         tables = {"table": "watermill_*"}
-        columns = {"persistence_id": "metadata$.order", "tags_column": "$table"}
+        columns = {"persistence_id": 'metadata."order"', "tags_column": "$table"}
     records = _relay(stage, writers.watermill(), "watermill", way, columns=columns, **tables)
     assert _kinds(records) == {("watermill_orders", "order-1", "OrderPlaced")}
     assert [record.headers["offset"] for record in records] == ["1", "2", "3", "4"]
@@ -99,7 +99,7 @@ def test_watermill(stage, way):
 
 @each_way
 def test_spring_modulith_with_an_empty_listener(stage, way):
-    columns = {"persistence_id": "serialized_event$.order"}
+    columns = {"persistence_id": 'serialized_event."order"'}
     write = writers.java("modulith", "ModulithWriter")
     records = _relay(stage, write, "spring-modulith", way, columns=columns)
     assert _kinds(records) == {("orders", "order-1", "shop.ModulithWriter$OrderPlaced")}

@@ -118,12 +118,12 @@ def test_paths_are_followed_through_strings_and_never_fail(logged_url, kind):
         f"n INT PRIMARY KEY, Doc {kind}",
         list(enumerate(documents)),
         id="n",
-        persistence_id="doc$.meta.key",
+        persistence_id='doc."meta"."key"',
         optional_key=True,
-        payload="doc$.data",
-        event_type='doc$.meta."a.b"',
-        headers=["n", "doc$.meta.key"],
-        tags_column="doc$.meta.tags",
+        payload='doc."data"',
+        event_type='doc."meta"."a.b"',
+        headers=["n", 'doc."meta"."key"'],
+        tags_column='doc."meta"."tags"',
     )
     assert [(e[0], e.payload, e.event_type) for e in events[:4]] == [
         ("é🙂", b'{"n": 1}', "7"),
@@ -134,13 +134,13 @@ def test_paths_are_followed_through_strings_and_never_fail(logged_url, kind):
     assert (events[0].tags, events[0].metadata) == (("x", "y"), (("key", "é🙂"), ("n", "0")))
     assert not any(map(_is_parked, events[:4]))
     for event, document in zip(events[4:], documents[4:], strict=True):
-        assert "no valid JSON at doc$.data" in event.reason
+        assert 'no valid JSON at doc."data"' in event.reason
         assert event.payload == (document and document.encode()) or not document
 
 
 @pytest.mark.parametrize("ordering", _ORDERINGS)
 def test_json_that_is_too_deep_for_the_server_is_parked(logged_url, ordering):
-    columns = {"id": "n", "payload": "doc$.data", "persistence_id": "k$.k", "tags": "t"}
+    columns = {"id": "n", "payload": 'doc."data"', "persistence_id": 'k."k"', "tags": "t"}
     with _subject(logged_url, ordering, layout="custom", columns=columns) as subject:
         subject.run("CREATE TABLE events (n INT, k TEXT, doc TEXT)")
         subject.installer().install(None)

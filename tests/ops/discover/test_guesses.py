@@ -103,10 +103,10 @@ def test_members_of_an_envelope_are_found_also_inside_a_string():
         table("outbox", "id:serial message", ("1", {"headers": headers, "body": {"n": 1}}))
     )
     assert values(found.columns).items() >= {
-        ("payload", "message$.body"),
-        ("event_type", 'message$.headers."event.type"'),
-        ("persistence_id", "message$.headers.partitionKey"),
-        ("metadata", "message$.headers"),
+        ("payload", 'message."body"'),
+        ("event_type", 'message."headers"."event.type"'),
+        ("persistence_id", 'message."headers"."partitionKey"'),
+        ("metadata", 'message."headers"'),
     }
     assert unsure(found).keys() >= {"payload", "event_type", "persistence_id"}
     assert {"key: o-1", "type: Placed", 'value: {"n": 1}'} <= {*sample_record(found)[0]}
@@ -129,8 +129,8 @@ def test_an_ambiguous_key_is_marked_with_its_alternatives(columns, key, alternat
 def test_ids_inside_json_are_only_named_as_possible_keys():
     row = ("1", json.dumps(json.dumps({"id": "u-1"})), {"__TypeId__": "Made", "sessionId": "s"})
     found = proposed(table("outbox", "id:serial payload:json headers:json", row))
-    assert found.columns["event_type"].value == "headers$.__TypeId__"
-    assert unsure(found)["persistence_id"].endswith("or payload$.id, headers$.sessionId")
+    assert found.columns["event_type"].value == 'headers."__TypeId__"'
+    assert unsure(found)["persistence_id"].endswith('or payload."id", headers."sessionId"')
 
 
 @pytest.mark.parametrize(("unique", "number"), [("id", None), ("aggregate_id version", "version")])

@@ -190,11 +190,12 @@ class Decoder:
         now = [_Attribute(*row) for row in self._conn.execute(statement)]
         slots: list[int | None] = [None] * len(logged)
         types, problem = [], None
+        computed = (SCHEMA, TABLE) if self._table.is_pattern else ()
         for slot, name in enumerate(self._columns):
             index = _find(name, logged, now)
             if index is not None:
                 slots[index] = slot
-            elif name not in (SCHEMA, TABLE) and not self._may_lack(name, logged, now):
+            elif name not in computed and not self._may_lack(name, logged, now):
                 had = ", ".join(column.decode(errors="replace") for column in logged)
                 of = (
                     f"the columns of {_name(relation)}" if self._table.is_pattern else "its columns"
