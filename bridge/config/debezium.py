@@ -8,6 +8,7 @@ from pydantic import AfterValidator, Field, model_validator
 from bridge.config.section import Section, Violation, refuse
 from bridge.config.values import Identifier, OneOrMany, problem
 from bridge.envelope.formats.debezium import PAYLOAD_FIELD, PlacedColumn
+from bridge.envelope.formats.debezium_avro import AVRO_CONVERTERS
 from bridge.envelope.formats.debezium_columns import (
     COLUMN_TYPES,
     KEY_TYPES,
@@ -15,7 +16,8 @@ from bridge.envelope.formats.debezium_columns import (
     PAYLOAD_TYPES,
     ColumnType,
 )
-from bridge.envelope.headers import unreserved_metadata
+from bridge.envelope.formats.debezium_converters import Converter
+from bridge.envelope.headers import is_reserved
 from bridge.layouts import Layout
 
 __all__ = ["Debezium"]
@@ -59,9 +61,9 @@ class Debezium(Section):
         schema_name: the start of the name of the envelope's schema.
     """
 
-    key_converter: Literal["string", "json", "json-schemas"] = "string"
+    key_converter: Literal["string", "json", "json-schemas", "avro", "apicurio-avro"] = "string"
     key_type: Annotated[str, AfterValidator(_one_of(KEY_TYPES))] = "text not null"
-    value_converter: Literal["string", "json", "json-schemas", "bytes"] = "string"
+    value_converter: Converter = "string"
     payload_type: Annotated[str, AfterValidator(_one_of(PAYLOAD_TYPES))] = "json"
     expand_json: bool = False
     keep_nulls: bool = False
@@ -85,15 +87,21 @@ class Debezium(Section):
         binary = ColumnType(self.payload_type).name == "bytea"
         if self.value_converter == "bytes" and not binary:
             yield ("value_converter",), "bytes needs payload_type: bytea"
-        if binary and self.envelope and not self.value_converter.startswith("json"):
-            yield ("envelope",), "needs value_converter json or json-schemas for a payload of bytes"
-        if self.envelope and self.value_converter == "json-schemas" and not self.schema_name:
+        if binary and self.envelope and self.value_converter in ("string", "bytes"):
+            what = "needs value_converter json, json-schemas or avro for a payload of bytes"
+            yield ("envelope",), what
+        if self._names_envelope and not self.schema_name:
             yield ("schema_name",), "is required for an envelope with schemas: PREFIX.SCHEMA.TABLE"
         fields = [PAYLOAD_FIELD, *(placed.name for placed in self.placed_in_envelope)]
         if len(set(fields)) < len(fields):
             yield ("envelope",), f"repeats a field's name, or uses {PAYLOAD_FIELD}"
         for placed in self.placed_in_headers:
-            if not unreserved_metadata([(placed.name, "")]):
+            name = placed.name.lower()
+            if (
+                name == "ce_tags"
+                or name.startswith("bridge_")
+                or (is_reserved(name) and "," in name)
+            ):
                 yield ("headers",), f"the header {placed.name} is reserved; choose another name"
         for column in self.column_types.keys() - self._columns:
             yield ("column_types", column), "is not in headers or envelope"
@@ -140,9 +148,18 @@ class Debezium(Section):
                 for column, name, _ in self.placed_in_envelope
             ),
         ]
-        if self.envelope and value == "json-schemas":
+        if self._names_envelope:
             parts.append(f"schema {self.schema_name}")
         return f"debezium ({', '.join(parts)})"
+
+    @property
+    def uses_registry(self) -> bool:
+        """Keys or values are Avro."""
+        return self.key_converter in AVRO_CONVERTERS or self.value_converter in AVRO_CONVERTERS
+
+    @property
+    def _names_envelope(self) -> bool:
+        return bool(self.envelope) and self.value_converter in ("json-schemas", *AVRO_CONVERTERS)
 
     @property
     def _columns(self) -> set[str]:

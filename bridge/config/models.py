@@ -274,5 +274,8 @@ def record_violations(
         for name, journal in journals.items():
             if getattr(journal.records, key, None) and not getattr(effective[name], key):
                 yield ("journals", name, "records", key), f"needs {need}"
-    if registry.url is None and any(one.format == "avro" for one in effective.values()):
-        yield ("schema_registry", "url"), "is required for records.format avro"
+    if registry.url is None and any(one.uses_registry for one in effective.values()):
+        yield (
+            ("schema_registry", "url"),
+            "is required for records.format avro, and for Avro converters",
+        )

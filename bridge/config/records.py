@@ -33,3 +33,8 @@ class Records(Section):
         """The settings that change keys or values. Cursors hold it: never change its wording."""
         name = self.debezium.description if self.format == "debezium" else self.format
         return name + (" with schemas" if self.schemas else "") + (", unwrapped" * self.unwrap)
+
+    @property
+    def uses_registry(self) -> bool:
+        """Records refer to schemas in the schema registry."""
+        return self.format == "avro" or (self.format == "debezium" and self.debezium.uses_registry)

@@ -39,8 +39,11 @@ _BASE64_UUID = re.compile(rb"[A-Za-z0-9+/]{21}[AQgw]==")
 
 
 def is_connector_record(header_names: Container[str]) -> bool:
-    """Return whether a record with these headers is from the outbox event router, not a relay."""
-    return ID_HEADER in header_names and "ce_id" not in header_names
+    """Return whether a record with these headers is from the outbox event router, not a relay.
+
+    The router may place columns in ``ce_id`` and other headers of CloudEvents itself.
+    """
+    return ID_HEADER in header_names and "ce_tags" not in header_names
 
 
 def event_id_digest(event_id: bytes) -> int:

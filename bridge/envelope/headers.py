@@ -33,6 +33,7 @@ __all__ = [
     "Kind",
     "ReservedHeaderError",
     "encode_nul_values",
+    "is_reserved",
     "unreserved_metadata",
     "with_content_type",
 ]
@@ -245,19 +246,20 @@ def with_content_type(headers: Iterable[Header], content_type: str) -> list[Head
 
 def unreserved_metadata(metadata: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the metadata without the names that bridge reserves."""
-    return [(name, value) for name, value in metadata if not _is_reserved(name)]
+    return [(name, value) for name, value in metadata if not is_reserved(name)]
 
 
 def _name_size(name: str) -> int:
     """Return the size of a metadata header without its value; raise if the name is not allowed."""
-    if _is_reserved(name):
+    if is_reserved(name):
         raise ReservedHeaderError(name)
     if "\0" in name:
         raise HeaderNameError(repr(name))
     return len(name.encode()) + HEADER_FRAME
 
 
-def _is_reserved(name: str) -> bool:
+def is_reserved(name: str) -> bool:
+    """Return whether bridge itself may write a header of this name."""
     return name.lower().startswith(_OWN_PREFIXES) or name.lower() == "content-type"
 
 

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, cast
 from bridge.envelope.formats.base import Payload
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.headers import FORMAT_HEADER, LATE_HEADER
+from bridge.envelope.placed_headers import own_headers
 
 __all__ = ["Event", "InboundRecord", "MalformedRecordError", "decode"]
 
@@ -116,8 +117,9 @@ def decode(
 ) -> Event:
     """Return a record's event. Raises MalformedRecordError, which never quotes the payload."""
     try:
-        headers = dict(record.headers)  # values are decoded only as far as they are needed
-        formatted = FORMAT_HEADER in headers
+        headers: _Headers = dict(record.headers)  # values are decoded only when they are needed
+        if formatted := FORMAT_HEADER in headers:
+            headers = own_headers(headers)
         if record.key is None or (record.value is None and not formatted):
             raise MalformedRecordError("it has no key or no value")
         for name in _REQUIRED:

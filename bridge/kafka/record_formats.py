@@ -22,15 +22,22 @@ from bridge.kafka.schema_registry.schema_ids import SchemaIds
 __all__ = ["debezium_format", "formatter_of", "payload_decoder", "schema_ids_of"]
 
 
-def schema_ids_of(config: Config, journal: str, may_park: int = 0) -> SchemaIds | None:
-    """Return a new cache of a journal's schema ids; None unless its format is ``avro``."""
+def schema_ids_of(
+    config: Config, journal: str, may_park: int = 0, *, read_only: bool = False
+) -> SchemaIds | None:
+    """Return a new cache of a journal's schema ids; None unless its records are Avro.
+
+    Args:
+        read_only: register no schema, whatever the configuration allows.
+    """
     records, registry = config.records_of(journal), config.schema_registry
-    if records.format != "avro":
+    if not records.uses_registry:
         return None
+    typed = records.schemas is not None
     return SchemaIds(
         RegistryClient(registry),
-        registry.strategy_for(typed=records.schemas is not None),
-        auto_register=registry.auto_register,
+        "topic" if records.format == "debezium" else registry.strategy_for(typed=typed),
+        auto_register=registry.auto_register and not read_only,
         may_park=may_park,
     )
 
@@ -49,14 +56,14 @@ def formatter_of(
         path = tuple(columns.event_type_path.split(".")[1:])
         transforms.append(partial(type_from_payload, path))
     record_format: RecordFormat = RawFormat()
-    if schema_ids and records.schemas:
+    if records.format == "debezium":
+        record_format = debezium_format(config, journal, schema_ids)
+    elif schema_ids and records.schemas:
         record_format = TypedAvroFormat(load_schemas(records.schemas), schema_ids.id_of)
     elif schema_ids:
         record_format = AvroEnvelopeFormat(source, schema_ids.id_of)
     elif records.format == "json":
         record_format = CloudEventsFormat(source)
-    elif records.format == "debezium":
-        record_format = debezium_format(config, journal)
     elif not transforms:
         return None
     return Formatter(source, record_format, transforms)
@@ -72,7 +79,9 @@ def payload_decoder(config: Config) -> PayloadDecoder:
     return PayloadDecoder(fetch)
 
 
-def debezium_format(config: Config, journal: str) -> DebeziumFormat:
+def debezium_format(
+    config: Config, journal: str, schema_ids: SchemaIds | None = None
+) -> DebeziumFormat:
     """Return the format of a journal with `records.format: debezium`."""
     settings = config.records_of(journal).debezium
     root = config.journals[journal].effective_layout.payload
@@ -87,4 +96,5 @@ def debezium_format(config: Config, journal: str) -> DebeziumFormat:
         headers=settings.placed_in_headers,
         envelope=settings.placed_in_envelope,
         schema_name=settings.schema_name,
+        schema_id=schema_ids.id_of if schema_ids else None,
     )

@@ -8,12 +8,15 @@ from hypothesis import strategies as st
 
 from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
+from bridge.envelope.cut_over import is_connector_record
 from bridge.envelope.formats.base import UnencodableError
 from bridge.envelope.formats.debezium import decode_debezium
 from bridge.envelope.formats.debezium_converters import java_string
+from bridge.envelope.headers import HeaderFactory
+from bridge.envelope.inbound import InboundRecord, decode
 from bridge.envelope.outbound import OutboundRecord
 from bridge.errors import ConfigError
-from bridge.kafka.record_formats import debezium_format
+from bridge.kafka.record_formats import debezium_format, formatter_of
 
 _ENVELOPE = {"envelope": "type:eventType", "schema_name": "shop.public.outbox"}
 
@@ -115,7 +118,9 @@ def test_an_event_that_contradicts_the_types_is_parked(publish, payload, argumen
         ({"id_column": "uuid"}, "id_column .*column uuid is not read"),
         ({"id_column": "n"}, "id_column .*must equal columns.event_id"),
         ({"headers": "type:header:eventType"}, "expected COLUMN or COLUMN:NAME"),
-        ({"headers": "type:ce_type"}, "ce_type is reserved"),
+        ({"headers": "type:ce_tags"}, "ce_tags is reserved"),
+        ({"headers": "type:bridge_late"}, "bridge_late is reserved"),
+        ({"value_converter": "avro"}, "schema_registry.url: is required"),
         ({"envelope": "type:payload"}, "repeats a field's name"),
         ({"envelope": "type", "value_converter": "json-schemas"}, "schema_name .*is required"),
         ({"envelope": "type", "payload_type": "bytea"}, "needs value_converter json"),
@@ -153,3 +158,22 @@ def test_the_description_changes_with_keys_and_values_only(configure):
     assert len({description(**variant) for variant in variants}) == len(variants)
     unchanged = description(shards=2, headers="type:eventType", key_type="uuid")
     assert unchanged == description() == "debezium (key string, value string)"
+
+
+def test_a_column_takes_a_cloudevents_header_and_projections_get_the_relays(configure):
+    placed = ["id:ce_id", "type:ce_subject", "n:content-type", "n:ce_time", "n:ce_dataschema"]
+    columns = (("id", "e1"), ("type", "Paid"), ("n", "x"))
+    row = JournalRow("7", 3, b"{}", ("Order",), 5, "Paid", None, columns, (1,))
+    raw = OutboundRecord("t", 0, b"7", b"{}", 1, HeaderFactory("/s").envelope(row)[2])
+    record = formatter_of(configure(headers=placed), "outbox", "/s").format(row, raw, 1)
+
+    names = [name for name, _ in record.headers]
+    assert len(names) == len(set(names))
+    taken = [dict(record.headers)[item.partition(":")[2]] for item in placed]
+    assert taken == ["e1", "Paid", "x", "x", "x"]
+    assert not is_connector_record(names)
+    assert is_connector_record(["id", "ce_id", "ce_type", "ce_source", "content-type"])
+    headers = [(name, value.encode()) for name, value in record.headers]
+    event = decode(InboundRecord("t", 0, 0, record.key, record.value, headers), "outbox")
+    assert (event.persistence_id, event.sequence_nr, event.timestamp_ms) == ("7", 3, 5)
+    assert (event.content_type, event.metadata) == (None, {"id": "e1"})

@@ -66,7 +66,7 @@ def test_both_forms_give_the_routers_defaults(importer):
 
 def test_every_option_without_an_equivalent_is_named_without_its_value(importer):
     options = {
-        "value.converter": "io.confluent.connect.avro.AvroConverter",
+        "value.converter": "io.confluent.connect.protobuf.ProtobufConverter",
         "value.converter.basic.auth.user.info": f"user:{_SECRET}",
         "key.converter.schemas.enable": False,
         "header.converter": "org.apache.kafka.connect.json.JsonConverter",

@@ -1,8 +1,9 @@
 """Real Debezium and bridge, configured by importing its connector, publish the same rows alike."""
 
 import json
+import re
 import uuid
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import cycle
 
 import psycopg
@@ -11,7 +12,12 @@ import pytest
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Bridge
 from tests.integration.administration import Administrator
-from tests.services.debezium import connect_worker, outbox_connector
+from tests.services.debezium import (
+    AVRO_CONVERTER_PLUGIN,
+    POSTGRES_PLUGIN,
+    connect_worker,
+    outbox_connector,
+)
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.stores
@@ -113,6 +119,7 @@ class Case:
 
     Attributes:
         renamed: the columns have other names than the router's defaults.
+        without: payloads that contain one of these are left out.
     """
 
     options: dict[str, str]
@@ -121,6 +128,7 @@ class Case:
     aggregate_types: tuple[str, ...] = ("Order", "line-item")
     renamed: bool = False
     topic: str = "${routedByValue}"
+    without: tuple[str, ...] = ()
 
     @property
     def names(self):
@@ -136,7 +144,8 @@ class Case:
     def payloads(self):
         if self.payload_type == "bytea":
             return [b"\x00\xff\xfe", b"", b" ", b'{"a": 1}', None]
-        return _DOCUMENTS + (_TEXTS if self.payload_type == "text" else [])
+        texts = _DOCUMENTS + (_TEXTS if self.payload_type == "text" else [])
+        return [text for text in texts if not any(part in (text or "") for part in self.without)]
 
 
 def _slow(*arguments, **options):
@@ -179,12 +188,37 @@ _CASES = {
     "expanded structs as strings": _slow(_converters("string", "string") | _EXPAND),
     "envelope as a string": _slow(_converters("string", "string") | _placed("envelope")),
     "bytes in base64": _slow({}, key_type="smallint", payload_type="bytea"),
+    "CloudEvents headers": _slow(
+        _converters("string", "string")
+        | {
+            f"{_ROUTER}table.fields.additional.placement": "id:header:ce_id,type:header:ce_type,"
+            "note:header:content-type,zoned:header:ce_time,aggregatetype:header:ce_source,"
+            "tenant:header:ce_subject"
+        }
+    ),
+}
+# The converter fails on names that Avro forbids, and writes a lone surrogate as "?".
+_NOT_AVRO = ("ключ", '" ":', "lone")
+_AVRO_CASES = {
+    "strings": Case({}, payload_type="jsonb"),
+    "bytes": Case(_TOMBSTONES, "smallint not null", "bytea"),
+    "expanded": Case(_EXPAND, "uuid not null", without=_NOT_AVRO),
+    "expanded in an envelope": Case(
+        _EXPAND | _KEEP | _placed("envelope"), "bigint", "json", ("Order",), without=_NOT_AVRO
+    ),
 }
 
 
 @pytest.fixture(scope="module")
 def worker(kafka):
     with connect_worker(kafka.bootstrap_servers) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def avro_worker(kafka):
+    plugins = (POSTGRES_PLUGIN, AVRO_CONVERTER_PLUGIN)
+    with connect_worker(kafka.bootstrap_servers, plugins) as running:
         yield running
 
 
@@ -218,8 +252,8 @@ def _import(folder, connector, case, servers, app):
         case.names["aggregateid"]: case.key_type,
         case.names["payload"]: case.payload_type.replace("jsonb", "json"),
     }
-    if f"{_ROUTER}table.fields.additional.placement" in connector:
-        types |= {name: declared for name, (declared, _) in _EXTRA_COLUMNS.items()}
+    placed = re.split("[:,]", connector.get(f"{_ROUTER}table.fields.additional.placement", ""))
+    types |= {name: declared for name, (declared, _) in _EXTRA_COLUMNS.items() if name in placed}
     bridge = Bridge(folder / "bridge.yaml", folder / "relay.log")
     arguments = [f"--column={name}={declared}" for name, declared in types.items()]
     arguments += ["--bootstrap-servers", servers, str(folder / "connector.json")]
@@ -227,12 +261,12 @@ def _import(folder, connector, case, servers, app):
     return bridge
 
 
-def _seen(reader, *, timestamps):
+def _seen(reader, *, timestamps, placed=()):
     """Return what a consumer sees: the records of each partition, without either tool's headers."""
     own = ("__debezium.", "ce_", "bridge_", "content-type")
     partitions = {}
     for record in reader.read():
-        headers = [header for header in record.headers if not header[0].startswith(own)]
+        headers = [h for h in record.headers if h[0] in placed or not h[0].startswith(own)]
         time = record.timestamp_ms if timestamps else None
         records = partitions.setdefault((record.topic, record.partition), [])
         records.append((record.key, record.value, headers, time))
@@ -245,6 +279,34 @@ def _ids(partitions):
 
 @pytest.mark.parametrize("case", _CASES.values(), ids=_CASES)
 def test_records_are_equal(case, worker, kafka, database_url, app, tmp_path, monkeypatch):
+    _compare(case, worker, kafka, database_url, app, tmp_path, monkeypatch)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("case", _AVRO_CASES.values(), ids=_AVRO_CASES)
+def test_avro_records_are_equal(
+    case, avro_worker, apicurio, kafka, database_url, app, tmp_path, monkeypatch
+):
+    """Equal bytes include the schema's id, so bridge has found the connector's schemas."""
+    settings = {
+        "": "io.apicurio.registry.utils.converter.AvroConverter",
+        ".apicurio.registry.url": apicurio.url.replace("ccompat/v7", "registry/v2"),
+        ".apicurio.registry.auto-register": "true",
+        ".apicurio.registry.as-confluent": "true",
+        ".apicurio.registry.use-id": "contentId",
+        ".apicurio.registry.headers.enabled": "false",
+    }
+    options = {f"{side}.converter{k}": v for side in ("key", "value") for k, v in settings.items()}
+    with apicurio.client() as client:  # each shape of an expanded payload is another version
+        client.set_compatibility(level="NONE")
+        try:
+            case = replace(case, options=options | case.options)
+            _compare(case, avro_worker, kafka, database_url, app, tmp_path, monkeypatch)
+        finally:
+            client.set_compatibility(level="BACKWARD")
+
+
+def _compare(case, worker, kafka, database_url, app, tmp_path, monkeypatch):
     options = {
         f"{_ROUTER}route.topic.replacement": f"{app}.{case.topic}",
         "topic.creation.default.partitions": "7",
@@ -271,12 +333,14 @@ def test_records_are_equal(case, worker, kafka, database_url, app, tmp_path, mon
         wait_until(has_last_row, 120, "Debezium publishes the last row")
     finally:
         worker.stop_connector(app)
-    expected = _seen(reader, timestamps=timestamps)
+    placed = re.split("[:,]", connector.get(f"{_ROUTER}table.fields.additional.placement", ""))
+    expected = _seen(reader, timestamps=timestamps, placed=placed)
     for topic in {topic for topic, _ in expected}:
         Administrator(kafka.bootstrap_servers).delete_topic(topic)
 
     bridge.call("relay", "--until-caught-up")
-    actual = _seen(TopicReader(kafka.bootstrap_servers, f"{app}."), timestamps=timestamps)
+    reader = TopicReader(kafka.bootstrap_servers, f"{app}.")
+    actual = _seen(reader, timestamps=timestamps, placed=placed)
 
     assert actual == expected
     assert sorted(_ids(actual)) == sorted(ids)

@@ -23,6 +23,7 @@ from tests.services.processes import (
 from tests.waiting import wait_until
 
 __all__ = [
+    "AVRO_CONVERTER_PLUGIN",
     "MARIADB_PLUGIN",
     "POSTGRES_PLUGIN",
     "ConnectWorker",
@@ -32,6 +33,7 @@ __all__ = [
     "outbox_connector",
 ]
 
+AVRO_CONVERTER_PLUGIN = ServerJars("avro-converter")
 POSTGRES_PLUGIN = ServerJars("debezium")
 MARIADB_PLUGIN = ServerJars("debezium-mariadb")
 """Only the benchmark uses it, so tests do not fetch its jars."""
@@ -195,10 +197,12 @@ class ConnectWorker:
 
 
 @contextmanager
-def connect_worker(bootstrap_servers: str) -> Iterator[ConnectWorker]:
-    """Run a small stand-alone worker with the connector for PostgreSQL."""
+def connect_worker(
+    bootstrap_servers: str, plugins: Sequence[ServerJars] = (POSTGRES_PLUGIN,)
+) -> Iterator[ConnectWorker]:
+    """Run a small stand-alone worker."""
     properties = {"offset.storage.file.filename": "offsets", "offset.flush.interval.ms": "1000"}
-    with _worker("ConnectStandalone", bootstrap_servers, POSTGRES_PLUGIN, _HEAP, properties) as run:
+    with _worker("ConnectStandalone", bootstrap_servers, plugins, _HEAP, properties) as run:
         yield run
 
 
@@ -217,7 +221,9 @@ def exactly_once_worker(
     for store in ("config", "offset", "status"):
         properties[f"{store}.storage.topic"] = f"{group}-{store}"
         properties[f"{store}.storage.replication.factor"] = "-1"  # the broker's default
-    with _worker("ConnectDistributed", bootstrap_servers, plugin, java_options, properties) as run:
+    with _worker(
+        "ConnectDistributed", bootstrap_servers, [plugin], java_options, properties
+    ) as run:
         yield run
 
 
@@ -225,21 +231,23 @@ def exactly_once_worker(
 def _worker(
     main_class: str,
     bootstrap_servers: str,
-    plugin: ServerJars,
+    plugins: Sequence[ServerJars],
     java_options: Sequence[str],
     more_properties: Mapping[str, str],
 ) -> Iterator[ConnectWorker]:
     """Run a worker in a scratch folder. Kafka's jars include Kafka Connect."""
-    plugin_jars, jars = plugin.folder(), kafka_jars()
+    plugin_jars, jars = [plugin.folder() for plugin in plugins], kafka_jars()
     folder = scratch_folder("kafka-connect")
     (folder / "plugins").mkdir()
-    (folder / "plugins" / "debezium").symlink_to(plugin_jars)
+    for number, libraries in enumerate(plugin_jars):
+        (folder / "plugins" / str(number)).symlink_to(libraries)
     port = reserve_port()
     properties = {
         "bootstrap.servers": bootstrap_servers,
         "listeners": f"http://127.0.0.1:{port.number}",
         "plugin.path": folder / "plugins",
-        "plugin.discovery": "service_load",  # scanning every class takes many seconds
+        # Scanning every class takes many seconds, but the converter has no manifest.
+        "plugin.discovery": "only_scan" if AVRO_CONVERTER_PLUGIN in plugins else "service_load",
         "key.converter": _JSON_CONVERTER,
         "value.converter": _JSON_CONVERTER,
         **more_properties,

@@ -4,10 +4,13 @@ import json
 from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from bridge.core.model.rows import JournalRow
+from bridge.envelope.formats.avro.framing import CONTENT_TYPE, SCHEMA_HEADER, datum_of
+from bridge.envelope.formats.avro.schema import AvroSchema
 from bridge.envelope.formats.base import Payload, UnencodableError
+from bridge.envelope.formats.debezium_avro import AVRO_CONVERTERS, AvroConverter, PartSchemaId
 from bridge.envelope.formats.debezium_columns import ColumnType
 from bridge.envelope.formats.debezium_converters import (
     ConnectSchema,
@@ -17,8 +20,9 @@ from bridge.envelope.formats.debezium_converters import (
     java_string,
 )
 from bridge.envelope.formats.debezium_expansion import JsonExpander
-from bridge.envelope.headers import Header
+from bridge.envelope.headers import Header, is_reserved
 from bridge.envelope.outbound import OutboundRecord
+from bridge.envelope.placed_headers import vacated
 
 __all__ = ["PAYLOAD_FIELD", "DebeziumFormat", "PlacedColumn", "decode_debezium"]
 
@@ -47,6 +51,7 @@ class DebeziumFormat:
         expander: None leaves a JSON payload a string.
         tombstones: a NULL or blank payload gives a null value.
         schema_name: the start of the name of the envelope's schema.
+        schema_id: required for an Avro converter.
     """
 
     key_converter: Converter
@@ -58,52 +63,89 @@ class DebeziumFormat:
     headers: Sequence[PlacedColumn]
     envelope: Sequence[PlacedColumn]
     schema_name: str | None
+    schema_id: PartSchemaId | None = None
 
     name = "debezium"
     publishes_null = True
 
     def __post_init__(self) -> None:
         self._binary = self.payload_type.name == "bytea"
-        self._writes_json = self.value_converter in ("json", "json-schemas")
-        self._unchanged = not (self._writes_json or self.expander or self.envelope)
+        self._avro_key = self._avro(self.key_converter, "key")
+        self._avro_value = avro = self._avro(self.value_converter, "value")
+        writes_json = self.value_converter in ("json", "json-schemas")
+        self._unchanged = not (writes_json or avro or self.expander or self.envelope)
+        names = [placed.name for placed in self.headers]
+        self._added: list[Header] = []
+        if avro and "content-type" not in names:
+            names.append("content-type")
+            self._added.append(("content-type", CONTENT_TYPE))
+        self._taken = [name for name in dict.fromkeys(names) if is_reserved(name)]
         self._replaced = {placed.column for placed in (*self.headers, *self.envelope)}
-        self._replaced |= {placed.name for placed in self.headers}
+        self._replaced |= set(names) - set(self._taken)
+        is_bare = avro and not self.envelope and avro.has_bare_bytes(self.payload_type.schema)
         layers = {
-            "json": True,
+            "json": writes_json,
+            "avro-bytes" if is_bare else "avro": avro,
             "schema": self.value_converter == "json-schemas",
-            "envelope": bool(self.envelope),
-            "base64": self._binary,
+            "envelope": self.envelope,
+            "base64": self._binary and writes_json,
         }
-        wrapping = ",".join(layer for layer, present in layers.items() if present)
-        self._wrapping = [(_WRAPPING_HEADER, wrapping)] if self._writes_json else []
+        if writes_json or avro:
+            wrapping = ",".join(layer for layer, present in layers.items() if present)
+            self._added.append((_WRAPPING_HEADER, wrapping))
 
     def rewrite(self, row: JournalRow, record: OutboundRecord) -> OutboundRecord:
         columns = dict(row.metadata)
         headers = [header for header in record.headers if header[0] not in self._replaced]
+        if self._taken:
+            headers = vacated(headers, self._taken)
         headers += [_header(placed, columns) for placed in self.headers]
-        headers += self._wrapping
-        key = record.key if self.key_converter == "string" else self.json_key(row.persistence_id)
-        return record._replace(key=key, value=self._value(row, columns), headers=headers)
+        headers += self._added
+        is_id = self.key_converter == "string"
+        key = record.key if is_id else self.key(record.topic, row.persistence_id)
+        if self._is_tombstone(row.payload):
+            value = None
+        elif self._unchanged:
+            value = row.payload
+        else:
+            schema, typed = self._value(row, columns)
+            if self._avro_value is None:
+                value = convert(self.value_converter, schema, typed)
+            elif typed is None:
+                value = None
+            else:
+                value, written = self._avro_value.convert(record.topic, schema, typed)
+                headers.append((SCHEMA_HEADER, written.fingerprint))
+        return record._replace(key=key, value=value, headers=headers)
 
-    def json_key(self, persistence_id: str) -> bytes:
-        """Return the key that JsonConverter writes. Raises UnencodableError."""
+    def key(self, topic: str, persistence_id: str) -> bytes:
+        """Return the key that the converter writes. Raises as `rewrite` does."""
         typed = _typed(self.key_type, persistence_id, "its key", "key_type")
+        if self._avro_key:
+            return self._avro_key.convert(topic, self.key_type.schema, typed)[0]
         return convert(self.key_converter, self.key_type.schema, typed) or b""
 
-    def _value(self, row: JournalRow, columns: Mapping[str, str]) -> bytes | None:
-        stored = row.payload
-        if self.tombstones and (stored is None or not (self._binary or stored.strip(_BLANK))):
+    def _avro(self, converter: Converter, part: Literal["key", "value"]) -> AvroConverter | None:
+        if converter not in AVRO_CONVERTERS:
             return None
-        if self._unchanged:
-            return stored
-        schema, value = self._payload(stored)
+        if self.schema_id is None:
+            raise TypeError(f"converter {converter} needs schema_id")
+        return AvroConverter(converter, part, self.schema_id)
+
+    def _is_tombstone(self, stored: bytes | None) -> bool:
+        return self.tombstones and (stored is None or not (self._binary or stored.strip(_BLANK)))
+
+    def _value(
+        self, row: JournalRow, columns: Mapping[str, str]
+    ) -> tuple[ConnectSchema, ConnectValue]:
+        schema, value = self._payload(row.payload)
         if self.envelope:
             fields = [(placed.name, placed.type.schema) for placed in self.envelope]
             name = ".".join(filter(None, (self.schema_name, *row.tags[:1], "Value")))
             schema = ConnectSchema("struct", False, name, None, ((PAYLOAD_FIELD, schema), *fields))
             placed_values = {placed.name: _column(placed, columns) for placed in self.envelope}
             value = {PAYLOAD_FIELD: value} | placed_values
-        return convert(self.value_converter, schema, value)
+        return schema, value
 
     def _payload(self, stored: bytes | None) -> tuple[ConnectSchema, ConnectValue]:
         if stored is None or self._binary:
@@ -136,22 +178,34 @@ def _typed(column_type: ColumnType, text: str | None, what: str, setting: str) -
         raise UnencodableError(why) from None
 
 
-def decode_debezium(value: bytes | None, headers: Mapping[str, str]) -> Payload:
+def decode_debezium(
+    value: bytes | None, headers: Mapping[str, str], schemas: Mapping[str, AvroSchema] | None = None
+) -> Payload:
     """Return the payload in a record of this format. Raises ValueError if it is malformed.
 
     A NULL payload and a tombstone are empty. An expanded payload is as the router changed it.
+
+    Args:
+        schemas: by fingerprint; an Avro value needs its own.
     """
     content_type = headers.get("content-type")
     if value is None or _WRAPPING_HEADER not in headers:
         return Payload(value or b"", content_type)
     layers = headers[_WRAPPING_HEADER].split(",")
-    found = json.loads(value)
+    if "avro-bytes" in layers:
+        return Payload(datum_of(value), content_type)
+    if "avro" in layers:
+        found = (schemas or {})[headers[SCHEMA_HEADER]].read(datum_of(value))
+    else:
+        found = json.loads(value)
     for layer in ("schema", "envelope"):
         if layer in layers:
             if not isinstance(found, dict) or PAYLOAD_FIELD not in found:
                 raise ValueError(f"its value has no field {PAYLOAD_FIELD}")
             found = found[PAYLOAD_FIELD]
-    if isinstance(found, str):
+    if isinstance(found, bytes):
+        data = found
+    elif isinstance(found, str):
         data = b64decode(found, validate=True) if "base64" in layers else found.encode()
     else:
         text = "" if found is None else json.dumps(found, ensure_ascii=False, separators=(",", ":"))

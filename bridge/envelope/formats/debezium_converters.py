@@ -12,8 +12,9 @@ from typing import Literal, NamedTuple, TypeAlias
 
 __all__ = ["ConnectSchema", "ConnectValue", "Converter", "convert", "java_string"]
 
-Converter = Literal["string", "json", "json-schemas", "bytes"]
-"""StringConverter, JsonConverter without and with ``schemas.enable``, or BinaryDataConverter."""
+Converter = Literal["string", "json", "json-schemas", "bytes", "avro", "apicurio-avro"]
+"""StringConverter, JsonConverter without and with ``schemas.enable``, BinaryDataConverter, or
+Confluent's or Apicurio's AvroConverter."""
 
 ConnectValue: TypeAlias = (
     "bool | int | float | str | bytes | list[ConnectValue] | dict[str, ConnectValue] | None"
@@ -45,7 +46,7 @@ class ConnectSchema(NamedTuple):
 
 
 def convert(converter: Converter, schema: ConnectSchema, value: ConnectValue) -> bytes | None:
-    """Return the key or value of a record, as `converter` serializes it."""
+    """Return the key or value of a record, as a converter without a registry writes it."""
     if converter == "json":
         return _json(value).encode()
     if converter == "json-schemas":

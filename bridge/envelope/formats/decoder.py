@@ -9,7 +9,7 @@ from bridge.envelope.formats.avro.schema import AvroSchema
 from bridge.envelope.formats.avro.typed import TypedAvroFormat, decode_typed
 from bridge.envelope.formats.base import Payload
 from bridge.envelope.formats.cloudevents import decode_cloudevent
-from bridge.envelope.formats.debezium import decode_debezium
+from bridge.envelope.formats.debezium import DebeziumFormat, decode_debezium
 from bridge.envelope.headers import FORMAT_HEADER
 
 __all__ = ["FetchSchema", "PayloadDecoder", "SchemaRef"]
@@ -20,14 +20,16 @@ SchemaRef = tuple[int, str]
 FetchSchema = Callable[[int, str], AvroSchema]
 """Returns the schema with this id and fingerprint, blocking; or raises a `BridgeError`."""
 
-_TYPED = (FORMAT_HEADER, TypedAvroFormat.name.encode())
+_TYPED, _DEBEZIUM = (
+    (FORMAT_HEADER, one.name.encode()) for one in (TypedAvroFormat, DebeziumFormat)
+)
 
 
 class PayloadDecoder:
     """Decodes each record by its own header ``bridge_format``, so a topic may mix formats.
 
     Args:
-        fetch: gets the schemas of typed Avro records, the only ones that need the registry.
+        fetch: gets the schemas of Avro records, except the envelope's.
     """
 
     def __init__(self, fetch: FetchSchema | None = None) -> None:
@@ -40,7 +42,7 @@ class PayloadDecoder:
         """Return the schemas to `load` before these (value, headers) can be decoded."""
         found = set()
         for value, headers in records:
-            if _TYPED in headers:
+            if _TYPED in headers or _DEBEZIUM in headers:
                 fingerprint = (dict(headers).get(SCHEMA_HEADER) or b"").decode(errors="replace")
                 if fingerprint and fingerprint not in self._schemas:
                     with suppress(ValueError):  # `payload` reports it
@@ -59,7 +61,7 @@ class PayloadDecoder:
         try:
             match name, value:
                 case "debezium", _:
-                    return decode_debezium(value, headers)
+                    return decode_debezium(value, headers, self._schemas)
                 case "raw", bytes(data):
                     return Payload(data, headers.get("content-type"))
                 case "json", bytes(data):

@@ -4,6 +4,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from typing import Literal
 
 from bridge.config.schema_registry import SubjectStrategy
 from bridge.core.model.parking import REGISTRY_UNAVAILABLE
@@ -20,12 +21,15 @@ MAX_WAITING_EVENTS = 1_000
 _MIN_PAUSE_S = 1.0
 _SHARE_OF_TIME = 0.2
 
-_Key = tuple[str, AvroSchema]
+_Part = Literal["key", "value"]
+_Key = tuple[str, AvroSchema, _Part]
 
 
-def subject_of(strategy: SubjectStrategy, topic: str, schema: AvroSchema) -> str:
+def subject_of(
+    strategy: SubjectStrategy, topic: str, schema: AvroSchema, part: _Part = "value"
+) -> str:
     """Return a schema's subject, as Confluent's TopicName and TopicRecordName strategies do."""
-    return f"{topic}-{'value' if strategy == 'topic' else schema.name}"
+    return f"{topic}-{part if strategy == 'topic' else schema.name}"
 
 
 class SchemaIds:
@@ -60,14 +64,14 @@ class SchemaIds:
         self._retry_at_s = self._refresh_at_s = 0.0
         self.outage: BridgeError | None = None
 
-    def id_of(self, topic: str, schema: AvroSchema) -> int:
-        """Return the id of a schema for a topic.
+    def id_of(self, topic: str, schema: AvroSchema, part: _Part = "value") -> int:
+        """Return the id of a schema for a topic's keys or values.
 
         Raises:
             UnencodableError: the event is to be parked.
             BridgeError: the registry failed, and the relay must wait or stop.
         """
-        key = (topic, schema)
+        key = (topic, schema, part)
         if (found := self._ids.get(key)) is not None:
             return found
         if key not in self._refused and (
@@ -115,8 +119,8 @@ class SchemaIds:
 
     def _resolve(self, key: _Key) -> None:
         """Ask the registry, and store the id, the refusal or the outage."""
-        topic, schema = key
-        subject, began_s = subject_of(self._strategy, topic, schema), self._clock_s()
+        topic, schema, part = key
+        subject, began_s = subject_of(self._strategy, topic, schema, part), self._clock_s()
         try:
             found = self._client.look_up(subject, schema)
             if found is None and self._auto_register:

@@ -1,6 +1,7 @@
 """The record key and the partitions of an entity."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import closing, suppress
 from functools import lru_cache
 
 from bridge.config import Config
@@ -8,8 +9,9 @@ from bridge.core.model.cursor import Cursor, TopicIdentity
 from bridge.core.model.murmur2 import partition_of
 from bridge.core.model.partition_history import PartitionHistory
 from bridge.envelope.formats.base import UnencodableError
+from bridge.envelope.formats.debezium import DebeziumFormat
 from bridge.envelope.records import TopicFacts
-from bridge.kafka.record_formats import debezium_format
+from bridge.kafka.record_formats import debezium_format, schema_ids_of
 
 __all__ = ["Placement", "grown_topics"]
 
@@ -34,6 +36,9 @@ class Placement:
 
     Attributes:
         keys_are_ids: a record's key is its persistence id.
+
+    Raises:
+        BridgeError: keys are Avro, and the schema registry fails.
     """
 
     def __init__(
@@ -49,22 +54,22 @@ class Placement:
         self.keys_are_ids = (
             records.format != "debezium" or records.debezium.key_converter == "string"
         )
-        self._format = None if self.keys_are_ids else debezium_format(config, journal)
+        self._format = None if self.keys_are_ids else _key_format(config, journal, counts)
         self._partition_of: Callable[[bytes, int], int] = lru_cache(_KEYS_CACHED)(partition_of)
 
-    def key(self, persistence_id: bytes) -> bytes:
+    def key(self, topic: str, persistence_id: bytes) -> bytes:
         """Return the key of an entity's records; the id itself if it cannot have any."""
-        if self._format is None:
+        if self._format is None or topic not in self._counts:
             return persistence_id
         try:
-            return self._format.json_key(persistence_id.decode())
+            return self._format.key(topic, persistence_id.decode())
         except (UnicodeDecodeError, UnencodableError):
             return persistence_id
 
     def partition(self, topic: str, persistence_id: bytes) -> int | None:
         """Return the partition of an entity's next record; None if the topic does not exist."""
         count = self._counts.get(topic)
-        return None if count is None else self._partition_of(self.key(persistence_id), count)
+        return None if count is None else self._partition_of(self.key(topic, persistence_id), count)
 
     def counts(self, topic: str) -> Collection[int]:
         """Return the partition counts under which a topic's records may have been written."""
@@ -74,5 +79,17 @@ class Placement:
 
     def partitions(self, topic: str, persistence_id: bytes) -> Collection[int]:
         """Return the partitions that may hold an entity's records."""
-        key = self.key(persistence_id)
+        key = self.key(topic, persistence_id)
         return {self._partition_of(key, count) for count in self.counts(topic)}
+
+
+def _key_format(config: Config, journal: str, topics: Collection[str]) -> DebeziumFormat:
+    """Return the format, with the ids of the topics' key schemas looked up already."""
+    schema_ids = schema_ids_of(config, journal, read_only=True)
+    record_format = debezium_format(config, journal, schema_ids)
+    if schema_ids:
+        with closing(schema_ids):
+            for topic in topics:
+                with suppress(UnencodableError):  # no record has such a key then
+                    record_format.key(topic, "0")
+    return record_format

@@ -8,6 +8,7 @@ from confluent_kafka import KafkaError, KafkaException, Message
 from bridge.envelope.cut_over import ID_HEADER, event_id_digest, is_connector_record
 from bridge.envelope.digest import content_digest
 from bridge.envelope.headers import FORMAT_HEADER
+from bridge.envelope.placed_headers import own_headers
 from bridge.errors import UnavailableError
 from bridge.journals.shared.verify_digests import RecordContent, record_content
 from bridge.kafka.admin.log_ranges import LogRangeReader
@@ -23,7 +24,7 @@ __all__ = ["TopicRecord", "read_offset_ranges", "read_records"]
 STALLED_S = 60.0
 """Time-out without any record. The broker aborts an open transaction after 15 to 25 s."""
 
-_FROM_CONNECTOR = "it has the header id and no ce_id, like a record of Debezium"
+_FROM_CONNECTOR = "it has the header id and no ce_tags, like a record of Debezium"
 
 
 class TopicRecord(NamedTuple):
@@ -124,7 +125,7 @@ def _record(
     parts: bool,
     id_header: str | None,
 ) -> TopicRecord:
-    headers = dict(headers_of(message))
+    headers = own_headers(dict(headers_of(message)))
     if is_connector_record(headers):
         event_id = event_id_digest(headers[ID_HEADER] or b"")
         return TopicRecord(*at, key, None, 0, _FROM_CONNECTOR, event_id=event_id)
@@ -138,7 +139,7 @@ def _record(
 
 
 def _with_content(record: TopicRecord, message: Message) -> TopicRecord:
-    headers = dict(headers_of(message))
+    headers = own_headers(dict(headers_of(message)))
     return record._replace(content=content_digest(message.value(), headers))
 
 

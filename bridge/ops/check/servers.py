@@ -57,7 +57,7 @@ def check_servers(config: Config, journals: list[str], now_ms: int) -> Iterator[
     yield from brokers
     # An error has a code if it aborted the check: an outage or a refused connection.
     reachable = not any(check.level == "error" and check.code for check in brokers)
-    if any(config.records_of(name).format == "avro" for name in journals):
+    if any(config.records_of(name).uses_registry for name in journals):
         yield from catch_errors("schema registry", check_registry(config))
     for name in journals:
         about = f"journal {name}"

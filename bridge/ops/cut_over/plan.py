@@ -160,8 +160,8 @@ class CutOverPlan:
                     f"and `columns.event_id`, then {_REINSTALL}",
                 )
             before_init = is_backfill if copied is None else number <= copied
-            rest = (crc32(placement.key(pid)), before_init, row.timestamp_ms)
             for topic in topics:
+                rest = (crc32(placement.key(topic, pid)), before_init, row.timestamp_ms)
                 partition = placement.partition(topic, pid)
                 yield JournalEvent(row_index, topic, pid, number, event_id, partition, *rest)
 

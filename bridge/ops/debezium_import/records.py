@@ -1,5 +1,6 @@
 """Translate the options of the outbox router and of the converters."""
 
+import re
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -36,7 +37,7 @@ class RouterTranslation:
         types: column → SQL type, as far as the user has given them.
 
     Attributes:
-        columns, records: the sections of those names.
+        columns, records, schema_registry: the sections of those names.
     """
 
     def __init__(
@@ -45,6 +46,7 @@ class RouterTranslation:
         self._connector, self._router, self._types = connector, router, types
         self._assumed: dict[str, str] = {}
         self._id = self._option("table.field.event.id", "id")
+        self.schema_registry: dict[str, Any] = {}
         self._placed: dict[str, None] = {}
         self.columns: dict[str, Any] = {
             "persistence_id": self._option("table.field.event.key", "aggregateid"),
@@ -54,7 +56,7 @@ class RouterTranslation:
             "event_id": self._id,
         }
         settings = self._converters() | self._payload_options() | self._placements()
-        if "envelope" in settings and settings["value_converter"] == "json-schemas":
+        if "envelope" in settings and settings["value_converter"].endswith(("schemas", "avro")):
             prefix = connector.get("topic.prefix")
             settings["schema_name"] = f"{prefix}.{table.namespace}.{table.table}"
         self.columns["headers"] = list({self._id: None} | self._placed)
@@ -96,6 +98,8 @@ class RouterTranslation:
         if name == "JsonConverter":
             schemas = self._connector.flag(f"{option}.schemas.enable", default=True)
             return "json-schemas" if schemas else "json"
+        if name == "AvroConverter":
+            return self._avro(option)
         if name in _BINARY_CONVERTERS and option == "value.converter":
             return "bytes"
         if name:
@@ -108,6 +112,14 @@ class RouterTranslation:
             f"The worker's {option} is JsonConverter with schemas ({key})."
         )
         return "json-schemas"
+
+    def _avro(self, option: str) -> str:
+        if self._connector.get(option).startswith("io.apicurio."):
+            url = self._connector.get(f"{option}.apicurio.registry.url")
+            self.schema_registry = {"url": re.sub(r"/registry/v\d/?$", "/ccompat/v7", url)}
+            return "apicurio-avro"
+        self.schema_registry = {"url": self._connector.get(f"{option}.schema.registry.url")}
+        return "avro"
 
     def _payload_options(self) -> dict[str, Any]:
         connector, router = self._connector, self._router

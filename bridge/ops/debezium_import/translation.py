@@ -97,7 +97,7 @@ def translate(
         "journals": {"outbox": outbox.journal_keys | {"columns": records.columns}},
         "topics": topics_section(connector, router),
         "records": records.records,
-    }
+    } | ({"schema_registry": records.schema_registry} if records.schema_registry else {})
     _validate(config, outbox.url)
     if connector.get("snapshot.mode", "initial").lower() != "initial":
         connector.reject("snapshot.mode", _DIFFERENCES["snapshot.mode"])

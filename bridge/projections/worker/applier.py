@@ -14,6 +14,7 @@ from bridge.core.projection.offsets import IncomingEvent, PartitionKey, Partitio
 from bridge.core.projection.pacing import BatchSizer, RetryPolicy
 from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.envelope.inbound import InboundRecord, MalformedRecordError
+from bridge.envelope.placed_headers import own_headers
 from bridge.envelope.subscription import Subscription
 from bridge.errors import BridgeError, OperatorError, UnavailableError, shortened
 from bridge.projections.handlers.calling import RepeatBatchError
@@ -386,7 +387,7 @@ def _record_index(chunk: Sequence[InboundRecord], batch: EventBatch, due: int) -
 
 def _name(record: InboundRecord) -> str:
     """Describe a record's event for a message."""
-    headers = dict(record.headers)
+    headers = own_headers(dict(record.headers))
     key, number = headers.get("ce_subject") or record.key, headers.get("ce_sequence")
     if key is None or number is None:
         return "a record that is not an event"

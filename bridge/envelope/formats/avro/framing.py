@@ -6,7 +6,15 @@ from bridge.envelope.formats.avro.schema import AvroSchema
 from bridge.envelope.headers import with_content_type
 from bridge.envelope.outbound import OutboundRecord, new_record
 
-__all__ = ["SCHEMA_HEADER", "SchemaId", "datum_of", "framed", "schema_id_of"]
+__all__ = [
+    "CONTENT_TYPE",
+    "SCHEMA_HEADER",
+    "SchemaId",
+    "datum_of",
+    "framed",
+    "schema_id_of",
+    "with_schema_id",
+]
 
 SCHEMA_HEADER = "bridge_schema"
 """The fingerprint of the writer's schema. Unlike an id, it cannot come to mean another schema."""
@@ -14,8 +22,9 @@ SCHEMA_HEADER = "bridge_schema"
 SchemaId = Callable[[str, AvroSchema], int]
 """Returns the registry's id of a schema for a topic; raises as `RecordFormat.rewrite` does."""
 
+CONTENT_TYPE = "application/avro"
+
 _PREFIX_BYTES = 5
-_CONTENT_TYPE = "application/avro"
 
 
 def framed(
@@ -23,10 +32,15 @@ def framed(
 ) -> OutboundRecord:
     """Return the record with an encoded datum as its value."""
     topic, partition, key, _, timestamp_ms, headers = record
-    value = schema_id(topic, schema).to_bytes(_PREFIX_BYTES) + datum
-    headers = with_content_type(headers, _CONTENT_TYPE)
+    value = with_schema_id(schema_id(topic, schema), datum)
+    headers = with_content_type(headers, CONTENT_TYPE)
     headers.append((SCHEMA_HEADER, schema.fingerprint))
     return new_record((topic, partition, key, value, timestamp_ms, headers))
+
+
+def with_schema_id(schema_id: int, datum: bytes) -> bytes:
+    """Return the key or value that holds an encoded datum."""
+    return schema_id.to_bytes(_PREFIX_BYTES) + datum
 
 
 def schema_id_of(value: bytes) -> int:

@@ -21,24 +21,23 @@ _INVALID = (SchemaParseException, ValueError, KeyError, TypeError, AttributeErro
 
 
 class AvroSchema:
-    """A record schema. Two instances are equal only if they are the same object.
+    """A schema. Two instances are equal only if they are the same object.
 
     Attributes:
         text: the schema as it is registered.
-        name: the record's full name.
+        name: the record's full name; for another type, the start of its text.
+        is_record: its top level is a record.
         event_type: its attribute ``eventType``, if it has one.
         fingerprint: equal for schemas under which the same bytes mean the same.
         from_json: converts parsed JSON to the argument of `write`.
 
     Raises:
-        ValueError: the text is not the schema of a record, or exceeds a limit.
+        ValueError: the text is not a schema, or exceeds a limit.
     """
 
     def __init__(self, text: str) -> None:
         try:
             source = parse_json(text)
-            if not isinstance(source, dict) or source.get("type") != "record":
-                raise ValueError('its top level must have "type": "record"')
             parsed = cast("dict[str, Any]", parse_schema(source))
             canonical = to_parsing_canonical_form(source)
             self.from_json: Converter = converter_of(parsed)
@@ -50,8 +49,9 @@ class AvroSchema:
         # The canonical form has no logical types, so fastavro writes the values as they are given.
         self._physical = parse_schema(json.loads(canonical))
         self.text = json.dumps(source, separators=(",", ":"))
-        self.name: str = parsed["name"]
-        self.event_type: object = source.get(_TYPE_ATTRIBUTE)
+        self.is_record = isinstance(source, dict) and source.get("type") == "record"
+        self.name: str = parsed["name"] if self.is_record else shortened(self.text)
+        self.event_type: object = source.get(_TYPE_ATTRIBUTE) if self.is_record else None
         meaning = json.dumps([canonical, *_logical_types(source)])
         self.fingerprint = sha256(meaning.encode()).hexdigest()[:16]
 
@@ -96,7 +96,9 @@ def load_schemas(folder: Path) -> dict[str, AvroSchema]:
             problems.append(f"{file}: {e}")
             continue
         event_type = file.stem if schema.event_type is None else schema.event_type
-        if not isinstance(event_type, str):
+        if not schema.is_record:
+            problems.append(f'{file}: its top level must have "type": "record"')
+        elif not isinstance(event_type, str):
             problems.append(f"{file}: {_TYPE_ATTRIBUTE} must be a string")
         elif schemas.setdefault(event_type, schema) is not schema:
             problems.append(f"{file}: another file is for event type {event_type!r} too")
