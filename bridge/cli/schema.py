@@ -63,7 +63,7 @@ def check(
         folder = folder or state.config.records_of(state.journal(journal)).schemas
         if folder is None:
             raise click.UsageError("name a FOLDER, or set records.schemas")
-        results = check_folder(folder)
+        results = check_folder(folder, strict=True)
     else:
         config, name = state.config, state.journal(journal)
         if config.schema_registry.url is None:

@@ -46,7 +46,14 @@ from bridge.redact import MASK, is_secret_name, redact
 __all__ = ["Config", "Journal", "Kafka", "Relay", "Section", "Service", "Topics", "Watermark"]
 
 
-_NEEDS = {"schemas": "format avro", "unwrap": "layout actor-ts"}
+_TYPED = "format avro, with schemas or subjects"
+_NEEDS = {
+    "schemas": "format avro",
+    "subjects": "format avro",
+    "truncate_times": _TYPED,
+    "assume_utc": _TYPED,
+    "unwrap": "layout actor-ts",
+}
 
 
 class Kafka(Section):
@@ -255,9 +262,13 @@ class Config(Section):
 def effective_records(shared: Records, journal: Journal) -> Records:
     """Return a journal's settings, without inherited ones that do not apply to it."""
     records = shared.overridden_by(journal.records)
+    is_typed = records.format == "avro" and records.is_typed
     return records.model_copy(
         update={
-            "schemas": records.schemas if records.format == "avro" else None,
+            "schemas": records.schemas if is_typed else None,
+            "subjects": records.subjects if is_typed else {},
+            "truncate_times": records.truncate_times and is_typed,
+            "assume_utc": records.assume_utc and is_typed,
             "unwrap": records.unwrap and journal.layout == "actor-ts",
         }
     )

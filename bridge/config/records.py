@@ -3,10 +3,10 @@
 from pathlib import Path
 from typing import Annotated, Literal
 
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from bridge.config.debezium import Debezium
-from bridge.config.section import Section
+from bridge.config.section import Section, refuse
 
 __all__ = ["Records"]
 
@@ -18,6 +18,9 @@ class Records(Section):
         format: what a record's value holds.
         unwrap: take the framework's wrapping off the payload.
         schemas: for format ``avro``, a folder with a schema for each event type.
+        subjects: for format ``avro``, event type → the subject whose latest version is its schema.
+        truncate_times: cut off the digits of a time that its Avro type cannot hold.
+        assume_utc: take a time without a zone as UTC where its Avro type needs one.
         debezium: the settings of format ``debezium``.
         timestamp: whether a record's timestamp is the event time or the time of publishing.
     """
@@ -25,14 +28,33 @@ class Records(Section):
     format: Literal["raw", "json", "avro", "debezium"] = "raw"
     unwrap: bool = False
     schemas: Annotated[Path | None, Field(strict=False)] = None
+    subjects: dict[str, str] = Field(default={})
+    truncate_times: bool = False
+    assume_utc: bool = False
     timestamp: Literal["event", "publish"] = "event"
     debezium: Debezium = Debezium()
+
+    @model_validator(mode="after")
+    def _subjects_are_plain(self) -> "Records":
+        """Consumers look for an id in the context of their URL."""
+        problem = "must be a subject without a context; end schema_registry.url in /contexts/.NAME"
+        refuse(
+            (("subjects", event_type), problem if subject else "must not be empty")
+            for event_type, subject in self.subjects.items()
+            if not subject or subject.startswith(":.")
+        )
+        return self
+
+    @property
+    def is_typed(self) -> bool:
+        """Each event type has its own Avro schema."""
+        return bool(self.schemas or self.subjects)
 
     @property
     def description(self) -> str:
         """The settings that change keys or values. Cursors hold it: never change its wording."""
         name = self.debezium.description if self.format == "debezium" else self.format
-        return name + (" with schemas" if self.schemas else "") + (", unwrapped" * self.unwrap)
+        return name + (" with schemas" if self.is_typed else "") + (", unwrapped" * self.unwrap)
 
     @property
     def uses_registry(self) -> bool:

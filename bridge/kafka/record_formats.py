@@ -6,7 +6,9 @@ from functools import partial
 from bridge.config import Config
 from bridge.envelope.formats.actor_ts import unwrap
 from bridge.envelope.formats.avro.envelope import AvroEnvelopeFormat
-from bridge.envelope.formats.avro.schema import AvroSchema, load_schemas
+from bridge.envelope.formats.avro.folder import load_schemas
+from bridge.envelope.formats.avro.schema import AvroSchema
+from bridge.envelope.formats.avro.times import TimeRules
 from bridge.envelope.formats.avro.typed import TypedAvroFormat
 from bridge.envelope.formats.base import RawFormat, RecordFormat, RowTransform
 from bridge.envelope.formats.cloudevents import CloudEventsFormat
@@ -33,10 +35,9 @@ def schema_ids_of(
     records, registry = config.records_of(journal), config.schema_registry
     if not records.uses_registry:
         return None
-    typed = records.schemas is not None
     return SchemaIds(
         RegistryClient(registry),
-        "topic" if records.format == "debezium" else registry.strategy_for(typed=typed),
+        "topic" if records.format == "debezium" else registry.strategy_for(typed=records.is_typed),
         auto_register=registry.auto_register and not read_only,
         may_park=may_park,
     )
@@ -58,8 +59,13 @@ def formatter_of(
     record_format: RecordFormat = RawFormat()
     if records.format == "debezium":
         record_format = debezium_format(config, journal, schema_ids)
-    elif schema_ids and records.schemas:
-        record_format = TypedAvroFormat(load_schemas(records.schemas), schema_ids.id_of)
+    elif schema_ids and records.is_typed:
+        record_format = TypedAvroFormat(
+            load_schemas(records.schemas) if records.schemas else {},
+            schema_ids.id_of,
+            TimeRules(records.truncate_times, records.assume_utc),
+            {kind: partial(schema_ids.latest, name) for kind, name in records.subjects.items()},
+        )
     elif schema_ids:
         record_format = AvroEnvelopeFormat(source, schema_ids.id_of)
     elif records.format == "json":

@@ -35,6 +35,8 @@ class PayloadDecoder:
     def __init__(self, fetch: FetchSchema | None = None) -> None:
         self._fetch = fetch
         self._schemas: dict[str, AvroSchema] = {}
+        # A fingerprint does not show whether a logical type is in a field's type, or beside it.
+        self._by_id: dict[SchemaRef, AvroSchema] = {}
 
     def unknown_schemas(
         self, records: Iterable[tuple[bytes | None, Sequence[tuple[str, bytes | None]]]]
@@ -44,16 +46,17 @@ class PayloadDecoder:
         for value, headers in records:
             if _TYPED in headers or _DEBEZIUM in headers:
                 fingerprint = (dict(headers).get(SCHEMA_HEADER) or b"").decode(errors="replace")
-                if fingerprint and fingerprint not in self._schemas:
+                if fingerprint and (_TYPED in headers or fingerprint not in self._schemas):
                     with suppress(ValueError):  # `payload` reports it
                         found.add((schema_id_of(value or b""), fingerprint))
-        return found
+        return found - self._by_id.keys()
 
     def load(self, schemas: Iterable[SchemaRef]) -> None:
         """Fetch schemas; blocks, and raises the errors of `FetchSchema`."""
         for schema_id, fingerprint in schemas:
-            if self._fetch is not None and fingerprint not in self._schemas:
-                self._schemas[fingerprint] = self._fetch(schema_id, fingerprint)
+            if self._fetch is not None and (schema_id, fingerprint) not in self._by_id:
+                schema = self._fetch(schema_id, fingerprint)
+                self._by_id[schema_id, fingerprint] = self._schemas[fingerprint] = schema
 
     def payload(self, value: bytes | None, headers: Mapping[str, str]) -> Payload:
         """Return a record's payload. Raises ValueError, without quoting it, if it is malformed."""
@@ -69,7 +72,9 @@ class PayloadDecoder:
                 case "avro", bytes(data):
                     return decode_envelope(data, headers[SCHEMA_HEADER])
                 case "avro-typed", bytes(data):
-                    return decode_typed(data, self._schemas[headers[SCHEMA_HEADER]])
+                    return decode_typed(
+                        data, self._by_id[schema_id_of(data), headers[SCHEMA_HEADER]]
+                    )
         except (ValueError, KeyError, TypeError, RecursionError) as e:
             raise ValueError(f"its value is not in format {name}") from e
         if value is None:

@@ -2,11 +2,8 @@
 
 import base64
 import json
-from collections.abc import Iterable
-from datetime import date, time
 from decimal import Decimal
 from typing import Any, NoReturn
-from uuid import UUID
 
 from bridge.errors import shortened
 
@@ -65,7 +62,7 @@ def parse_json(data: bytes) -> Any:
 
 
 def write_json(value: object) -> bytes:
-    """Write what `parse_json` or an Avro reader returns; bytes as Base64, times as ISO 8601."""
+    """Write what `parse_json` or an Avro reader returns; bytes as Base64."""
     # A lone surrogate can only be inside a string, where its escape is valid JSON.
     return _text(value).encode("utf-8", "backslashreplace")
 
@@ -73,22 +70,15 @@ def write_json(value: object) -> bytes:
 def _text(value: object) -> str:
     match value:
         case dict():
-            return _joined("{}", (f"{_text(name)}:{_text(item)}" for name, item in value.items()))
+            members = [f"{_scalar(name)}:{_text(item)}" for name, item in value.items()]
+            return "{" + ",".join(members) + "}"
         case list():
-            return _joined("[]", map(_text, value))
+            return "[" + ",".join([_text(item) for item in value]) + "]"
         case Decimal():
             return str(value)
         case bytes():
             value = base64.b64encode(value).decode()
-        case date() | time():
-            value = value.isoformat()
-        case UUID():
-            value = str(value)
     return _scalar(value)
 
 
 _scalar = json.JSONEncoder(ensure_ascii=False).encode
-
-
-def _joined(brackets: str, items: Iterable[str]) -> str:
-    return brackets[0] + ",".join(items) + brackets[1]

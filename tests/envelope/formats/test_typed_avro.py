@@ -11,11 +11,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.envelope.formats.avro.schema import AvroSchema, load_schemas
-from bridge.envelope.formats.avro.typed import TypedAvroFormat
+from bridge.envelope.formats.avro.folder import load_schemas
+from bridge.envelope.formats.avro.schema import AvroSchema
+from bridge.envelope.formats.decoder import PayloadDecoder
 from bridge.errors import ConfigError
-from tests.envelope.formats.encoding import encoded, event_of
-from tests.envelope.rows import row
+from tests.envelope.formats.encoding import event_of
+from tests.envelope.formats.typed import encode, enum, handled, logical, record
 
 _MONEY = {"type": "bytes", "logicalType": "decimal", "precision": 10, "scale": 2}
 _FIXED_MONEY = _MONEY | {"type": "fixed", "name": "Money", "size": 5}
@@ -29,24 +30,8 @@ _COLOUR = {"type": "enum", "name": "Colour", "symbols": ["RED"]}
 _ID = "123e4567-e89b-12d3-a456-426614174000"
 
 
-def _record(record_name="Paid", **fields):
-    """Return a record's schema; a field is its type, or (type, default)."""
-    listed = [
-        {"name": name, "type": kind[0], "default": kind[1]}
-        if isinstance(kind, tuple)
-        else {"name": name, "type": kind}
-        for name, kind in fields.items()
-    ]
-    return {"type": "record", "name": record_name, "namespace": "shop", "fields": listed}
-
-
-def _encode(schema, payload, event_type="Paid"):
-    typed = TypedAvroFormat({"Paid": AvroSchema(json.dumps(schema))}, lambda *_: 1)
-    return encoded(row(payload=payload.encode(), event_type=event_type), typed)
-
-
 def _read(schema, payload):
-    found = _encode(schema, payload)
+    found = encode(schema, payload)
     assert found.problem is None
     return fastavro.schemaless_reader(io.BytesIO(found.records[0].value[5:]), schema)
 
@@ -79,12 +64,12 @@ def _read(schema, payload):
         (["null", _FIXED_MONEY], "1.5", Decimal("1.50")),
         (["int", "long", "string"], "4294967296", 2**32),
         (["null", {"type": "map", "values": "int"}], '{"a":1}', {"a": 1}),
-        ([_record("A", a="int"), _record("B", b="int")], '{"b":1}', {"b": 1}),
+        ([record("A", a="int"), record("B", b="int")], '{"b":1}', {"b": 1}),
         (["null", "Paid"], '{"x":{"x":null}}', {"x": {"x": None}}),
     ],
 )
 def test_a_value_that_fits_is_read_back(kind, text, expected):
-    assert _read(_record(x=kind), f'{{"x":{text}}}') == {"x": expected}
+    assert _read(record(x=kind), f'{{"x":{text}}}') == {"x": expected}
 
 
 @pytest.mark.parametrize(
@@ -122,7 +107,7 @@ def test_a_value_that_fits_is_read_back(kind, text, expected):
         (_TIME, "86400000", "$.x is outside the range"),
         (["int", "string"], "null", "$.x is null"),
         (
-            {"type": "array", "items": ["null", _record("Line", price=_MONEY)]},
+            {"type": "array", "items": ["null", record("Line", price=_MONEY)]},
             '[null,{"price":1},{"price":0.001}]',
             "$.x[2].price has more than 2 decimal places (shop.Paid)",
         ),
@@ -133,35 +118,35 @@ def test_a_value_that_fits_is_read_back(kind, text, expected):
     ids=lambda value: str(value)[:30],
 )
 def test_a_value_that_does_not_fit_is_parked_with_its_path(kind, text, why):
-    problem = _encode(_record(x=kind), f'{{"x":{text}}}').problem
+    problem = encode(record(x=kind), f'{{"x":{text}}}').problem
     assert problem.startswith("event 'order-1'/1")
     assert why in problem
 
 
 @given(st.decimals(allow_nan=False, allow_infinity=False) | st.decimals(-(10**9), 10**9, places=2))
 def test_a_decimal_is_exact_or_refused(number):
-    schema, payload = _record(x=_MONEY), f'{{"x":{number}}}'
+    schema, payload = record(x=_MONEY), f'{{"x":{number}}}'
     if abs(number) < 10**8 and number == number.quantize(Decimal("0.01")):
         assert _read(schema, payload) == {"x": number}
     else:
-        assert "$.x has" in _encode(schema, payload).problem
+        assert "$.x has" in encode(schema, payload).problem
 
 
 @given(st.floats(allow_nan=False, allow_infinity=False))
 def test_every_double_fits_a_double(number):
-    assert _read(_record(x="double"), json.dumps({"x": number})) == {"x": number}
+    assert _read(record(x="double"), json.dumps({"x": number})) == {"x": number}
 
 
 def test_only_a_default_replaces_a_missing_field():
-    schema = _record(customer_id=["null", "string"], count=("int", 1))
+    schema = record(customer_id=["null", "string"], count=("int", 1))
     assert _read(schema, '{"customer_id":"c"}') == {"customer_id": "c", "count": 1}
-    assert "$.customerId is not in the schema" in _encode(schema, '{"customerId":"c"}').problem
-    assert "$.customer_id is missing, and has no default" in _encode(schema, "{}").problem
+    assert "$.customerId is not in the schema" in encode(schema, '{"customerId":"c"}').problem
+    assert "$.customer_id is missing, and has no default" in encode(schema, "{}").problem
 
 
 def test_defaults_are_read_as_avro_writes_them():
-    inner = _record("Inner", a=("int", 1), b="bytes")
-    schema = _record(
+    inner = record("Inner", a=("int", 1), b="bytes")
+    schema = record(
         m=(_MONEY, "\u0001"), u=(["null", "int"], None), r=(inner, {"b": "\u00ff"}), t=(_DATE, 0)
     )
     assert _read(schema, "{}") == {
@@ -176,21 +161,21 @@ def test_defaults_are_read_as_avro_writes_them():
     ("event_type", "why"), [("paid", "no schema for its type 'paid'"), (None, "it has no type")]
 )
 def test_the_schema_is_never_guessed(event_type, why):
-    assert why in _encode(_record(), "{}", event_type).problem
+    assert why in encode(record(), "{}", event_type).problem
 
 
 def test_a_projection_gets_json_with_exact_numbers():
-    schema = _record(m=_MONEY, at=_MILLIS, b="bytes", id=_UUID, more=("long", 2**62))
+    schema = record(m=_MONEY, at=_MILLIS, b="bytes", id=_UUID, more=("long", 2**62))
     payload = f'{{"m":0.10,"at":"2024-01-01T00:00:00+00:00","b":"/w==","id":"{_ID}"'
-    (record,) = _encode(schema, payload + "}").records
-    event = event_of(record, lambda *_: AvroSchema(json.dumps(schema)))
+    (published,) = encode(schema, payload + "}").records
+    event = event_of(published, lambda *_: AvroSchema(json.dumps(schema)))
     assert event.payload.decode() == f'{payload},"more":{2**62}}}'
     assert event.content_type == "application/json"
 
 
 def test_the_fingerprint_ignores_spelling_but_not_meaning():
     def fingerprint(kind, **more):
-        return AvroSchema(json.dumps(_record(x=kind) | more)).fingerprint
+        return AvroSchema(json.dumps(record(x=kind) | more)).fingerprint
 
     assert fingerprint("long") == fingerprint({"type": "long"}, doc="text")
     kinds = ("long", _MILLIS, _MICROS, _MONEY, _MONEY | {"scale": 3})
@@ -198,8 +183,8 @@ def test_the_fingerprint_ignores_spelling_but_not_meaning():
 
 
 def test_a_file_is_for_the_type_in_its_name_unless_it_names_another(tmp_path):
-    (tmp_path / "order.Paid.avsc").write_text(json.dumps(_record()))
-    (tmp_path / "other.avsc").write_text(json.dumps(_record() | {"eventType": "a/b"}))
+    (tmp_path / "order.Paid.avsc").write_text(json.dumps(record()))
+    (tmp_path / "other.avsc").write_text(json.dumps(record() | {"eventType": "a/b"}))
     (tmp_path / "README.md").write_text("not a schema")
     assert sorted(load_schemas(tmp_path)) == ["a/b", "order.Paid"]
 
@@ -208,18 +193,14 @@ def test_a_file_is_for_the_type_in_its_name_unless_it_names_another(tmp_path):
     ("text", "why"),
     [
         ("{", "JSONDecodeError"),
-        ('"string"', "top level"),
-        (json.dumps(_record(x="strnig")), "strnig"),
-        (json.dumps(_record(x=("int", "1"))), "Default value"),
-        (json.dumps(_record(x=(["int", "null"], None))), "first"),
-        (json.dumps(_record(x=(["string", "int"], 1))), "first"),
-        (json.dumps(_record(x=(_FIXED_MONEY, "a"))), "another size"),
-        (json.dumps(_record(x={"type": "bytes", "logicalType": "decimal"})), "precision"),
-        (json.dumps(_record() | {"eventType": "A"}), "another file is for event type 'A'"),
+        (json.dumps(record(x="strnig")), "strnig"),
+        (json.dumps(record(x=[["int"]])), "another union"),
+        (json.dumps(record(x={"type": "array"})), 'no valid "items"'),
+        (json.dumps(record() | {"eventType": "A"}), "another file is for event type 'A'"),
     ],
 )
 def test_an_invalid_file_is_named(tmp_path, text, why):
-    (tmp_path / "A.avsc").write_text(json.dumps(_record()))
+    (tmp_path / "A.avsc").write_text(json.dumps(record()))
     (tmp_path / "B.avsc").write_text(text)
     with pytest.raises(ConfigError, match=f"B.avsc: .*{why}"):
         load_schemas(tmp_path)
@@ -230,3 +211,69 @@ def test_a_wrong_folder_is_named(tmp_path):
         load_schemas(tmp_path)
     with pytest.raises(ConfigError, match="absent is not a folder"):
         load_schemas(tmp_path / "absent")
+
+
+def test_a_field_is_found_by_its_alias():
+    schema = record(order_id="int", old=("int", 0))
+    schema["fields"][0]["aliases"] = ["order-id", "old"]
+    assert handled(schema, '{"order-id":1,"old":2}') == {"order_id": 1, "old": 2}
+    assert "$.order_id is given twice" in encode(schema, '{"order-id":1,"order_id":2}').problem
+
+
+@pytest.mark.parametrize(
+    ("kind", "default"),
+    [(_UUID, ""), (_MONEY, ""), (_FIXED_MONEY, "a"), (_COLOUR, "BLUE"), (_TIME, -1)],
+)
+def test_a_default_that_java_accepts_but_cannot_read_is_not_published(kind, default):
+    assert "$.x is missing, and its default" in encode(record(x=(kind, default)), "{}").problem
+
+
+@pytest.mark.parametrize(
+    ("kind", "default", "expected"),
+    [
+        (["string", "null"], None, None),
+        (["double", "string"], "1", "1"),
+        (_MILLIS, 2**63 - 1, 2**63 - 1),
+        (_DATE, -(2**31), -(2**31)),
+        (logical("decimal", "bytes", precision=1), "ab", 0x6162),
+        (enum("Size", "GROß"), "GROß", "GROß"),
+    ],
+)
+def test_a_projection_reads_unusual_defaults(kind, default, expected):
+    assert handled(record(x=(kind, default)), "{}") == {"x": expected}
+
+
+def test_a_number_is_not_taken_as_base64_where_avro_ignores_the_decimal():
+    beside = record(x="bytes")
+    beside["fields"][0] |= _MONEY
+    for schema in (beside, record(x=_MONEY | {"precision": "10"})):
+        assert "Avro ignores its decimal" in encode(schema, '{"x":"1250"}').problem
+        assert handled(schema, '{"x":"/w=="}') == {"x": "/w=="}
+
+
+def test_a_projection_reads_the_deepest_payload_that_is_published():
+    schema = record(x=["null", "Paid"])
+    assert handled(schema, '{"x":' * 250 + "null" + "}" * 250)
+    assert "limit is 250" in encode(schema, '{"x":' * 251 + "null" + "}" * 251).problem
+
+
+def test_records_of_the_last_release_are_read_although_java_refuses_their_schema():
+    source = record("order-paid", **{"order-id": "int", "at": ["null", _MILLIS, "long"]})
+    with pytest.raises(ValueError, match="'order-paid' must be letters"):
+        AvroSchema(json.dumps(source))
+    schema = AvroSchema(json.dumps(source), lenient=True)
+    assert schema.fingerprint == "141fea90ce930d7e"
+    assert schema.read(b"\2\2\0") == {"order-id": 1, "at": "1970-01-01T00:00:00+00:00"}
+    assert encode(schema, '{"order-id":1,"at":0}').records[0].value[5:] == b"\2\2\0"
+
+
+def test_schemas_with_one_fingerprint_are_read_by_their_ids():
+    beside = record(x="long")
+    beside["fields"][0] |= _MILLIS
+    schemas = [AvroSchema(json.dumps(one)) for one in (beside, record(x=_MILLIS))]
+    (fingerprint,) = {schema.fingerprint for schema in schemas}
+    decoder = PayloadDecoder(lambda schema_id, _: schemas[schema_id])
+    decoder.load([(0, fingerprint), (1, fingerprint)])
+    headers = {"bridge_format": "avro-typed", "bridge_schema": fingerprint}
+    found = [decoder.payload(n.to_bytes(5) + b"\0", headers)[0] for n in (0, 1)]
+    assert found == [b'{"x":0}', b'{"x":"1970-01-01T00:00:00+00:00"}']

@@ -4,124 +4,185 @@ fastavro's own checks do not suffice: it rounds floats, cuts times short, and pi
 by resemblance.
 """
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from bridge.documents import Budget, LimitError
-from bridge.envelope.formats.avro.scalars import Converter, MismatchError, scalar_converter
+from bridge.documents import LimitError
+from bridge.envelope.formats.avro.binary import branch_datum
+from bridge.envelope.formats.avro.model import AvroType, Field, aliases_of, logical_type
+from bridge.envelope.formats.avro.rules import default_budget, is_default
+from bridge.envelope.formats.avro.scalars import (
+    Converter,
+    MismatchError,
+    not_a_number,
+    read_big_decimal,
+    scalar_converter,
+    string,
+)
+from bridge.envelope.formats.avro.times import TimeRules, TimeType, is_time
+from bridge.envelope.formats.avro.unions import Union, best_named, is_discriminator, names
 from bridge.errors import shortened
 
-__all__ = ["Converter", "converter_of"]
-
-_NAMED = ("record", "enum", "fixed")
-_string = scalar_converter({"type": "string"})
+__all__ = ["JsonConverter"]
 
 
-def converter_of(schema: Any) -> Converter:
-    """Return the converter for a schema that fastavro has parsed, so that its names are full."""
-    return _Compiler().compile(schema)
+class JsonConverter:
+    """Converts the payloads of one event type; not thread-safe.
 
+    Args:
+        event_type: names the top-level record, or the branch of a top-level union.
+    """
 
-class _Compiler:
-    """Builds the converters of one schema, whose named types may refer to each other."""
+    def __init__(self, top: AvroType, event_type: str, times: TimeRules) -> None:
+        self._times = times
+        self._records: dict[AvroType, _Record] = {}
+        self._results: dict[Any, Any] = {}
+        self._checked, self._expanded = default_budget(), default_budget()
+        self._to_top: Converter = lambda datum: datum
+        if top.kind == "union":
+            named = best_named({part: names(event_type, part) for part in top.parts})
+            if len(named) == 1:
+                self._to_top, top = branch_datum(top, named[0]), named[0]
+        self._convert = self._compile(top)
+        if top in self._records:
+            self._records[top].event_type = event_type
 
-    def __init__(self) -> None:
-        self._schemas: dict[str, Any] = {}
-        self._converters: dict[str, Converter] = {}
-        self._defaults = Budget(" with its defaults expanded")
-
-    def compile(self, schema: Any) -> Converter:
-        if isinstance(schema, list):
-            return partial(_union, [(_branch_name(part), self.compile(part)) for part in schema])
-        if isinstance(schema, str):
-            return self._converters.get(schema) or scalar_converter({"type": schema})
-        match schema["type"]:
-            case "array":
-                return partial(_array, self.compile(schema["items"]))
-            case "map":
-                return partial(_map, self.compile(schema["values"]))
-            case "record":
-                return self._record(schema)
-            case "enum" | "fixed":
-                return self._define(schema, scalar_converter(schema))
-            case _:
-                return scalar_converter(schema)
-
-    def _define(self, schema: Any, converter: Converter) -> Converter:
-        self._schemas[schema["name"]], self._converters[schema["name"]] = schema, converter
-        return converter
-
-    def _record(self, schema: Any) -> Converter:
-        fields: dict[str, Converter] = {}
-        defaults: dict[str, object] = {}
-        # Defined before its fields, which may refer to it.
-        converter = self._define(schema, partial(_record, fields, defaults))
-        for field in schema["fields"]:
-            fields[field["name"]] = self.compile(field["type"])
-            if "default" in field:
-                defaults[field["name"]] = self._default(field["type"], field["default"])
-        return converter
-
-    def _default(self, schema: Any, value: Any) -> object:
-        """Count a default: that of a record includes its fields' defaults, as an alias would."""
-        with self._defaults.value(len(value) if isinstance(value, str) else 0):
-            return self._datum(schema, value)
-
-    def _datum(self, schema: Any, value: Any) -> object:
-        """Return the datum of a default: it is of a union's first branch, and bytes are Latin-1."""
-        if isinstance(schema, list):
-            try:
-                return _branch_name(schema[0]), self._default(schema[0], value)
-            except LimitError:
-                raise
-            except (ValueError, TypeError, AttributeError):
-                raise ValueError("the default of a union must be of its first branch") from None
-        if isinstance(schema, str):
-            schema = self._schemas.get(schema, {"type": schema})
-        match schema["type"]:
-            case "bytes" | "fixed":
-                if len(value) != schema.get("size", len(value)):
-                    raise ValueError(f"the default of {schema['name']} has another size")
-                return str.encode(value, "latin-1")
-            case "float" | "double":
-                return float(value)
-            case "array":
-                return [self._default(schema["items"], item) for item in value]
-            case "map":
-                return {key: self._default(schema["values"], item) for key, item in value.items()}
-            case "record":
-                return {
-                    f["name"]: self._default(f["type"], value.get(f["name"], f.get("default")))
-                    for f in schema["fields"]
-                }
-            case _:
-                return scalar_converter({**schema, "logicalType": None})(value)
-
-
-def _branch_name(schema: Any) -> str:
-    """Return the name by which fastavro selects a union's branch."""
-    if isinstance(schema, str):
-        return schema
-    return str(schema["name"] if schema["type"] in _NAMED else schema["type"])
-
-
-def _record(fields: Mapping[str, Converter], defaults: Mapping[str, object], value: Any) -> object:
-    if type(value) is not dict:
-        raise MismatchError.of_type(value, "an object")
-    datum = {**defaults}
-    for name, item in value.items():
-        convert = fields.get(name)
-        if convert is None:
-            raise MismatchError("is not in the schema").within(f".{shortened(name)}")
+    def convert(self, value: Any) -> object:
+        """Return the argument of `AvroSchema.write`. Raises `MismatchError`."""
         try:
-            datum[name] = convert(item)
-        except MismatchError as e:
-            raise e.within(f".{name}") from None
-    if len(datum) < len(fields):
-        missing = next(name for name in fields if name not in datum)
-        raise MismatchError("is missing, and has no default").within(f".{missing}")
-    return datum
+            return self._to_top(self._convert(value))
+        finally:
+            self._results.clear()
+
+    def _compile(self, one: AvroType, meant: dict[str, Any] | None = None) -> Converter:
+        """Return a type's converter; `meant` are the attributes of its field."""
+        match one.kind:
+            case "union":
+                parts = [self._compile(part, meant) for part in one.parts]
+                return Union(one, parts, self._results).convert
+            case "array" | "map":
+                return partial(_array if one.kind == "array" else _map, self._compile(one.parts[0]))
+            case "record":
+                return (self._records.get(one) or self._record(one)).convert
+        return self._scalar(one, meant or {})
+
+    def _scalar(self, one: AvroType, meant: dict[str, Any]) -> Converter:
+        if one.logical and is_time(one.logical):
+            return TimeType(one.logical, self._times).from_json
+        convert = scalar_converter(one)
+        # Avro ignores a logical type beside a field's name, but it shows the unit of the numbers.
+        if one.kind in ("int", "long") and (logical := logical_type(one.kind, meant)):
+            as_time = TimeType(logical, self._times).from_json
+            return lambda value: convert(value) if type(value) is int else as_time(value)
+        if one.kind == "bytes" and not one.logical and meant.get("logicalType") == "decimal":
+            return partial(not_a_number, convert)
+        return convert
+
+    def _record(self, one: AvroType) -> "_Record":
+        record = self._records[one] = _Record(one)  # before its fields, which may refer to it
+        for field in one.fields:
+            record.fields[field.name] = self._compile(field.type, field.attributes)
+            if "default" in field.attributes:
+                try:
+                    record.defaults[field.name] = self._default(field.type, _default_of(field))
+                except LimitError:
+                    raise
+                except (ValueError, TypeError, AttributeError, LookupError, OverflowError):
+                    record.unreadable_defaults.add(field.name)
+        return record
+
+    def _default(self, one: AvroType, value: Any) -> object:
+        """Return the datum of a default. Java accepts some in a schema that it cannot read."""
+        if one.kind == "union":
+            fitting = (part for part in one.parts if is_default(part, value, self._checked))
+            part = next(fitting, one.parts[0])
+            return branch_datum(one, part)(self._default(part, value))
+        with self._expanded.value(len(value) if isinstance(value, str) else 0):
+            match one.kind:
+                case "array":
+                    return [self._default(one.parts[0], item) for item in value]
+                case "map":
+                    return {string(k): self._default(one.parts[0], v) for k, v in value.items()}
+                case "record":
+                    return {
+                        f.name: self._default(f.type, value.get(f.name, _default_of(f)))
+                        for f in one.fields
+                    }
+            return self._scalar_default(one, value)
+
+    def _scalar_default(self, one: AvroType, value: Any) -> object:
+        if one.kind in ("float", "double"):
+            return float(value)
+        if one.kind not in ("bytes", "fixed"):
+            is_stored = one.logical not in ("uuid", "time-millis", "time-micros")
+            return self._scalar(
+                replace(one, attributes={}) if is_stored and one.logical else one, {}
+            )(value)
+        data = str.encode(value, "latin-1")
+        if (
+            (one.kind == "fixed" and len(data) != one.attributes["size"])
+            or (one.logical == "decimal" and not data)
+            or (one.logical == "big-decimal" and read_big_decimal(data) is None)
+        ):
+            raise MismatchError("is malformed")
+        return data
+
+
+def _default_of(field: Field) -> Any:
+    return field.attributes.get("default")
+
+
+class _Record:
+    """Converts the values of a record."""
+
+    def __init__(self, record: AvroType) -> None:
+        self._type = record
+        self.fields: dict[str, Converter] = {}
+        self.defaults: dict[str, object] = {}
+        self.unreadable_defaults: set[str] = set()
+        self.event_type: str | None = None
+        aliases = [(a, f.name) for f in record.fields for a in set(aliases_of(f.attributes))]
+        uses = Counter(alias for alias, _ in aliases)
+        self._aliases = {alias: name for alias, name in aliases if uses[alias] == 1}
+
+    def convert(self, value: Any) -> object:
+        if type(value) is not dict:
+            raise MismatchError.of_type(value, "an object")
+        fields, datum = self.fields, {**self.defaults}
+        if not value.keys() <= fields.keys():
+            value = self._by_field(value)
+        if len(value) < len(fields):
+            for name in fields:
+                if name not in value and name not in datum:
+                    is_bad = name in self.unreadable_defaults
+                    default = (
+                        "its default is not valid for its type" if is_bad else "has no default"
+                    )
+                    raise MismatchError(f"is missing, and {default}").within(f".{name}")
+        for name, item in value.items():
+            try:
+                datum[name] = fields[name](item)
+            except MismatchError as e:
+                raise e.within(f".{name}") from None
+        return datum
+
+    def _by_field(self, value: dict[str, Any]) -> dict[str, Any]:
+        """Replace aliases, and leave out a member that only names this record."""
+        found = {}
+        for key, item in value.items():
+            name = key if key in self.fields else self._aliases.get(key)
+            if name in found:
+                raise MismatchError("is given twice, by an alias").within(f".{name}")
+            if name is not None:
+                found[name] = item
+            elif not is_discriminator(key):
+                raise MismatchError("is not in the schema").within(f".{shortened(key)}")
+            elif not (names(item, self._type) or (item is not None and item == self.event_type)):
+                problem = f"is not in the schema, and does not name {self._type.name}"
+                raise MismatchError(problem).within(f".{shortened(key)}")
+        return found
 
 
 def _array(convert: Converter, value: Any) -> object:
@@ -141,19 +202,7 @@ def _map(convert: Converter, value: Any) -> object:
     datum = {}
     for key, item in value.items():
         try:
-            datum[_string(key)] = convert(item)
+            datum[string(key)] = convert(item)
         except MismatchError as e:
             raise e.within(f".{shortened(key)}") from None
     return datum
-
-
-def _union(branches: Sequence[tuple[str, Converter]], value: Any) -> object:
-    """Take the first branch that the value fits; if none, report the deepest mismatch."""
-    closest: MismatchError | None = None
-    for name, convert in branches:
-        if (value is None) == (name == "null"):
-            try:
-                return name, convert(value)
-            except MismatchError as e:
-                closest = e if closest is None or len(e.path) > len(closest.path) else closest
-    raise closest or MismatchError.of_type(value, "a branch of its union")

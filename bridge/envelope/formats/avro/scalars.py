@@ -1,25 +1,43 @@
 """Convert JSON scalars to Avro values, refusing whatever would not be read back the same."""
 
 import base64
+import io
 import re
 import struct
 from collections.abc import Callable, Mapping
-from datetime import UTC, date, datetime, time, timedelta
+from contextlib import suppress
 from decimal import Decimal
 from functools import partial
 from typing import Any
 
-__all__ = ["Converter", "MismatchError", "scalar_converter"]
+from fastavro import parse_schema, schemaless_reader, schemaless_writer
+
+from bridge.envelope.formats.avro.binary import symbol_datums
+from bridge.envelope.formats.avro.model import AvroType
+
+__all__ = [
+    "Converter",
+    "MismatchError",
+    "integer",
+    "not_a_number",
+    "read_big_decimal",
+    "read_decimal",
+    "scalar_converter",
+    "string",
+]
 
 Converter = Callable[[Any], Any]
 """Returns the Avro datum of a JSON value, or raises `MismatchError`."""
 
 _UUID = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 _NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?([eE][-+]?[0-9]{1,9})?")
-_BEYOND_MICROSECONDS = re.compile(r"[.,][0-9]{6}0*[1-9]")
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_FIRST, _LAST = (limit.replace(tzinfo=UTC) - _EPOCH for limit in (datetime.min, datetime.max))
-_DAY, _MS, _US = timedelta(days=1), timedelta(milliseconds=1), timedelta(microseconds=1)
+_BIG_DECIMAL = parse_schema(
+    {
+        "type": "record",
+        "name": "BigDecimal",
+        "fields": [{"name": "unscaled", "type": "bytes"}, {"name": "scale", "type": "int"}],
+    }
+)
 _INT64_DIGITS = 19
 _JSON_TYPES = {
     type(None): "null",
@@ -52,19 +70,50 @@ class MismatchError(ValueError):
         return self
 
 
-def scalar_converter(schema: Mapping[str, Any]) -> Converter:
-    """Return the converter for a primitive, fixed or enum schema.
+def scalar_converter(scalar: AvroType) -> Converter:
+    """Return the converter for a primitive, fixed or enum type, except for times.
 
-    As Avro specifies, an unknown logical type is treated as its underlying type.
+    As Avro specifies, an unknown or invalid logical type is treated as its underlying type.
     """
-    kind, logical = schema["type"], schema.get("logicalType")
-    if logical == "decimal" and kind in ("bytes", "fixed"):
-        return partial(_decimal, schema["precision"], schema.get("scale", 0), schema.get("size"))
-    if kind == "enum":
-        return partial(_symbol, frozenset(schema["symbols"]))
-    if kind == "fixed":
-        return partial(_bytes, schema["size"])
-    return _LOGICAL.get((kind, logical)) or _PRIMITIVE[kind]
+    attributes = scalar.attributes
+    size = attributes["size"] if scalar.kind == "fixed" else None
+    match scalar.kind, scalar.logical:
+        case _, "decimal":
+            return partial(_decimal, attributes["precision"], attributes.get("scale", 0), size)
+        case _, "big-decimal":
+            return _big_decimal
+        case kind, "uuid":
+            return _uuid if kind == "string" else _fixed_uuid
+        case "enum", _:
+            return partial(_symbol, symbol_datums(scalar))
+        case "bytes" | "fixed", _:
+            convert = partial(_bytes, size)
+            is_meant = attributes.get("logicalType") == "decimal"
+            return partial(not_a_number, convert) if is_meant else convert
+    return _PRIMITIVE[scalar.kind]
+
+
+def not_a_number(convert: Converter, value: object) -> object:
+    """Convert bytes that were meant to be a decimal: a number such as "1250" is Base64 too."""
+    if type(value) in (int, Decimal) or (type(value) is str and _NUMBER.fullmatch(value)):
+        raise MismatchError("is a number, but Avro ignores its decimal; see `bridge schema check`")
+    return convert(value)
+
+
+def read_decimal(scale: int, data: bytes) -> Decimal:
+    """Return the number in the bytes of a decimal, with all its digits."""
+    sign, digits, _ = Decimal(int.from_bytes(data, signed=True)).as_tuple()
+    return Decimal((sign, digits, -scale))
+
+
+def read_big_decimal(data: bytes) -> Decimal | None:
+    """Return the number in the bytes of a big-decimal; None if they are malformed."""
+    body = io.BytesIO(data)
+    with suppress(EOFError, IndexError, ValueError, ArithmeticError, MemoryError):
+        found: Any = schemaless_reader(body, _BIG_DECIMAL, None)
+        if found["unscaled"] and body.tell() == len(data):
+            return read_decimal(integer(32, found["scale"]), found["unscaled"])
+    return None
 
 
 def _null(value: object) -> None:
@@ -78,7 +127,8 @@ def _boolean(value: object) -> bool:
     return value
 
 
-def _string(value: object) -> str:
+def string(value: object) -> str:
+    """Convert a string."""
     if type(value) is not str:
         raise MismatchError.of_type(value, "a string")
     if not value.isascii():
@@ -89,7 +139,8 @@ def _string(value: object) -> str:
     return value
 
 
-def _integer(bits: int, value: object) -> int:
+def integer(bits: int, value: object) -> int:
+    """Convert a whole number that fits in `bits`."""
     if type(value) is Decimal:
         if value != value.to_integral_value():
             raise MismatchError("has a fraction, but must be an integer")
@@ -119,13 +170,17 @@ def _float(kind: str, value: object) -> float:
     return nearest
 
 
-def _decimal(precision: int, scale: int, size: int | None, value: object) -> bytes:
-    """Convert without `Decimal` arithmetic, which rounds to the precision of its context."""
+def _number(value: object) -> Decimal:
     if type(value) is int or (type(value) is str and _NUMBER.fullmatch(value)):
         value = Decimal(value)
     if type(value) is not Decimal:
         raise MismatchError.of_type(value, "a decimal number")
-    sign, digits, exponent = value.as_tuple()
+    return value
+
+
+def _decimal(precision: int, scale: int, size: int | None, value: object) -> bytes:
+    """Convert without `Decimal` arithmetic, which rounds to the precision of its context."""
+    sign, digits, exponent = _number(value).as_tuple()
     significant = bytes(digits).rstrip(b"\0")
     zeros = int(exponent) + scale + len(digits) - len(significant) if significant else 0
     if zeros < 0:
@@ -137,7 +192,7 @@ def _decimal(precision: int, scale: int, size: int | None, value: object) -> byt
 
 
 def _bytes(size: int | None, value: object) -> bytes:
-    text = _string(value)
+    text = string(value)
     try:
         data = base64.b64decode(text, validate=True)
     except ValueError:
@@ -147,80 +202,45 @@ def _bytes(size: int | None, value: object) -> bytes:
     return data
 
 
-def _symbol(symbols: frozenset[str], value: object) -> str:
-    if (text := _string(value)) not in symbols:
+def _big_decimal(value: object) -> bytes:
+    """Convert a number, or accept the encoded bytes in Base64."""
+    if type(value) is str and not _NUMBER.fullmatch(value):
+        if read_big_decimal(data := _bytes(None, value)) is None:
+            raise MismatchError.of_type(value, "a decimal number")
+        return data
+    _, digits, exponent = _number(value).as_tuple()
+    scale, out = integer(32, -int(exponent)), io.BytesIO()
+    unscaled = _decimal(len(digits), scale, None, value)
+    schemaless_writer(out, _BIG_DECIMAL, {"unscaled": unscaled, "scale": scale})
+    return out.getvalue()
+
+
+def _symbol(datums: Mapping[str, str], value: object) -> str:
+    if (datum := datums.get(string(value))) is None:
         raise MismatchError("is not a symbol of its enum")
-    return text
+    return datum
 
 
 def _uuid(value: object) -> str:
-    if not _UUID.fullmatch(text := _string(value)):
+    if not _UUID.fullmatch(text := string(value)):
         raise MismatchError("is not a UUID")
     return text
 
 
-def _temporal(
-    parse: Callable[[str], timedelta],
-    unit: timedelta,
-    value: object,
-    limits: tuple[timedelta, timedelta] = (_FIRST, _LAST),
-) -> int:
-    """Convert an ISO 8601 string, or accept the integer that Avro itself stores."""
-    if type(value) is str:
-        try:
-            elapsed = parse(value)
-        except MismatchError:
-            raise
-        except ValueError:
-            raise MismatchError("is not in ISO 8601 format") from None
-        value, rest = divmod(elapsed, unit) if not _BEYOND_MICROSECONDS.search(value) else (0, _US)
-        if rest:
-            raise MismatchError("is more precise than its logical type")
-    units = _integer(64, value)
-    if not limits[0] // unit <= units <= limits[1] // unit:
-        raise MismatchError("is outside the range of its logical type")
-    return units
-
-
-def _instant(text: str) -> timedelta:
-    if (parsed := datetime.fromisoformat(text)).tzinfo is None:
-        raise MismatchError("has no time zone")
-    return parsed - _EPOCH
-
-
-def _local_time(text: str) -> timedelta:
-    if (parsed := datetime.fromisoformat(text)).tzinfo is not None:
-        raise MismatchError("has a time zone, which its logical type cannot hold")
-    return parsed.replace(tzinfo=UTC) - _EPOCH
-
-
-def _date(text: str) -> timedelta:
-    return date.fromisoformat(text) - _EPOCH.date()
-
-
-def _time_of_day(text: str) -> timedelta:
-    return _local_time(f"1970-01-01T{time.fromisoformat(text).isoformat()}")
+def _fixed_uuid(value: object) -> bytes:
+    """Convert a UUID, or accept its bytes in Base64."""
+    if string(value).endswith("=="):
+        return _bytes(16, value)
+    return bytes.fromhex(_uuid(value).replace("-", ""))
 
 
 _PRIMITIVE: dict[str, Converter] = {
     "null": _null,
     "boolean": _boolean,
-    "int": partial(_integer, 32),
-    "long": partial(_integer, 64),
+    "int": partial(integer, 32),
+    "long": partial(integer, 64),
     "float": partial(_float, "float"),
     "double": partial(_float, "double"),
     "bytes": partial(_bytes, None),
-    "string": _string,
-}
-
-_ONE_DAY = (timedelta(0), _DAY - _US)
-_LOGICAL: dict[tuple[str, str | None], Converter] = {
-    ("string", "uuid"): _uuid,
-    ("int", "date"): partial(_temporal, _date, _DAY),
-    ("int", "time-millis"): partial(_temporal, _time_of_day, _MS, limits=_ONE_DAY),
-    ("long", "time-micros"): partial(_temporal, _time_of_day, _US, limits=_ONE_DAY),
-    ("long", "timestamp-millis"): partial(_temporal, _instant, _MS),
-    ("long", "timestamp-micros"): partial(_temporal, _instant, _US),
-    ("long", "local-timestamp-millis"): partial(_temporal, _local_time, _MS),
-    ("long", "local-timestamp-micros"): partial(_temporal, _local_time, _US),
+    "string": string,
 }

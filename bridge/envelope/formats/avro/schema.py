@@ -1,113 +1,127 @@
-"""An Avro schema, and a folder with one for each event type."""
+"""An Avro schema."""
 
 import io
 import json
+import re
 from collections.abc import Iterator
+from functools import cached_property
 from hashlib import sha256
-from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 from fastavro import parse_schema, schemaless_reader, schemaless_writer
-from fastavro.schema import SchemaParseException, to_parsing_canonical_form
 
-from bridge.documents import LimitError, parse_json, read_limited
-from bridge.envelope.formats.avro.from_json import Converter, converter_of
-from bridge.errors import ConfigError, shortened
+from bridge.envelope.formats.avro.binary import binary_schema
+from bridge.envelope.formats.avro.linking import SharedTypes, link
+from bridge.envelope.formats.avro.model import NAMED, AvroType
+from bridge.envelope.formats.avro.rules import ignored_parts, violations
+from bridge.envelope.formats.avro.to_json import reader_of
+from bridge.errors import shortened
 
-__all__ = ["AvroSchema", "load_schemas"]
+__all__ = ["AvroSchema", "without_comments"]
 
-_TYPE_ATTRIBUTE = "eventType"
-_INVALID = (SchemaParseException, ValueError, KeyError, TypeError, AttributeError, RecursionError)
+_STRING_OR_COMMENT = re.compile(r'("(?:[^"\\]|\\.)*+"?)|//[^\n\r]*|/\*.*?(\*/|\Z)', re.DOTALL)
 
 
 class AvroSchema:
     """A schema. Two instances are equal only if they are the same object.
 
+    Args:
+        shared: the types of other schemas that it may refer to.
+        lenient: accept a schema that Java refuses, if records can be encoded with it. Registries
+            hold such schemas, and topics hold their records.
+
     Attributes:
-        text: the schema as it is registered.
-        name: the record's full name; for another type, the start of its text.
-        is_record: its top level is a record.
-        event_type: its attribute ``eventType``, if it has one.
+        text: the schema as it is registered: self-contained, its attributes in the given order.
+        name: the full name of a named type; for another type, the start of its text.
+        type: its top level.
+        imported: the full names of the shared types in it.
         fingerprint: equal for schemas under which the same bytes mean the same.
-        from_json: converts parsed JSON to the argument of `write`.
 
     Raises:
         ValueError: the text is not a schema, or exceeds a limit.
     """
 
-    def __init__(self, text: str) -> None:
+    def __init__(
+        self, text: str, shared: SharedTypes | None = None, *, lenient: bool = False
+    ) -> None:
         try:
-            source = parse_json(text)
-            parsed = cast("dict[str, Any]", parse_schema(source))
-            canonical = to_parsing_canonical_form(source)
-            self.from_json: Converter = converter_of(parsed)
-        except LimitError:
-            raise
-        except _INVALID as e:
-            raise ValueError(f"{type(e).__name__}: {shortened(str(e))}") from e
-        self._logical = parsed
-        # The canonical form has no logical types, so fastavro writes the values as they are given.
-        self._physical = parse_schema(json.loads(canonical))
-        self.text = json.dumps(source, separators=(",", ":"))
-        self.is_record = isinstance(source, dict) and source.get("type") == "record"
-        self.name: str = parsed["name"] if self.is_record else shortened(self.text)
-        self.event_type: object = source.get(_TYPE_ATTRIBUTE) if self.is_record else None
-        meaning = json.dumps([canonical, *_logical_types(source)])
+            source, self._types, self.imported = link(
+                json.loads(without_comments(text)), shared or {}
+            )
+            self.type = self._types[0]
+            self.text = json.dumps(source, separators=(",", ":"))
+            canonical = json.dumps(
+                _canonical(self.type, set()), separators=(",", ":"), ensure_ascii=False
+            )
+            meaning = json.dumps([canonical, *_logical_types(source)])
+            self._binary = parse_schema(binary_schema(self.type))
+            self._to_json = reader_of(self.type)
+        except RecursionError:
+            raise ValueError("its types are nested too deeply") from None
+        self.name = self.type.name if self.type.kind in NAMED else shortened(self.text)
         self.fingerprint = sha256(meaning.encode()).hexdigest()[:16]
+        if not lenient and self.problem:
+            raise ValueError(self.problem)
+
+    @cached_property
+    def problem(self) -> str | None:
+        """The first reason why Java's Avro library refuses it. Raises `LimitError`."""
+        try:
+            json.dumps(json.loads(self.text), allow_nan=False)
+        except ValueError:
+            return "it holds a number that JSON does not allow, such as NaN"
+        return next(violations(self._types), None)
+
+    @property
+    def warnings(self) -> list[str]:
+        """The parts of it that readers ignore."""
+        return list(dict.fromkeys(ignored_parts(self._types)))
 
     def write(self, datum: object) -> bytes:
-        """Encode a datum that has the underlying values of logical types."""
+        """Encode the result of `JsonConverter`. Plain values do, except for enums and choices."""
         out = io.BytesIO()
-        schemaless_writer(out, self._physical, datum)
+        schemaless_writer(out, self._binary, datum)
         return out.getvalue()
 
     def read(self, data: bytes) -> Any:
-        """Decode a datum, with logical types as Python's. Raises ValueError if it is malformed."""
+        """Decode a datum, as the argument of `write_json`. Raises ValueError if it is malformed."""
         body = io.BytesIO(data)
         try:
-            datum = schemaless_reader(body, self._logical, None)
+            datum = schemaless_reader(body, self._binary, None)
         except (EOFError, IndexError, OverflowError, MemoryError) as e:
             raise ValueError(f"it is not a {self.name}") from e
         if body.tell() < len(data):
             raise ValueError(f"it is longer than a {self.name}")
-        return datum
+        return self._to_json(datum)
 
 
-def load_schemas(folder: Path) -> dict[str, AvroSchema]:
-    """Read a folder's ``.avsc`` files, by event type: their ``eventType``, or else their name.
+def without_comments(text: str) -> str:
+    """Replace the comments that Java allows in a schema with spaces, keeping all positions."""
 
-    Raises:
-        ConfigError: there are none, one is invalid, or two are for the same type.
-    """
-    files = sorted(folder.glob("*.avsc"))
-    if not files:
-        what = "has no .avsc files" if folder.is_dir() else "is not a folder"
-        raise ConfigError(
-            f"records.schemas: {folder.absolute()} {what}",
-            "name a folder with a file TYPE.avsc for each event type",
-        )
-    schemas: dict[str, AvroSchema] = {}
-    problems = []
-    for file in files:
-        try:
-            with file.open("rb") as opened:
-                schema = AvroSchema(read_limited(opened).decode("utf-8-sig"))
-        except (OSError, ValueError) as e:
-            problems.append(f"{file}: {e}")
-            continue
-        event_type = file.stem if schema.event_type is None else schema.event_type
-        if not schema.is_record:
-            problems.append(f'{file}: its top level must have "type": "record"')
-        elif not isinstance(event_type, str):
-            problems.append(f"{file}: {_TYPE_ATTRIBUTE} must be a string")
-        elif schemas.setdefault(event_type, schema) is not schema:
-            problems.append(f"{file}: another file is for event type {event_type!r} too")
-    if problems:
-        raise ConfigError(
-            "records.schemas: " + "; ".join(problems),
-            "each file must be the complete Avro schema of one event type",
-        )
-    return schemas
+    def blank(found: re.Match[str]) -> str:
+        is_comment = not found[1] and found[2] != ""  # an unclosed one stays, as a syntax error
+        return re.sub(r"[^\n]", " ", found[0]) if is_comment else found[0]
+
+    blanked = _STRING_OR_COMMENT.sub(blank, text).rstrip()
+    return blanked + text[len(blanked) :]  # Java allows none after the schema
+
+
+def _canonical(one: AvroType, defined: set[AvroType]) -> object:
+    """Return Avro's Parsing Canonical Form, as JSON values."""
+    parts = [_canonical(part, defined) for part in one.parts]
+    if one.kind == "union":
+        return parts
+    if parts:
+        return {"type": one.kind, "items" if one.kind == "array" else "values": parts[0]}
+    if one.kind not in NAMED or one in defined:
+        return one.name
+    defined.add(one)
+    named: dict[str, object] = {"name": one.name, "type": one.kind}
+    if one.kind == "record":
+        fields = [{"name": f.name, "type": _canonical(f.type, defined)} for f in one.fields]
+        return named | {"fields": fields}
+    key = "symbols" if one.kind == "enum" else "size"
+    return named | {key: one.attributes[key]}
 
 
 def _logical_types(schema: object) -> Iterator[object]:
@@ -117,7 +131,7 @@ def _logical_types(schema: object) -> Iterator[object]:
             yield from _logical_types(part)
     elif not isinstance(schema, dict):
         yield None
-    elif "logicalType" in schema and isinstance(schema["type"], str):
+    elif "logicalType" in schema and isinstance(schema.get("type"), str):
         yield schema["logicalType"], schema.get("precision"), schema.get("scale", 0)
     else:
         for key in ("type", "fields", "items", "values"):

@@ -1,11 +1,15 @@
 """Format ``avro`` with schemas: the JSON payload as a record of its event type."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import Any, Final
 
 from bridge.core.model.rows import JournalRow
+from bridge.documents import LimitError
 from bridge.envelope.formats.avro.framing import SchemaId, datum_of, framed
+from bridge.envelope.formats.avro.from_json import JsonConverter
 from bridge.envelope.formats.avro.scalars import MismatchError
 from bridge.envelope.formats.avro.schema import AvroSchema
+from bridge.envelope.formats.avro.times import TimeRules
 from bridge.envelope.formats.base import Payload, UnencodableError
 from bridge.envelope.formats.exact_json import parse_json, write_json
 from bridge.envelope.headers import DEFAULT_EVENT_TYPE
@@ -14,34 +18,77 @@ from bridge.errors import shortened
 
 __all__ = ["TypedAvroFormat", "decode_typed"]
 
+_MAX_DEPTH: Final = 250
+"""Levels of a payload. A projection's stack suffices for this many."""
+
 
 class TypedAvroFormat:
-    """Implements `RecordFormat` with the JSON payload as a record of its event type's schema."""
+    """Implements `RecordFormat` with the JSON payload as a record of its event type's schema.
+
+    Args:
+        schemas: by event type.
+        registered: by event type, a function that returns a registered schema, and raises as
+            `SchemaId` does. It has priority over `schemas`.
+    """
 
     name = "avro-typed"
     publishes_null = False
 
-    def __init__(self, schemas: Mapping[str, AvroSchema], schema_id: SchemaId) -> None:
+    def __init__(
+        self,
+        schemas: Mapping[str, AvroSchema],
+        schema_id: SchemaId,
+        times: TimeRules | None = None,
+        registered: Mapping[str, Callable[[], AvroSchema]] | None = None,
+    ) -> None:
         self._schemas = schemas
         self._schema_id = schema_id
+        self._times = times or TimeRules()
+        self._registered = registered or {}
+        self._converters: dict[str, tuple[AvroSchema, JsonConverter]] = {}
 
     def rewrite(self, row: JournalRow, record: OutboundRecord) -> OutboundRecord:
-        schema = self._schemas.get(row.event_type or DEFAULT_EVENT_TYPE)
-        if schema is None:
-            raise UnencodableError(
-                f"records.schemas has no schema for its type {shortened(repr(row.event_type))}"
-                if row.event_type
-                else "it has no type to select a schema by; see columns.event_type_path"
-            )
+        event_type, payload = row.event_type or DEFAULT_EVENT_TYPE, row.payload or b""
+        schema, converter = self._converters.get(event_type) or self._compile(row, event_type)
         try:
-            datum = schema.from_json(parse_json(row.payload or b""))
+            value = parse_json(payload)
+            if payload.count(b"{") + payload.count(b"[") > _MAX_DEPTH:
+                _require_shallow(value)
+            datum = converter.convert(value)
         except MismatchError as e:
             raise UnencodableError(f"${e.path} {e} ({schema.name})") from None
         except ValueError as e:
             raise UnencodableError(f"its payload is not valid JSON: {e}") from None
         return framed(record, schema, schema.write(datum), self._schema_id)
 
+    def _compile(self, row: JournalRow, event_type: str) -> tuple[AvroSchema, JsonConverter]:
+        fetch = self._registered.get(event_type)
+        schema = fetch() if fetch else self._schemas.get(event_type)
+        if schema is None:
+            where = "records.subjects" if self._registered else "records.schemas"
+            raise UnencodableError(
+                f"{where} has no schema for its type {shortened(repr(row.event_type))}"
+                if row.event_type
+                else "it has no type to select a schema by; see columns.event_type_path"
+            )
+        try:
+            found = schema, JsonConverter(schema.type, event_type, self._times)
+        except LimitError as e:
+            raise UnencodableError(f"its schema {schema.name} {e}") from None
+        self._converters[event_type] = found
+        return found
+
 
 def decode_typed(value: bytes, schema: AvroSchema) -> Payload:
     """Return a typed record as JSON. Raises ValueError if it is malformed."""
     return Payload(write_json(schema.read(datum_of(value))), "application/json")
+
+
+def _require_shallow(value: Any) -> None:
+    level: list[Any] = [[value]]
+    for _ in range(_MAX_DEPTH + 1):
+        inner = (item for items in level for item in items if type(item) in (dict, list))
+        level = [item.values() if type(item) is dict else item for item in inner]
+        if not level:
+            return
+    raise MismatchError(f"is nested too deeply: the limit is {_MAX_DEPTH} levels")
