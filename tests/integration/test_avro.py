@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from confluent_kafka.schema_registry import Schema, SchemaReference
 
 from bridge.errors import OperatorError
 from tests.integration.formats import adapted, check_commands, project
@@ -109,6 +110,24 @@ def test_without_auto_register_the_check_registers(avro):
     stage.bridge.end_of_call("dlq", "replay", "--all", "--wait", "0")
     assert stage.drain().code == 0
     assert avro.values() == [{"n": 1}]
+
+
+def test_a_subject_with_a_reference_is_the_source_of_a_schema(avro):
+    stage = avro.stage
+    part = {"type": "enum", "name": "shop.Size", "doc": stage.app, "symbols": ["S", "L"]}
+    whole = {"type": "record", "name": "shop.Paid", "fields": [{"name": "n", "type": "shop.Size"}]}
+    with avro.registry.client() as client:
+        client.register_schema(f"{stage.app}.size", Schema(json.dumps(part)))
+        references = [SchemaReference("shop.Size", f"{stage.app}.size", 1)]
+        schema = Schema(json.dumps(whole), "AVRO", references)
+        schema_id = client.register_schema(f"{stage.app}.paid", schema)
+    sections = avro.sections(typed=False, auto_register=False)
+    sections["records"]["subjects"] = {"Paid": f"{stage.app}.paid"}
+    stage.configure(**sections)
+    avro.add("a", 1, n="L")
+    assert stage.drain().code == 0
+    assert int.from_bytes(stage.records()[0].value[:5]) == schema_id
+    assert avro.values() == [event.json() for event in project(stage)] == [{"n": "L"}]
 
 
 def test_a_wrong_path_is_no_outage(avro):

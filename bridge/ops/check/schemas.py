@@ -17,7 +17,7 @@ from bridge.ops.check.result import CheckResult
 __all__ = ["check_folder", "check_registry", "check_subjects"]
 
 _EVOLVE = "add only fields with defaults, or give the event a new type and record name"
-_CORRECT = "correct it: relays do not register it, and Java consumers may fail on its records"
+_CORRECT = "correct it: relays start, but do not register it"
 _READ_ONLY = "register it where the registry is writable, or name its subject in records.subjects"
 
 
@@ -25,7 +25,7 @@ def check_folder(folder: Path, *, strict: bool = False) -> Iterator[CheckResult]
     """Yield a line for each schema in a folder. Raises `ConfigError` if relays cannot load it.
 
     Args:
-        strict: a schema that Java refuses is an error, although relays start with it.
+        strict: a fault with which relays start, such as a name that Java refuses, is an error.
     """
     found = read_folder(folder)
     yield from _findings(found, strict=strict)
@@ -35,9 +35,10 @@ def check_folder(folder: Path, *, strict: bool = False) -> Iterator[CheckResult]
 
 
 def _findings(found: SchemaFolder, *, strict: bool) -> Iterator[CheckResult]:
-    for file, problem in found.refused.items():
-        what = f"{file}: Java's Avro library refuses it: {problem}"
-        yield CheckResult("error" if strict else "warning", "schemas", what, _CORRECT)
+    for file, problem in found.faults.items():
+        yield CheckResult(
+            "error" if strict else "warning", "schemas", f"{file}: {problem}", _CORRECT
+        )
     for event_type, schema in found.schemas.items():
         yield from (CheckResult("warning", f"type {event_type}", one) for one in schema.warnings)
 
@@ -80,7 +81,7 @@ def check_subjects(
             about = f"type {event_type}" if folder else "envelope"
             used = sorted(filter(names.routes_to, _topics_with(strategy, schema, subjects)))
             if event_type in found.parts and not (used and strategy == "topic_record"):
-                what = f"{schema.name} is tested only as a part of the schemas that refer to it"
+                what = f"{schema.name} is tested only as a part of other schemas"
                 yield CheckResult("note", about, what, 'if it is an event, give it an "eventType"')
                 continue
             topics = names.of_tags(tuple(tags)) if tags else used

@@ -46,6 +46,23 @@ def test_files_may_refer_to_each_other_in_a_circle(tmp_path):
     assert handled(found.schemas["Paid"], '{"x":{"x":{"x":null}}}') == {"x": {"x": {"x": None}}}
 
 
+def test_listed_records_with_one_short_name_are_for_their_full_names(tmp_path):
+    files = {"a": [record(), record("Sent")], "b": [record() | {"namespace": "bank"}]}
+    assert sorted(load_schemas(_write(tmp_path, files))) == ["Sent", "bank.Paid", "shop.Paid"]
+
+
+def test_subfolders_add_event_types_but_neither_replace_one_nor_stop_a_relay(tmp_path):
+    files = {"Paid": record(), "v0/Paid": record(x="int"), "v0/Sent": record("Sent")}
+    files |= {"v0/Lost": record("Lost", x="enum"), "a/Twice": record("A"), "b/Twice": record("B")}
+    found = read_folder(_write(tmp_path, files))
+    assert (sorted(found.schemas), found.parts) == (["Paid", "Sent"], {"Sent"})
+    assert json.loads(found.schemas["Paid"].text) == record()
+    assert {file.stem: fault[:24] for file, fault in found.faults.items()} == {
+        "Lost": "a field's type must be {",
+        "Twice": "another file is for even",
+    }
+
+
 def test_a_shared_type_keeps_its_namespace(tmp_path):
     files = {"Paid": record(x="Plain"), "Plain": enum("Plain", "A")}
     source = json.loads(load_schemas(_write(tmp_path, files))["Paid"].text)

@@ -47,11 +47,17 @@ _TABLE = [
             record(a=_KIND, b=enum("Kind", "B")),
             record(a=_KIND | {"namespace": ""}, b="Kind"),
             record(a=_KIND | {"namespace": "other"}, b="Kind"),
-            [record(a="Kind"), _KIND],
+            [record(a="Kind"), _KIND | {"namespace": "shop"}],
             record() | {"fields": [{"name": "a", "type": "int"}] * 2},
         ],
     ),
-    *('/* a */ {"type": "int", "doc": "http://b /*" // c\n}', '"int" // c', '"int" 1', '{"type": "int",}', "/*"),
+    *(
+        '/* a */ {"type": "int", "doc": "http://b /*" // c\n}',
+        '"int" // c',
+        '"int" 1',
+        '{"type": "int",}',
+        "/*",
+    ),
 ]
 
 

@@ -1,8 +1,8 @@
 """A folder of ``.avsc`` files: the schemas of event types, and the types that they share."""
 
 import json
+from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -21,14 +21,30 @@ class SchemaFolder(NamedTuple):
 
     Attributes:
         schemas: by event type.
-        parts: the event types whose record other schemas refer to, and that have no ``eventType``.
-            They may well be no events.
-        refused: the files that Java's Avro library refuses, with its reason.
+        parts: the event types that may well be no events: they have no ``eventType``, and other
+            schemas refer to their record, or it is in a subfolder beside the folder's own files.
+        faults: by file, a problem with which relays start all the same.
     """
 
     schemas: dict[str, AvroSchema]
     parts: set[str]
-    refused: dict[Path, str]
+    faults: dict[Path, str]
+
+
+class _Record(NamedTuple):
+    """A record at the top of a file, or in its list."""
+
+    file: Path
+    schema: AvroSchema
+    is_listed: bool
+
+    @property
+    def given_type(self) -> Any:
+        return self.schema.type.attributes.get(_TYPE_ATTRIBUTE)
+
+    @property
+    def short_name(self) -> str:
+        return self.schema.name.rpartition(".")[2]
 
 
 def load_schemas(folder: Path) -> dict[str, AvroSchema]:
@@ -37,92 +53,98 @@ def load_schemas(folder: Path) -> dict[str, AvroSchema]:
 
 
 def read_folder(folder: Path) -> SchemaFolder:
-    """Read a folder. Its subfolders only supply shared types, unless it has no files of its own.
+    """Read a folder and its subfolders. The folder's own files have priority.
 
-    A record is for the event type in its ``eventType``, or else in its file's name; in a file that
-    holds a list, for its own name.
+    A record is for the event type in its ``eventType``, or else in its file's name. In a list it is
+    for its own name, which is the full one if another record has the same short one.
 
     Raises:
-        ConfigError: it has no record, a file is unusable, or two are for the same type.
+        ConfigError: it has no record, a file of its own is unusable, or two are for the same type.
     """
-    files, below = _files(folder)
+    own, below = _files(folder)
     sources: dict[Path, Any] = {}
     problems: dict[Path, str] = {}
-    for file in files:
+    for file in (*own, *below):
         try:
-            sources[file] = _read(file)
+            with file.open("rb") as opened:
+                text = without_comments(read_limited(opened).decode("utf-8-sig"))
+            sources[file] = parse_json(text)
+        except json.JSONDecodeError as e:
+            problems[file] = f"JSONDecodeError: {e}"
         except (OSError, ValueError) as e:
-            problems[file] = (
-                f"JSONDecodeError: {e}" if isinstance(e, json.JSONDecodeError) else str(e)
-            )
-    shared = {**shared_types(_readable(below)), **shared_types(sources.values())}
-    found, imported = SchemaFolder({}, set(), {}), set[str]()
-    # Lists come last, because a record that has a file of its own may be repeated in them.
-    for file, source in sorted(sources.items(), key=lambda item: isinstance(item[1], list)):
+            problems[file] = str(e)
+    inner, outer = (shared_types(sources[f] for f in one if f in sources) for one in (below, own))
+    found, records = SchemaFolder({}, set(), {}), list[_Record]()
+    for file, source in sources.items():
         try:
-            imported |= _add(found, file, source, shared)
+            records += _records(file, source, {**inner, **outer}, found.faults)
         except ValueError as e:
             problems[file] = str(e)
-    if problems or not found.schemas:
+    imported = {name for one in records for name in one.schema.imported}
+    for event_type, (first, *others) in _by_event_type(records, below).items():
+        if others:
+            problems[others[0].file] = f"another file is for event type {event_type!r} too"
+            continue
+        found.schemas[event_type] = first.schema
+        if first.given_type is None and (first.schema.name in imported or first.file in below):
+            found.parts.add(event_type)
+    if problems.keys() - below or not found.schemas:
         listed = "; ".join(f"{file}: {problem}" for file, problem in sorted(problems.items()))
         raise ConfigError(
             f"records.schemas: {listed or f'no file in {folder.absolute()} is a record'}",
             "each file must be an Avro schema, and each event type needs one record",
         )
-    for event_type, schema in found.schemas.items():
-        if schema.name in imported and _TYPE_ATTRIBUTE not in schema.type.attributes:
-            found.parts.add(event_type)
+    found.faults.update(problems)
     return found
 
 
 def _files(folder: Path) -> tuple[list[Path], list[Path]]:
-    """Return the files to load, and those with shared types; not Kubernetes' hidden copies."""
-    files = sorted(folder.glob("*.avsc"))
+    """Return the folder's own files, and those of subfolders, which stand in if it has none."""
+    own = sorted(folder.glob("*.avsc"))
     below = [
         file
         for file in sorted(folder.glob("*/**/*.avsc"))
+        # Kubernetes keeps copies in hidden folders.
         if not any(part.startswith(".") for part in file.relative_to(folder).parts)
     ]
-    if not files and not below:
+    if not own and not below:
         what = "has no .avsc files" if folder.is_dir() else "is not a folder"
         raise ConfigError(
             f"records.schemas: {folder.absolute()} {what}",
             "name a folder with a file TYPE.avsc for each event type",
         )
-    return (files, below) if files else (below, [])
+    return (own, below) if own else (below, [])
 
 
-def _read(file: Path) -> Any:
-    with file.open("rb") as opened:
-        return parse_json(without_comments(read_limited(opened).decode("utf-8-sig")))
-
-
-def _readable(files: list[Path]) -> Iterator[Any]:
-    """Skip the other files: a schema that needs one of their types reports it as not defined."""
-    for file in files:
-        with suppress(OSError, ValueError):
-            yield _read(file)
-
-
-def _add(found: SchemaFolder, file: Path, source: Any, shared: SharedTypes) -> set[str]:
-    """Add a file's records, and return the names of the types that they take from others."""
-    whole = AvroSchema(json.dumps(source), shared, lenient=True)
-    if whole.problem:
-        found.refused[file] = whole.problem
-    named = [(file.stem, whole)]
+def _records(
+    file: Path, source: Any, shared: SharedTypes, faults: dict[Path, str]
+) -> Iterator[_Record]:
+    """Yield a file's records, and note Java's refusal. Raises ValueError if it is unusable."""
+    schemas = [AvroSchema(json.dumps(source), shared, lenient=True)]
+    if problem := schemas[0].problem:
+        faults[file] = f"Java's Avro library refuses it: {problem}"
     if is_list := isinstance(source, list):
         shared = {**shared, **shared_types([source])}
         defined = (part for part in source if isinstance(part, dict) and "fields" in part)
-        members = (AvroSchema(json.dumps(part), shared, lenient=True) for part in defined)
-        named = [(schema.name.rpartition(".")[2], schema) for schema in members]
-    for name, schema in named:
-        if schema.type.kind != "record":
-            continue
-        given = schema.type.attributes.get(_TYPE_ATTRIBUTE)
-        event_type = name if given is None else given
-        if not isinstance(event_type, str):
+        schemas = [AvroSchema(json.dumps(part), shared, lenient=True) for part in defined]
+    for record in (_Record(file, one, is_list) for one in schemas if one.type.kind == "record"):
+        if not isinstance(record.given_type, str | None):
             raise ValueError(f"{_TYPE_ATTRIBUTE} must be a string")
-        other = found.schemas.setdefault(event_type, schema)
-        if other is not schema and not (is_list and other.fingerprint == schema.fingerprint):
-            raise ValueError(f"another file is for event type {event_type!r} too")
-    return {name for _, schema in named if schema.type.kind == "record" for name in schema.imported}
+        yield record
+
+
+def _by_event_type(records: list[_Record], below: list[Path]) -> dict[str, list[_Record]]:
+    """Return the records that claim each event type. Lists may repeat a record."""
+    uses = Counter(short for short, _ in {(one.short_name, one.schema.name) for one in records})
+    found: dict[str, list[_Record]] = {}
+    for one in sorted(records, key=lambda one: (one.file in below, one.is_listed)):
+        name = one.short_name if uses[one.short_name] == 1 else one.schema.name
+        name = name if one.is_listed else one.file.stem
+        rivals = found.setdefault(name if one.given_type is None else one.given_type, [])
+        if not any(
+            (one.file in below and rival.file not in below)
+            or (one.is_listed and rival.schema.fingerprint == one.schema.fingerprint)
+            for rival in rivals
+        ):
+            rivals.append(one)
+    return found

@@ -110,6 +110,8 @@ class _Linker:
                 for other in candidates[1:]:
                     _require_same(name, candidates[0], other)
                 return self._define(candidates[0], namespace)
+        if written in (*_DEFINING, *_CONTENT):
+            raise ValueError(f'a field\'s type must be {{"type": "{written}", …}}, not "{written}"')
         similar = [n for n in (*self._own, *self._shared) if n.split(".")[-1] == written]
         hint = f"; did you mean {_shown(similar[0])}?" if similar else ""
         raise ValueError(f"the type {_shown(qualified)} is not defined{hint}")
