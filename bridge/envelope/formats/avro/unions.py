@@ -96,6 +96,7 @@ class Union:
             raise _AmbiguousError(
                 f'fits the branches {listed}; name one, as in {{"{chosen[0].name}": …}}'
             )
+        chosen.sort(key=lambda one: one.logical == "big-decimal")  # few readers know it
         if isinstance(datum := fits[chosen[0]], MismatchError):
             raise datum
         return datum
