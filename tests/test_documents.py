@@ -8,7 +8,7 @@ import pytest
 
 from bridge.config import load_config
 from bridge.documents import BYTES_MAX, DEPTH_MAX, VALUES_MAX, LimitError, parse_json
-from bridge.envelope.formats.avro.schema import load_schemas
+from bridge.envelope.formats.avro.folder import load_schemas
 from bridge.errors import ConfigError
 from bridge.ops.debezium_import.connector import read_connector
 from tests.config.build import SOUND, load_text

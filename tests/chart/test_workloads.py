@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from bridge.envelope.formats.avro.schema import load_schemas
+from bridge.envelope.formats.avro.folder import load_schemas
 from tests.chart.rendering import HelmError, Release, template
 from tests.chart.tools import HELM
 
