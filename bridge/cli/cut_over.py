@@ -16,6 +16,7 @@ from bridge.cli.confirmation import (
 )
 from bridge.cli.options import journal_option, json_option
 from bridge.cli.state import CliState, pass_state
+from bridge.errors import OperatorError
 
 if TYPE_CHECKING:
     from bridge.ops.cut_over.report import CutOverReport
@@ -42,6 +43,12 @@ _RESULTS: Final = {
     help="Confirm that the connector's committed offset is after `bridge init`, where idle "
     "partitions cannot show it.",
 )
+@click.option(
+    "--accept-differences",
+    is_flag=True,
+    help="Continue although values or headers differ from the connector's, or a topic has no "
+    "record to compare.",
+)
 @if_unknown_option("events from after `bridge init`")
 @click.option(
     "--quiet-period",
@@ -62,13 +69,15 @@ def cut_over(
     dry_run: bool,
     yes: bool,
     past_init: bool,
+    accept_differences: bool,
     as_json: bool,
 ) -> None:
     """Take the topics over from a Debezium outbox connector.
 
     Run `bridge init` while the connector runs, stop the connector, run this command, and start the
-    relays. It matches records and events by the header id, and publishes the events that the
-    connector has not. Writers can keep running. If it is interrupted, run it again.
+    relays. It matches records and events by the header id, checks that the relay would publish the
+    same records, and publishes the events that the connector has not. Writers can keep running. If
+    it is interrupted, run it again.
     """
     from bridge.ops.cut_over.command import CutOverCommand, is_cut_over
     from bridge.ops.text import printable
@@ -87,17 +96,23 @@ def cut_over(
         past_init=past_init,
         if_unknown=if_unknown,
         quiet_period_s=quiet_period_s,
+        accept_differences=accept_differences,
     )
     with closing(command):
         if not as_json:
             click.echo(f"journal {name}")
             for line in command.report.lines():
                 click.echo(f"  {printable(line)}")
-        if dry_run or not yes:
-            command.check()
-        if not dry_run:
-            confirm("Is the connector stopped for good? Continue?", yes=yes)
-            command.run()
+        try:
+            if dry_run or not yes:
+                command.check()
+            if not dry_run:
+                confirm("Is the connector stopped for good? Continue?", yes=yes)
+                command.run()
+        except OperatorError:
+            if as_json:
+                _print_result(name, "refused", command.report, as_json=True)
+            raise
     _print_result(name, "dry_run" if dry_run else "done", command.report, as_json=as_json)
 
 

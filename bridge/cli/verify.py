@@ -138,7 +138,7 @@ def watch_journal(
     from bridge.ops.verify.watch import VerifyWatcher
 
     lines = json_lines if as_json or not sys.stdout.isatty() else text_lines
-    clean = True
+    clean, rounds = True, 0
     with StepProgress() as view:
         try:
             stop.on_stop(_interrupt)
@@ -148,8 +148,12 @@ def watch_journal(
                     clean = clean and found.report.clean
                     view.clear()
                     click.echo("\n".join(lines(found)))
+                    rounds += 1
         except KeyboardInterrupt:
             pass  # the normal way to stop
+    if not rounds:
+        said = "stopped in the first round: no record was compared"
+        click.echo(json.dumps({"result": "nothing_compared"}) if lines is json_lines else said)
     return clean
 
 

@@ -33,3 +33,12 @@ def test_a_swallowed_interrupt_stops_it_after_the_round(
     monkeypatch.setattr("bridge.ops.verify.watch.VerifyWatcher", lambda *_, **__: watch)
     monkeypatch.setattr("bridge.ops.verify.view.json_lines", lambda _: [])
     assert watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)
+
+
+def test_a_stop_in_the_first_round_says_that_nothing_was_compared(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    watcher = MagicMock(side_effect=KeyboardInterrupt)
+    monkeypatch.setattr("bridge.ops.verify.watch.VerifyWatcher", watcher)
+    assert watch_journal(MagicMock(), None, 0.0, 0.0, as_json=True)
+    assert capsys.readouterr().out == '{"result": "nothing_compared"}\n'

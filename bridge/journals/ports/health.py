@@ -119,6 +119,10 @@ class JournalHealth(Protocol):
         """
         return None
 
+    def other_log_readers(self) -> Sequence[str]:
+        """Return the replication slots through which other programs are reading the database."""
+        return ()
+
     def kept_log(self) -> RetainedLog | None:
         """Measure the retained WAL; None if the journal is not read from it."""
         return None

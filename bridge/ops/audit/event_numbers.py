@@ -13,6 +13,7 @@ from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.factory import read_parked, topic_names
 from bridge.layouts import reference
+from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import read_offset_ranges, read_records
 
@@ -85,11 +86,13 @@ class EventNumbers(TempDatabase):
         config, journal = self._config, self._journal
         topics = possible_tag_topics(brokers.topics, self._names, f"{config.app}--")
         is_debezium = config.records_of(journal).format == "debezium"
-        self._add_topics(brokers, topics, ID_HEADER if is_debezium else self._header, _RECORD)
+        notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
+        cut_over = CutOver.from_notes(notes)
+        own = own_source(config, journal) if cut_over else None
+        self._add_topics(brokers, topics, ID_HEADER if is_debezium else self._header, _RECORD, own)
         letters = dead_letter_topic_name(config.app, journal)
         self._add_topics(brokers, [letters], self._header, _LETTER)
-        notes = read_parked(config, journal, brokers.topics, brokers.settings).notes
-        if cut_over := CutOver.from_notes(notes):
+        if cut_over:
             left = cut_over.events()
             self._insert(
                 _ADD, ((pid, id_, None, t, number, _OTHER) for t, pid, number, id_ in left)
@@ -109,9 +112,17 @@ class EventNumbers(TempDatabase):
         """Return whether the event was parked, or is in the topic, under whichever number."""
         return bool(self._rows(_IS_PUBLISHED, (*self.identity_of(row), topic)))
 
-    def _add_topics(self, brokers: Brokers, names: Iterable[str], header: str, source: int) -> None:
+    def _add_topics(
+        self,
+        brokers: Brokers,
+        names: Iterable[str],
+        header: str,
+        source: int,
+        own: bytes | None = None,
+    ) -> None:
         counts = {name: facts.partitions for name, facts in brokers.topics.facts(names).items()}
         spans = read_offset_ranges(brokers.settings, counts)
+        records = read_records(brokers.settings, spans, parts=True, id_header=header, source=own)
         self._insert(
             _ADD,
             (
@@ -126,7 +137,7 @@ class EventNumbers(TempDatabase):
                     record.sequence_nr,
                     source,
                 )
-                for record in read_records(brokers.settings, spans, parts=True, id_header=header)
+                for record in records
                 if record.sequence_nr is not None and record.parts is not None
             ),
         )

@@ -1,7 +1,7 @@
 """Read a whole journal with the relay's own reader."""
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
 
 import structlog
@@ -15,7 +15,7 @@ from bridge.journals.ports.journal import JournalReader
 from bridge.journals.registry import open_journal
 from bridge.layouts import reference
 
-__all__ = ["all_pages", "event_id_of", "id_column", "rows_from"]
+__all__ = ["all_pages", "event_id_of", "id_column", "id_header", "own_source", "rows_from"]
 
 _log = structlog.get_logger("bridge.relay")
 
@@ -23,7 +23,9 @@ STALL_PAUSE_S = 0.1
 """Poll interval while the journal is stalled."""
 
 
-def rows_from(config: Config, name: str, start: Cursor) -> Iterator[tuple[JournalRow, bool]]:
+def rows_from(
+    config: Config, name: str, start: Cursor
+) -> Generator[tuple[JournalRow, bool], None, None]:
     """Yield each row after the cursor, and whether it belongs to the backfill."""
     _log.info("reading_journal")
     journal = open_journal(config, name, config.relay.page_limits, writes_checkpoint=False)
@@ -62,6 +64,16 @@ def id_column(config: Config, name: str) -> str:
     if records.format == "debezium":
         return records.debezium.id_column
     return reference(config.journals[name].effective_layout.event_id or ID_HEADER).header
+
+
+def id_header(config: Config, name: str) -> str:
+    """Return the header in which the relay publishes that value."""
+    return ID_HEADER if config.records_of(name).format == "debezium" else id_column(config, name)
+
+
+def own_source(config: Config, name: str) -> bytes:
+    """Return the ``ce_source`` of the journal's records."""
+    return config.journals[name].source.format(app=config.app, journal=name).encode()
 
 
 def event_id_of(row: JournalRow, column: str) -> int | None:

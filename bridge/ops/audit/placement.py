@@ -59,12 +59,17 @@ class Placement:
 
     def key(self, topic: str, persistence_id: bytes) -> bytes:
         """Return the key of an entity's records; the id itself if it cannot have any."""
+        key = self.valid_key(topic, persistence_id)
+        return persistence_id if key is None else key
+
+    def valid_key(self, topic: str, persistence_id: bytes) -> bytes | None:
+        """Return the key of an entity's records; None if the converter cannot write it."""
         if self._format is None or topic not in self._counts:
             return persistence_id
         try:
             return self._format.key(topic, persistence_id.decode())
         except (UnicodeDecodeError, UnencodableError):
-            return persistence_id
+            return None
 
     def partition(self, topic: str, persistence_id: bytes) -> int | None:
         """Return the partition of an entity's next record; None if the topic does not exist."""

@@ -18,13 +18,14 @@ from bridge.kafka.client.settings import KafkaSettings
 from bridge.kafka.consume.ranges import OffsetRanges, RangeReader, SilenceLimit, headers_of
 from bridge.ops.audit.progress import ProgressCallback, no_progress
 
-__all__ = ["TopicRecord", "read_offset_ranges", "read_records"]
+__all__ = ["TopicRecord", "read_messages", "read_offset_ranges", "read_records", "record_of"]
 
 
 STALLED_S = 60.0
 """Time-out without any record. The broker aborts an open transaction after 15 to 25 s."""
 
 _FROM_CONNECTOR = "it has the header id and no ce_tags, like a record of Debezium"
+_FROM_OTHER_SOURCE = "its ce_source is not this journal's"
 
 
 class TopicRecord(NamedTuple):
@@ -37,8 +38,9 @@ class TopicRecord(NamedTuple):
         content: see :func:`bridge.envelope.digest.content_digest`; 0 unless requested.
         parts: the content as `verify` compares it; None unless requested.
         other_key: the record's key, if its format does not use the persistence id.
-        event_id: the digest of the header ``id``, if a Debezium connector wrote the record; of
-            a relay's record, that of the header that was requested.
+        event_id: the digest of the header ``id``, if a Debezium connector or another source wrote
+            the record; of a relay's record, that of the header that was requested.
+        is_foreign: its headers show that the journal's relay did not write it.
     """
 
     topic: str
@@ -52,6 +54,7 @@ class TopicRecord(NamedTuple):
     parts: RecordContent | None = None
     other_key: bytes | None = None
     event_id: int | None = None
+    is_foreign: bool = False
 
 
 def read_offset_ranges(settings: KafkaSettings, partitions: Mapping[str, int]) -> OffsetRanges:
@@ -74,15 +77,28 @@ def read_records(
     contents: bool = False,
     parts: bool = False,
     id_header: str | None = None,
+    source: bytes | None = None,
 ) -> Iterator[TopicRecord]:
-    """Yield the committed records in the ranges, in offset order within each partition.
-
-    Waits for transactions that are open at the end of a range, since they may have records in it.
+    """Yield the records of `read_messages`, and raise as it does.
 
     Args:
         wants: filters by topic, partition and key; None accepts all.
         contents, parts: whether to fill these fields of the records.
-        id_header: the header with the event id of a relay's records.
+        id_header, source: see `record_of`.
+    """
+    for at, message in read_messages(settings, spans, progress):
+        if wants is None or wants(at[0], at[1], message.key()):
+            record = record_of(message, at, source, id_header, parts=parts)
+            yield _with_content(record, message) if contents else record
+
+
+def read_messages(
+    settings: KafkaSettings, spans: OffsetRanges, progress: ProgressCallback = no_progress
+) -> Iterator[tuple[tuple[str, int, int], Message]]:
+    """Yield the committed records in the ranges, in offset order within each partition.
+
+    Each comes with its topic, partition and offset. Waits for transactions that are open at the end
+    of a range, since they may have records in it.
 
     Raises:
         UnavailableError: the brokers are unreachable, or return nothing for a minute.
@@ -96,10 +112,7 @@ def read_records(
                 progress("reading topics", done, total)
                 done += len(messages)
                 for (topic, partition), offset, message in messages:
-                    key = message.key()
-                    if wants is None or wants(topic, partition, key):
-                        record = _record(message, (topic, partition, offset), key, parts, id_header)
-                        yield _with_content(record, message) if contents else record
+                    yield (topic, partition, offset), message
     except KafkaException as e:
         error = e.args[0]
         if isinstance(error, KafkaError) and error.code() == KafkaError._AUTO_OFFSET_RESET:
@@ -118,24 +131,39 @@ def _hidden(tp: PartitionId, _reached: int, end: int) -> UnavailableError:
     )
 
 
-def _record(
+def record_of(
     message: Message,
     at: tuple[str, int, int],
-    key: bytes | None,
-    parts: bool,
-    id_header: str | None,
+    source: bytes | None = None,
+    id_header: str | None = None,
+    *,
+    parts: bool = False,
 ) -> TopicRecord:
-    headers = own_headers(dict(headers_of(message)))
+    """Describe a result of `read_messages`.
+
+    Args:
+        source: the journal's ``ce_source``, if other services may write to its topics.
+        id_header: the header with the event id of a relay's records.
+    """
+    key, headers = message.key(), own_headers(dict(headers_of(message)))
     if is_connector_record(headers):
-        event_id = event_id_digest(headers[ID_HEADER] or b"")
-        return TopicRecord(*at, key, None, 0, _FROM_CONNECTOR, event_id=event_id)
+        return _foreign(at, key, headers, _FROM_CONNECTOR)
     pid = headers.get("ce_subject") if key is not None and FORMAT_HEADER in headers else key
     number, problem = _number(pid, headers)
+    if source is not None and headers.get("ce_source", None if problem else source) != source:
+        return _foreign(at, key, headers, _FROM_OTHER_SOURCE)
     late = int("bridge_late" in headers)
     content = record_content(message.value(), headers) if parts else None
     other_key = None if key == pid else key
     own_id = event_id_digest(headers.get(id_header) or b"") if id_header else None
     return TopicRecord(*at, pid, number, late, problem, 0, content, other_key, own_id)
+
+
+def _foreign(
+    at: tuple[str, int, int], key: bytes | None, headers: Mapping[str, bytes | None], why: str
+) -> TopicRecord:
+    event_id = event_id_digest(headers[ID_HEADER] or b"") if ID_HEADER in headers else None
+    return TopicRecord(*at, key, None, 0, why, event_id=event_id, is_foreign=True)
 
 
 def _with_content(record: TopicRecord, message: Message) -> TopicRecord:

@@ -1,14 +1,19 @@
 """Execute a cut-over, once the connector has stopped."""
 
 import time
-from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 
 from bridge.config import Config
+from bridge.core.model.cursor import Cursor
 from bridge.envelope.cut_over import CutOver
 from bridge.errors import SetupError
+from bridge.journals.registry import open_health
 from bridge.kafka.client.brokers import Brokers, brokers_of
+from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import read_parked, topic_names
+from bridge.ops.audit.journal_rows import own_source
+from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.topics import TopicRecord, read_records
 from bridge.ops.cut_over.plan import Choices, CutOverPlan, refusal
 from bridge.ops.reanchor.diff import tag_topics
@@ -24,20 +29,20 @@ def is_cut_over(config: Config, journal: str) -> bool:
     """Return whether a cut-over has finished, and the connector has written nothing since.
 
     Raises:
-        BridgeError: the brokers cannot be read.
+        BridgeError: the database or the brokers cannot be read.
     """
     brokers = brokers_of(config)
     found = CutOver.from_notes(read_parked(config, journal, brokers.topics, brokers.settings).notes)
     if found is None or not found.finished:
         return False
-    return all(one.event_id is None for one in _records_after(config, journal, brokers, found))
+    return _connector_record(config, journal, brokers, found) is None
 
 
 class CutOverCommand(CursorReset):
     """Publishes the events that the connector has not, and creates the cursors.
 
     Args:
-        past_init, if_unknown: see `Choices`.
+        past_init, if_unknown, accept_differences: see `Choices`.
         quiet_period_s: how long the connector must have written nothing.
 
     Attributes:
@@ -58,6 +63,7 @@ class CutOverCommand(CursorReset):
         past_init: bool,
         if_unknown: IfUnknown | None,
         quiet_period_s: float,
+        accept_differences: bool = False,
     ) -> None:
         super().__init__(_reading_everything(config, journal), journal)
         brokers = self._brokers
@@ -69,16 +75,21 @@ class CutOverCommand(CursorReset):
                 "a cut-over comes before the relay's first start. If the relay has published "
                 f"nothing that you need, delete the topics {config.app}--{journal}--*",
             )
-        choices = Choices(past_init, if_unknown, config.journals[journal].start == "beginning")
+        backfill = config.journals[journal].start == "beginning"
+        choices = Choices(past_init, if_unknown, backfill, accept_differences)
+        with closing(open_health(config, journal)) as health:
+            active_slots = health.other_log_readers()
         start = self._start.cursor
         self._plan = CutOverPlan(self._config, journal, brokers, start, ledger, choices)
         self._quiet_until = time.monotonic() + quiet_period_s
         self.report = self._plan.report
+        self.report.active_slots = active_slots
 
     def check(self) -> None:
-        """Raise `OperatorError` if the connector still writes, or if events could be lost."""
+        """Raise `OperatorError` if records differ, the connector writes, or events may be lost."""
+        self._plan.require_same_records()
         time.sleep(max(0.0, self._quiet_until - time.monotonic()))
-        self._require_stopped("the connector is still running")
+        self._require_stopped("the connector is still running", self._start.cursor)
         self._plan.require_safe()
 
     def run(self) -> None:
@@ -91,7 +102,10 @@ class CutOverCommand(CursorReset):
         self.check()
         self._begin(self._plan.cut_over.notes())
         # That has fenced any other copy of this command, whose records the plan would lack.
-        if next(self._later_records(), None):
+        config, journal, brokers = self._config, self._journal, self._brokers
+        spans = _spans_after(config, journal, brokers, self._plan.cut_over)
+        later = read_records(brokers.settings, spans, source=own_source(config, journal))
+        if not all(record.is_foreign for record in later):
             raise refusal(self._journal, "its topics were written to meanwhile", _STOP_IT)
         self._publish(self._plan.row_filter)
         self._require_stopped("the connector ran during the cut-over, so events may be duplicated")
@@ -101,27 +115,32 @@ class CutOverCommand(CursorReset):
         """Delete the temporary index."""
         self._plan.close()
 
-    def _later_records(self) -> Iterator[TopicRecord]:
-        return _records_after(self._config, self._journal, self._brokers, self._plan.cut_over)
-
-    def _require_stopped(self, why: str) -> None:
-        for record in self._later_records():
-            if record.event_id is not None:
-                where = f"{record.topic}[{record.partition}]@{record.offset}"
-                raise refusal(self._journal, f"{why}: it has just written {where}", _STOP_IT)
+    def _require_stopped(self, why: str, start: Cursor | None = None) -> None:
+        config, journal, cut_over = self._config, self._journal, self._plan.cut_over
+        if record := _connector_record(config, journal, self._brokers, cut_over, start):
+            where = f"{record.topic}[{record.partition}]@{record.offset}"
+            raise refusal(journal, f"{why}: it has just written {where}", _STOP_IT)
 
 
-def _records_after(
-    config: Config, journal: str, brokers: Brokers, cut_over: CutOver
-) -> Iterator[TopicRecord]:
-    """Read the committed records above the offsets of a cut-over."""
+def _connector_record(
+    config: Config, journal: str, brokers: Brokers, cut_over: CutOver, start: Cursor | None = None
+) -> TopicRecord | None:
+    """Return a record that the connector has written since a cut-over, if there is one."""
+    spans = _spans_after(config, journal, brokers, cut_over)
+    for record in read_journal_records(config, journal, brokers, cut_over, spans, start=start):
+        if record.sequence_nr is None and not record.is_foreign:
+            return record
+    return None
+
+
+def _spans_after(config: Config, journal: str, brokers: Brokers, cut_over: CutOver) -> OffsetRanges:
+    """Return the offsets above those of a cut-over."""
     names = topic_names(config, journal)
-    spans = {
+    return {
         at: (max(begin, cut_over.end(*at)), end)
         for at, (begin, end) in tag_topics(config, journal, brokers)[1].items()
         if names.routes_to(at[0])
     }
-    return read_records(brokers.settings, spans)
 
 
 def _reading_everything(config: Config, name: str) -> Config:

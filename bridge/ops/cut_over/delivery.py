@@ -50,7 +50,7 @@ def delivery_of(event: JournalEvent, partition: PartitionState, *, backfill: boo
     Args:
         backfill: events from before `bridge init` belong in the topics.
     """
-    records, _, has_old, last_new = partition.evidence
+    records, _, has_old, last_new, without_id, _ = partition.evidence
     if event.before_init:
         if backfill and not partition.topic_truncated:
             return Delivery.PENDING
@@ -61,6 +61,7 @@ def delivery_of(event: JournalEvent, partition: PartitionState, *, backfill: boo
         return Delivery.PENDING
     # retention.bytes leaves the newest segment, so only retention.ms empties a partition.
     retained_from_ms = partition.retained_from_ms
-    if not records and retained_from_ms is not None and event.time_ms > retained_from_ms:
+    is_empty = not (records or without_id)
+    if is_empty and retained_from_ms is not None and event.time_ms > retained_from_ms:
         return Delivery.PENDING
     return Delivery.UNKNOWN

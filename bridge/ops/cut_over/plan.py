@@ -4,7 +4,6 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from zlib import crc32
 
 import structlog
 
@@ -18,12 +17,13 @@ from bridge.journals.registry import open_health
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.client.offsets import PartitionId
 from bridge.kafka.factory import topic_names
-from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
-from bridge.ops.audit.placement import Placement
+from bridge.ops.audit.journal_rows import event_id_of, id_column, own_source, rows_from
 from bridge.ops.audit.retention import CLOCK_SKEW_MS
-from bridge.ops.audit.topics import read_records
+from bridge.ops.audit.topics import read_messages
+from bridge.ops.cut_over.comparison import digest
 from bridge.ops.cut_over.delivery import Delivery, PartitionState, delivery_of
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, PartitionEvidence
+from bridge.ops.cut_over.proof import Proof
 from bridge.ops.cut_over.report import CutOverReport, EventKind
 from bridge.ops.reanchor.diff import tag_topics
 from bridge.ops.reanchor.filter import MissingRecordFilter
@@ -33,6 +33,7 @@ from bridge.ops.reanchor.topic_index import TopicIndex
 __all__ = ["Choices", "CutOverPlan", "refusal"]
 
 _REINSTALL = "run `bridge uninstall --drop-events` and `bridge init` while the connector runs"
+_IMPORT = "`bridge import debezium` prints the connector's settings"
 
 _log = structlog.get_logger("bridge.relay")
 
@@ -53,11 +54,13 @@ class Choices:
         past_init: the connector's committed offset is after `bridge init`.
         if_unknown: the decision for events of kind `EventKind.UNKNOWN`.
         backfill: events from before `bridge init` belong in the topics.
+        accept_differences: values and headers may differ, and topics may have no comparison.
     """
 
     past_init: bool
     if_unknown: IfUnknown | None
     backfill: bool
+    accept_differences: bool
 
 
 class CutOverPlan:
@@ -94,23 +97,55 @@ class CutOverPlan:
         self._names = names = topic_names(config, journal)
         self._topics, self._spans = tag_topics(config, journal, brokers)
         self._behind: set[PartitionId] = set()
+        self._copies_without_id: dict[PartitionId, tuple[int, JournalEvent]] = {}
+        self._pending_topics: set[str] = set()
+        earlier = CutOver.from_notes(ledger.notes)
+        # An earlier run has passed the comparison, and retention may have deleted its records.
+        self._accepts_differences = choices.accept_differences or earlier is not None
         self.report = CutOverReport()
         routed = {at: span for at, span in self._spans.items() if names.routes_to(at[0])}
         _log.info("reading_topics", records=sum(end - at for at, end in routed.values()))
         with ConnectorIndex() as index, ExitStack() as on_failure:
-            self._own = TopicIndex(index.add_records(read_records(brokers.settings, routed)))
+            messages = read_messages(brokers.settings, routed)
+            self._own = TopicIndex(index.add_records(messages, own_source(config, journal)))
             on_failure.callback(self.close)
-            index.add_events(self._events(start))
-            index.match()
-            self._require_matchable(index, has_records=any(end for _, end in routed.values()))
-            if earlier := CutOver.from_notes(ledger.notes):  # their records may be gone by now
+            with closing(Proof(config, journal, self._topics, index)) as proof:
+                self._add_events(index, proof, start)
+                index.match()
+                evidence = index.evidence()
+                self._require_matchable(index, evidence, any(end for _, end in routed.values()))
+                self.report.comparison = proof.report(brokers, start)
+            if earlier:  # their records may be gone by now
                 index.leave(earlier.events())
             self._count_published(index)
-            index.leave(list(self._decide(index, routed.keys())))
+            index.leave(list(self._decide(index, self._states(evidence, routed.keys()))))
+            used = {topic for (topic, _), (_, end) in routed.items() if end}
+            self.report.comparison.require(used & self._pending_topics)
             self._own.skip(event[:3] for event in index.left_to_connector())
             self.cut_over = CutOver(self._ends(), tuple(encode_events(index.left_to_connector())))
             on_failure.pop_all()
         self.row_filter = MissingRecordFilter(self._own, names, ledger, by_number=True)
+
+    def require_same_records(self) -> None:
+        """Raise `OperatorError` if the relay's records differ, unless that is accepted."""
+        found = self.report.comparison
+        of = f"of the {found.compared} events that were compared"
+        if found.moved:
+            raise refusal(
+                self._journal,
+                f"the relay would give {found.moved} {of} another key or partition than the "
+                "connector did: aggregates would lose their order",
+                "use the connector's key converter and partitions: "
+                f"{str(found.remedy) or _IMPORT}. Event ids must be unique within a topic",
+            )
+        if found.different and not self._accepts_differences:
+            raise refusal(
+                self._journal,
+                f"the relay would publish {found.different} {of} with another value or other "
+                "headers than the connector did, or park them",
+                f"{str(found.remedy) or _IMPORT}. If consumers tolerate the differences, add "
+                "--accept-differences",
+            )
 
     def require_safe(self) -> None:
         """Raise `OperatorError` unless the topics or the operator have ruled out a loss."""
@@ -122,7 +157,8 @@ class CutOverPlan:
                 f"the connector has published no event from after `bridge init` to {shown}{more}, "
                 "so it may have stopped before events that only it can publish",
                 "start the connector again until it has caught up. If those partitions are idle, "
-                "check that its committed offset is after `bridge init`, and add --past-init",
+                "check that its committed offset is after `bridge init`, and add --past-init. "
+                "If a topic is only another service's, add its tag to topics.exclude",
             )
         if (count := self.report.counts[EventKind.UNKNOWN]) and not self._choices.if_unknown:
             raise refusal(
@@ -131,6 +167,16 @@ class CutOverPlan:
                 "deleted it",
                 "add `--if-unknown skip` if the connector has published them, or `--if-unknown "
                 "publish`, which may duplicate them",
+            )
+        found = self.report.comparison
+        if (found.not_compared or not found.compared) and not self._accepts_differences:
+            where = ", ".join(found.not_compared[:_SHOWN]) or "any topic"
+            raise refusal(
+                self._journal,
+                f"no event of the journal has a record of the connector in {where}, so nothing "
+                "shows that the relay's keys, values and headers would be the same",
+                "let the connector publish a new event there, with the header id. If you have "
+                "checked the records yourself, add --accept-differences",
             )
 
     def close(self) -> None:
@@ -143,10 +189,9 @@ class CutOverPlan:
             for name, f in self._topics.items()
         }
 
-    def _events(self, start: Cursor) -> Iterator[JournalEvent]:
+    def _add_events(self, index: ConnectorIndex, proof: Proof, start: Cursor) -> None:
         config, journal = self._config, self._journal
-        counts = {name: facts.partitions for name, facts in self._topics.items()}
-        placement, column = Placement(config, journal, counts), id_column(config, journal)
+        placement, column = proof.placement, id_column(config, journal)
         copied = self._copied_by_init(start)
         for row_index, (row, is_backfill) in enumerate(rows_from(config, journal, start)):
             topics = self._names.of_tags(row.tags)
@@ -161,9 +206,14 @@ class CutOverPlan:
                 )
             before_init = is_backfill if copied is None else number <= copied
             for topic in topics:
-                rest = (crc32(placement.key(topic, pid)), before_init, row.timestamp_ms)
+                rest = (digest(placement.key(topic, pid)), before_init, row.timestamp_ms)
                 partition = placement.partition(topic, pid)
-                yield JournalEvent(row_index, topic, pid, number, event_id, partition, *rest)
+                event = JournalEvent(row_index, topic, pid, number, event_id, partition, *rest)
+                index.add_event(event, match := proof.match(row, topic, event_id))
+                if match is None and (copy := proof.copy_without_id(row, event)):
+                    at, offset = (topic, copy[0]), copy[1]
+                    if offset > self._copies_without_id.get(at, (-1,))[0]:
+                        self._copies_without_id[at] = offset, event
 
     def _copied_by_init(self, start: Cursor) -> int | None:
         """Return the last number from before `bridge init`, if a trigger numbers the events."""
@@ -187,7 +237,12 @@ class CutOverPlan:
                 )
             return copied
 
-    def _require_matchable(self, index: ConnectorIndex, *, has_records: bool) -> None:
+    def _require_matchable(
+        self,
+        index: ConnectorIndex,
+        evidence: Mapping[PartitionId, PartitionEvidence],
+        has_records: bool,
+    ) -> None:
         if not has_records:
             template = self._config.topics_of(self._journal).name
             raise refusal(
@@ -196,22 +251,21 @@ class CutOverPlan:
                 "make topics.name match the connector's route.topic.replacement. If the "
                 "connector has published nothing, just start the relay",
             )
-        for (topic, partition), offset in index.last_without_id.items():
+        for (topic, partition), (offset, event) in self._copies_without_id.items():
+            if offset > evidence[topic, partition].last_offset:
+                raise refusal(
+                    self._journal,
+                    f"the record at offset {offset} of partition {partition} has the key and "
+                    f"value of {event}, but it has no header id, so events could be duplicated",
+                    "if it is another service's, let the connector publish a later event there; "
+                    f"else make the connector write that header, then {_REINSTALL}",
+                )
+        if found := index.other_topic():
             raise refusal(
                 self._journal,
-                f"the last record of {topic}[{partition}], at offset {offset}, has no header id",
-                "only records of the outbox event router can be matched; if the topic is another "
-                "program's, change topics.name or topics.exclude",
-            )
-        if found := index.other_placement():
-            event, partition, offset = found
-            differs = "key" if event.partition == partition else "key or partition"
-            raise refusal(
-                self._journal,
-                f"the relay would give {event} another {differs} than the connector did, at "
-                f"offset {offset} of partition {partition}: aggregates would lose their order",
-                "set `records.format: debezium` with the connector's key converter; `bridge "
-                "import debezium` prints the settings. A custom partitioner is not supported",
+                f"the relay would publish {found[0]}, but the connector has chosen {found[1]}",
+                "make topics.name, topics.map and columns.tags_column match the connector's "
+                "route.* options",
             )
         if repeated := index.repeated_id():
             raise refusal(
@@ -227,10 +281,9 @@ class CutOverPlan:
             self.report.counts[EventKind.DUPLICATED if twice else EventKind.PUBLISHED] += 1
 
     def _decide(
-        self, index: ConnectorIndex, partitions: Collection[PartitionId]
+        self, index: ConnectorIndex, states: Mapping[PartitionId, PartitionState]
     ) -> Iterator[ConnectorEvent]:
         """Count the events without a record, and yield those that are not to be published."""
-        states = self._states(index.evidence(), partitions)
         for event in index.unmatched():
             topic, pid, number = event.topic, event.persistence_id, event.sequence_nr
             event_id, partition = event.event_id, event.partition
@@ -241,6 +294,7 @@ class CutOverPlan:
             match delivery_of(event, states.get(at, _NO_TOPIC), backfill=self._choices.backfill):
                 case Delivery.PENDING:
                     self.report.add(EventKind.PENDING, event)
+                    self._pending_topics.add(topic)
                 case Delivery.PASSED:
                     self.report.add(EventKind.SKIPPED, event)
                     yield ConnectorEvent(topic, pid, number, event_id)
@@ -251,13 +305,15 @@ class CutOverPlan:
                     self.report.add(EventKind.UNKNOWN, event)
                     if self._choices.if_unknown == "skip":
                         yield ConnectorEvent(topic, pid, number, event_id)
+                    else:
+                        self._pending_topics.add(topic)
 
     def _states(
         self, found: Mapping[PartitionId, PartitionEvidence], partitions: Collection[PartitionId]
     ) -> dict[PartitionId, PartitionState]:
         self.report.records = sum(evidence.records for evidence in found.values())
         # If the application keeps its rows, the relay can publish whatever the connector has not.
-        keeps_rows = bool(found) and not any(evidence.without_row for evidence in found.values())
+        keeps_rows = self.report.records > 0 and not any(one.without_row for one in found.values())
         states, now_ms = {}, time.time_ns() // 1_000_000
         truncated = {at for at in partitions if self._spans[at][0] > 0}
         truncated_topics = {topic for topic, _ in truncated}

@@ -1,15 +1,23 @@
 """The counts and examples that `bridge cut-over` prints."""
 
 from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any
+from typing import Any, NamedTuple
 
+from bridge.ops.cut_over.comparison import Content, Part
 from bridge.ops.cut_over.index import JournalEvent
+from bridge.ops.cut_over.remedy import Remedy
+from bridge.ops.text import printable
 
-__all__ = ["CutOverReport", "EventKind"]
+__all__ = ["ComparisonReport", "CutOverReport", "EventKind", "RecordDifference"]
 
 _EXAMPLES = 10
+_PRINTED_DIFFERENCES = 3
+_SHOWN_BYTES = 100
+_LEADING_BYTES = 30
+"""Shown before the first byte that differs."""
 
 
 class EventKind(Enum):
@@ -30,19 +38,123 @@ class EventKind(Enum):
         self.meaning = meaning
 
 
+class RecordDifference(NamedTuple):
+    """An event whose record from the connector differs from the relay's.
+
+    Attributes:
+        ours: the relay's record, or why it would park the event.
+    """
+
+    topic: str
+    persistence_id: str
+    sequence_nr: int
+    offset: int
+    parts: Part
+    theirs: Content
+    ours: Content | str
+
+    def sides(self) -> Iterator[tuple[str, str, str]]:
+        """Yield each part that differs, as the connector has it and as the relay would."""
+        theirs, ours = self.theirs, self.ours
+        if isinstance(ours, str):
+            if Part.KEY in self.parts:
+                yield "key", _excerpt(theirs.key, None), "(parked)"
+            yield "value", _excerpt(theirs.value, None), printable(f"(parked: {ours})")
+            return
+        if theirs.partition != ours.partition:
+            yield "partition", str(theirs.partition), str(ours.partition)
+        for part, a, b in (("key", theirs.key, ours.key), ("value", theirs.value, ours.value)):
+            if a != b:
+                yield part, _excerpt(a, b), _excerpt(b, a)
+        for name in sorted({name for name, _ in (*theirs.headers, *ours.headers)}):
+            left, right = ([v for n, v in one.headers if n == name] for one in (theirs, ours))
+            if left != right:
+                yield f"header {printable(name)}", _values(left, right), _values(right, left)
+
+
+@dataclass(slots=True)
+class ComparisonReport:
+    """The comparison of the connector's records with those that the relay would publish.
+
+    Attributes:
+        topics: the number of events that were compared in each.
+        different, moved: those with any difference, and with another key or partition.
+        differences: some of them.
+        not_compared: see `require`.
+    """
+
+    topics: Mapping[str, int] = field(default_factory=dict)
+    different: int = 0
+    moved: int = 0
+    differences: list[RecordDifference] = field(default_factory=list)
+    remedy: Remedy = field(default_factory=lambda: Remedy({}, []))
+    not_compared: Sequence[str] = ()
+
+    @property
+    def compared(self) -> int:
+        """The number of events that were compared."""
+        return sum(self.topics.values())
+
+    def require(self, topics: Collection[str]) -> None:
+        """Note those of these topics in which nothing was compared."""
+        self.not_compared = sorted(topic for topic in topics if topic not in self.topics)
+
+    def lines(self) -> Iterator[str]:
+        """Format the counts, and the first differences."""
+        yield (
+            f"{self.compared:>10}  events compared in key, partition, value and headers: "
+            f"{self.different} differ"
+        )
+        for one in self.differences[:_PRINTED_DIFFERENCES]:
+            where = f"{one.topic}[{one.theirs.partition}]@{one.offset}"
+            yield f"{'':14}{one.persistence_id!r}/{one.sequence_nr} in {where}"
+            for part, theirs, ours in one.sides():
+                yield f"{'':16}{part}"
+                yield f"{'':18}connector  {theirs}"
+                yield f"{'':18}bridge     {ours}"
+        yield from (f"{'':14}nothing to compare in {topic}" for topic in self.not_compared)
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the report as JSON. The keys are public."""
+        return {
+            "compared": self.compared,
+            "different": self.different,
+            "topics": dict(self.topics),
+            "not_compared": list(self.not_compared),
+            "differences": [
+                {
+                    "topic": one.topic,
+                    "partition": one.theirs.partition,
+                    "offset": one.offset,
+                    "persistence_id": printable(one.persistence_id),
+                    "sequence_nr": one.sequence_nr,
+                    "part": part,
+                    "connector": theirs,
+                    "bridge": ours,
+                }
+                for one in self.differences
+                for part, theirs, ours in one.sides()
+            ],
+            "settings": self.remedy.settings,
+        }
+
+
 @dataclass(slots=True)
 class CutOverReport:
     """The comparison of a journal with the connector's records. An event counts once per topic.
 
     Attributes:
-        records: the connector's committed records.
-        repetitions: those that the connector itself has duplicated.
+        records: the committed records with an event id, also those of other services.
+        repetitions: those that their producer has duplicated.
+        active_slots: the replication slots that other programs are reading.
     """
 
     records: int = 0
     repetitions: int = 0
     counts: Counter[EventKind] = field(default_factory=Counter)
     examples: dict[EventKind, list[JournalEvent]] = field(default_factory=dict)
+    comparison: ComparisonReport = field(default_factory=ComparisonReport)
+    active_slots: Sequence[str] = ()
 
     def add(self, kind: EventKind, event: JournalEvent) -> None:
         """Count an event, and keep it if it is among the first of its kind."""
@@ -53,13 +165,18 @@ class CutOverReport:
     def lines(self) -> list[str]:
         """Format the counts, and examples of the events that are not published."""
         shown = [
-            f"{self.records:>10}  records of the connector, {self.repetitions} of them repeated"
+            f"{self.records:>10}  records with an event id, {self.repetitions} of them repeated"
         ]
         for kind in EventKind:
             if self.counts[kind] or kind in (EventKind.PUBLISHED, EventKind.PENDING):
                 shown.append(f"{self.counts[kind]:>10}  events {kind.meaning}")
             if kind in (EventKind.SKIPPED, EventKind.UNKNOWN):
                 shown += [f"{'':14}{event}" for event in self.examples.get(kind, ())]
+        shown += self.comparison.lines()
+        shown += [
+            f"warning: replication slot {slot} is active. If it is the connector's, that still runs"
+            for slot in self.active_slots
+        ]
         return shown
 
     def as_dict(self) -> dict[str, Any]:
@@ -68,6 +185,8 @@ class CutOverReport:
             "records": self.records,
             "repetitions": self.repetitions,
             **{kind.key: self.counts[kind] for kind in EventKind},
+            "comparison": self.comparison.as_dict(),
+            "active_slots": list(self.active_slots),
             "examples": {
                 kind.key: [_example(event) for event in events]
                 for kind, events in self.examples.items()
@@ -78,3 +197,19 @@ class CutOverReport:
 def _example(event: JournalEvent) -> dict[str, Any]:
     pid = event.persistence_id.decode("utf-8", "backslashreplace")
     return {"topic": event.topic, "persistence_id": pid, "sequence_nr": event.sequence_nr}
+
+
+def _values(own: Sequence[bytes | None], other: Sequence[bytes | None]) -> str:
+    return ", ".join(_excerpt(one, other[-1] if other else None) for one in own) or "(absent)"
+
+
+def _excerpt(own: bytes | None, other: bytes | None) -> str:
+    """Return a printable part of `own`, around its first difference from `other`."""
+    if not own:
+        return "(null)" if own is None else "(empty)"
+    pairs = enumerate(zip(own, other or b"", strict=False))
+    first = next((at for at, (a, b) in pairs if a != b), min(len(own), len(other or b"")))
+    start = 0 if first < _SHOWN_BYTES - _LEADING_BYTES else first - _LEADING_BYTES
+    end = start + _SHOWN_BYTES
+    text = printable(own[start:end].decode(errors="backslashreplace"))
+    return "…" * (start > 0) + text + "…" * (end < len(own))

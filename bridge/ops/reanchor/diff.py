@@ -19,7 +19,7 @@ from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import read_parked, topic_names
 from bridge.ops.audit.event_numbers import EventNumbers
-from bridge.ops.audit.journal_rows import id_column, rows_from
+from bridge.ops.audit.journal_rows import id_column, own_source, rows_from
 from bridge.ops.audit.placement import Placement, grown_topics
 from bridge.ops.audit.retention import Retention
 from bridge.ops.audit.sources import open_source
@@ -97,7 +97,11 @@ class TopicDiff:
         _log.info("reading_topics", records=sum(end - at for at, end in self._spans.values()))
         self._has_time_column = config.journals[journal].effective_layout.timestamp is not None
         records = read_records(
-            brokers.settings, self._spans, contents=not by_number, parts=not self._has_time_column
+            brokers.settings,
+            self._spans,
+            contents=not by_number,
+            parts=not self._has_time_column,
+            source=own_source(config, journal) if cut_over else None,
         )
         self._index = TopicIndex(records)
         self.findings = DiffReport(report)

@@ -7,6 +7,7 @@ from functools import partial
 from bridge.config import Config
 from bridge.core.model.cursor import Cursor, JournalIdentity
 from bridge.core.relay.resharding import unfinished
+from bridge.envelope.cut_over import CutOver
 from bridge.envelope.digest import RowDigests
 from bridge.envelope.parked_codec import ParkedLedger
 from bridge.errors import OperatorError
@@ -15,6 +16,7 @@ from bridge.journals.registry import open_journal
 from bridge.kafka.admin.topic_identity import possible_tag_topics
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import read_parked, topic_names
+from bridge.ops.audit.journal_rows import own_source
 from bridge.ops.audit.sources import open_source
 from bridge.ops.audit.topics import TopicRecord, read_offset_ranges, read_records
 from bridge.ops.cursors.fenced_commit import commit_fenced
@@ -143,7 +145,8 @@ def require_last_records(
     }
     ledger = read_parked(config, name, topics, brokers.settings)
     contents, absent = RowDigests(), dict[tuple[bytes, int], TopicRecord]()
-    for record in read_records(brokers.settings, tails, contents=True):
+    source = own_source(config, name) if CutOver.from_notes(ledger.notes) else None
+    for record in read_records(brokers.settings, tails, contents=True, source=source):
         if record.key is None or record.sequence_nr is None or _is_lost(ledger, record):
             continue
         pid, number = record.key.decode("utf-8", "surrogatepass"), record.sequence_nr

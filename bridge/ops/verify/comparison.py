@@ -36,6 +36,8 @@ _NO_CONTENT = (None, None, None, None)
 _NO_PARTS = (None, None, None)
 _NOT_COPIED = "the trigger has not copied this row, or its id or payload was changed since"
 
+_WITHOUT_ROW = (MatchOutcome.UNEXPLAINED, MatchOutcome.GONE)
+
 _KINDS = {
     MatchOutcome.MISSING: FindingKind.MISSING,
     MatchOutcome.NOT_PUBLISHED_YET: FindingKind.NOT_PUBLISHED_YET,
@@ -190,10 +192,11 @@ class Comparison:
         """
         spill, report = self._spill, self._report
         found = with_progress(spill.found(), progress, "comparing", report.records)
-        records = flag_out_of_order(found, self._partition_for, spill.add_disordered)
+        records = flag_out_of_order(self._counted(found), self._partition_for, spill.add_disordered)
         if self._absences is not None:
             records = iter(self._absences.observe(records))
         for outcome, entry, row in match(spill.expected(), records, contents=not report.keys_only):
+            report.paired -= outcome in _WITHOUT_ROW
             if outcome is MatchOutcome.SAME:
                 report.compared += 1
             elif isinstance(entry, ExpectedRecord):
@@ -258,15 +261,22 @@ class Comparison:
             detail=finding.detail,
         )
 
+    def _counted(self, records: Iterable[FoundRecord]) -> Iterator[FoundRecord]:
+        for record in records:
+            self._report.paired += 1
+            yield record
+
     def _partition_for(self, topic: int, persistence_id: bytes) -> int:
         return partition_of(persistence_id, self._captured.partitions[self.numbers.names[topic]])
 
     def _add_foreign(self, record: TopicRecord) -> None:
-        """Report a record that no relay wrote."""
+        """Report a record that the journal's relay did not write."""
         topic, partition, offset, key, *_ = record
         name = None if key is None else key.decode("utf-8", "backslashreplace")
         cut_over = self._captured.cut_over
-        known = cut_over is not None and offset < cut_over.end(topic, partition)
+        known = cut_over is not None and (
+            record.is_foreign or offset < cut_over.end(topic, partition)
+        )
         self._report.records += 1
         self._report.add(
             FindingKind.FOREIGN if known else FindingKind.UNEXPECTED,

@@ -27,9 +27,9 @@ from bridge.journals.ports.verify import VerifySource
 from bridge.kafka.client.brokers import Brokers
 from bridge.kafka.consume.ranges import OffsetRanges
 from bridge.kafka.factory import topic_names
+from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.progress import ProgressCallback
 from bridge.ops.audit.sources import open_source
-from bridge.ops.audit.topics import read_records
 from bridge.ops.verify.absences import EventInTopic
 from bridge.ops.verify.captured_offsets import CapturedOffsets
 from bridge.ops.verify.comparison import Comparison, TopicInterner, VerifyFinding
@@ -155,7 +155,7 @@ class IncrementalCheck:
         progress: ProgressCallback,
         ahead: Spill,
     ) -> None:
-        config, settings = self._config, self._brokers.settings
+        config, spans = self._config, self._spans(captured)
         with Spill() as spill:
             comparison = Comparison(
                 report,
@@ -167,7 +167,15 @@ class IncrementalCheck:
                 only_new=True,
             )
             contents = not report.keys_only
-            new = read_records(settings, self._spans(captured), progress=progress, parts=contents)
+            new = read_journal_records(
+                config,
+                self._journal,
+                self._brokers,
+                captured.cut_over,
+                spans,
+                progress=progress,
+                parts=contents,
+            )
             records = comparison.found(new)
             spill.add_found(self._carried_over(captured))
             spill.add_found(self._in_order(records, candidates))

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from dataclasses import asdict, dataclass
 from enum import Enum
-from typing import Any
+from typing import Any, Literal
 
 __all__ = ["EXAMPLES", "NOT_COMPARED", "Example", "FindingKind", "Report", "ReportedFindings"]
 
@@ -32,7 +32,7 @@ class FindingKind(Enum):
     UNIDENTIFIED = ("unidentified", False, "rows without a sequence number or a known identity")
     EXPIRED = ("expired", False, "no record, but retention may have deleted it")
     BEFORE_CUT_OVER = ("before_cut_over", False, "left to Debezium by `bridge cut-over`")
-    FOREIGN = ("foreign", False, "records from before `bridge cut-over`")
+    FOREIGN = ("foreign", False, "records from before `bridge cut-over`, or of other services")
 
     def __init__(self, key: str, is_difference: bool, meaning: str) -> None:
         self.key = key
@@ -96,6 +96,7 @@ class Report:
         rows: the journal's rows, including those without a topic.
         records: the committed records in all its topics.
         compared: the records whose content matches their row.
+        paired: the records that have a row, whatever their content.
     """
 
     def __init__(
@@ -109,7 +110,7 @@ class Report:
         self.journal = journal
         self.buckets = buckets
         self.keys_only = keys_only
-        self.compared = 0
+        self.compared = self.paired = 0
         self._reported = reported
         self.rows = 0
         self.records = 0
@@ -127,9 +128,18 @@ class Report:
         return {kind: count for kind in NOT_COMPARED if (count := self._counts[kind])}
 
     @property
+    def result(self) -> Literal["differ", "agree", "nothing_compared"]:
+        """The outcome. The values are public."""
+        if not self.clean:
+            return "differ"
+        compared = self.paired if self.keys_only else self.compared
+        return "agree" if compared else "nothing_compared"
+
+    @property
     def complete(self) -> bool:
-        """True when nothing was left out of the comparison."""
-        return self.buckets == 1 and not self.keys_only and not self.not_compared
+        """True when there was something to compare, and nothing was left out."""
+        whole = self.buckets == 1 and not self.keys_only and not self.not_compared
+        return whole and self.result != "nothing_compared"
 
     def coverage(self) -> dict[str, Any]:
         """Return the ``coverage`` object of the JSON output."""
@@ -164,6 +174,7 @@ class Report:
         """Return the report as JSON. The keys are public."""
         return {
             "journal": self.journal,
+            "result": self.result,
             **{kind.key: self.count(kind) for kind in FindingKind},
             "rows": self.rows,
             "records": self.records,

@@ -30,6 +30,8 @@ from bridge.config import Config
 from bridge.kafka.admin.topics import dead_letter_topic_name
 from bridge.kafka.client.brokers import Brokers, brokers_of
 from bridge.kafka.factory import topic_names
+from bridge.ops.audit.journal_rows import own_source
+from bridge.ops.audit.later_records import read_journal_records
 from bridge.ops.audit.numbered_source import NumberedSource
 from bridge.ops.audit.placement import Placement
 from bridge.ops.audit.progress import ProgressCallback, no_progress, with_progress
@@ -148,7 +150,16 @@ def compare(
         )
         comparison = Comparison(report, spill, captured, selection, absences=absences)
         wants = comparison.wants if placement.keys_are_ids and not selection.everything else None
-        records = read_records(brokers.settings, spans, wants, progress, parts=contents)
+        records = read_journal_records(
+            config,
+            report.journal,
+            brokers,
+            captured.cut_over,
+            spans,
+            wants=wants,
+            progress=progress,
+            parts=contents,
+        )
         spill.add_found(comparison.found(records))
         source = open_source(config, report.journal, captured.cursor, contents=contents)
         with closing(source):
@@ -157,7 +168,8 @@ def compare(
                 selected_rows(source, selection), progress, "reading the journal", total
             )
             spill.add_expected(comparison.expected(rows, names, config.relay.max_tags))
-            later = partial(_records_since, brokers, captured)
+            own = own_source(config, report.journal) if captured.cut_over else None
+            later = partial(_records_since, brokers, captured, own)
             findings = comparison.findings(source, progress)
             for finding in chain(findings, comparison.missing(later), comparison.stand_ins()):
                 corrected = source.has_outbox and _is_corrected(finding, dead_letters, spill)
@@ -178,8 +190,10 @@ def _is_corrected(finding: VerifyFinding, dead_letters: _DeadLetters, spill: Spi
     )
 
 
-def _records_since(brokers: Brokers, captured: CapturedOffsets) -> Iterator[TopicRecord]:
+def _records_since(
+    brokers: Brokers, captured: CapturedOffsets, source: bytes | None
+) -> Iterator[TopicRecord]:
     """Read the records above the captured high watermarks."""
     spans = read_offset_ranges(brokers.settings, captured.partitions)
     since = {at: (max(first, captured.spans[at][1]), end) for at, (first, end) in spans.items()}
-    return read_records(brokers.settings, since, parts=True)
+    return read_records(brokers.settings, since, parts=True, source=source)

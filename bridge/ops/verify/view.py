@@ -13,6 +13,8 @@ __all__ = ["json_lines", "report_text", "text_lines"]
 
 _DIFFERENCES: Final = tuple(kind for kind in FindingKind if kind.is_difference)
 
+_NOTHING_COMPARED: Final = "no record was compared"
+
 _ADVICE: Final = {
     "missing": "a topic was deleted or lost records, the journal was restored, or rows bypassed "
     "the relay: run `bridge check --connect`; `bridge cursors reanchor` publishes missing events",
@@ -64,14 +66,14 @@ def _not_compared(report: Report) -> str:
 def _verdict(report: Report) -> str:
     if not report.clean:
         verdict = "journal and topics differ"
+    elif report.result == "nothing_compared":
+        verdict = _NOTHING_COMPARED
     elif report.complete:
         verdict = "journal and topics agree"
     elif report.keys_only:
         verdict = "no difference in keys and order"
-    elif report.compared:
-        verdict = f"journal and topics agree in the {report.compared:,} records that were compared"
     else:
-        verdict = "no record was compared"
+        verdict = f"journal and topics agree in the {report.compared:,} records that were compared"
     return verdict + _not_compared(report)
 
 
@@ -89,6 +91,7 @@ def json_lines(found: Round) -> Iterator[str]:
         {
             **shared,
             "round": found.number,
+            "result": report.result,
             **scope,
             **totals,
             **counts,
@@ -110,6 +113,8 @@ def text_lines(found: Round) -> Iterator[str]:
     bucket = f", bucket {found.bucket + 1} of {found.buckets}" if found.buckets > 1 else ""
     scope = f"{report.rows:,} rows, {report.records:,} records{bucket}"
     verdict = "no difference" if report.clean else "journal and topics differ"
+    if report.result == "nothing_compared":
+        verdict += f", but {_NOTHING_COMPARED}"
     verdict += _not_compared(report)
     yield f"{datetime.now():%H:%M:%S} round {found.number}: {scope}: {verdict}"
 

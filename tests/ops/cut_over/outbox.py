@@ -98,19 +98,29 @@ class Outbox:
         self.written += events
         return events
 
-    def connector_publishes(self, events, *, abort=False, key="{}"):
-        """Write records as the outbox event router does."""
+    def connector_publishes(self, events, *, abort=False, key="{}", rewrite=None):
+        """Write records as the outbox event router does.
+
+        Args:
+            rewrite: returns arguments of `Producer.produce` for an event.
+        """
         settings = {"bootstrap.servers": self.servers, "partitioner": "murmur2", "log_level": 0}
         producer = Producer(settings | ({"transactional.id": self.app} if abort else {}))
         if abort:
             producer.init_transactions(30)
             producer.begin_transaction()
         for event in events:
-            record_key, headers = key.format(event.aggregate), [("id", event.id)]
-            producer.produce(self.topic, event.payload, record_key, headers=headers)
+            record = {"topic": self.topic, "value": event.payload, "headers": [("id", event.id)]}
+            record["key"] = key.format(event.aggregate)
+            producer.produce(**record | (rewrite(event) if rewrite else {}))
         wait_until(lambda: producer.flush(1) == 0, 60, "the records are delivered")
         if abort:
             producer.abort_transaction(30)
+
+    def another_service_publishes(self, aggregates, *, with_id=True):
+        """Write records whose events are not in this table."""
+        events = [Event(str(uuid.uuid4()), name, '{"other": 1}', 0) for name in aggregates]
+        self.connector_publishes(events, rewrite=lambda _: {} if with_id else {"headers": []})
 
     def expire(self, partition, below):
         """Delete records that the consumer has read."""

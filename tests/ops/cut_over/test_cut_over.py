@@ -1,7 +1,6 @@
 """`bridge cut-over` on real servers, with a plain producer in Debezium's place."""
 
 import pytest
-from confluent_kafka import Producer
 from sqlalchemy import text
 
 from bridge.config import load_config
@@ -242,9 +241,7 @@ def test_records_that_cannot_be_matched_are_refused(deleting):
     deleting.connector_publishes(events, key='"{}"')
     assert "the connector's key converter" in deleting.refusal()
 
-    producer = Producer({"bootstrap.servers": deleting.servers, "log_level": 0})
-    producer.produce(deleting.topic, b"{}", b"a", 0)
-    assert producer.flush(60) == 0
+    deleting.connector_publishes(deleting.write(_A), rewrite=lambda _: {"headers": []})
     assert "has no header id" in deleting.refusal()
 
     deleting.configure(

@@ -11,6 +11,7 @@ import pytest
 from sqlalchemy import text
 
 from bridge.config import load_config
+from bridge.ops.cut_over.command import CutOverCommand
 from tests.hostile.consumer import TopicReader
 from tests.hostile.relays import Relay
 from tests.ops.cut_over.outbox import PARTITIONS, Outbox
@@ -68,6 +69,19 @@ def _import(outbox, connector, folder):
     outbox.bridge.config.write_text(imported)
 
 
+def _assert_refused_while_it_runs(outbox, reader, slot):
+    def check_after_a_record(command, check=CutOverCommand.check):
+        before = reader.log_length(outbox.topic, PARTITIONS)
+        wait_until(lambda: reader.log_length(outbox.topic, PARTITIONS) > before, 120, "a record")
+        check(command)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(CutOverCommand, "check", check_after_a_record)
+        running = outbox.cut_over()
+    assert (running.code, "still running" in running.err) == (6, True), running
+    assert f"replication slot {slot} is active" in running.out
+
+
 @pytest.mark.parametrize(
     ("keeps_rows", "crash", "ordering"),
     [
@@ -115,8 +129,7 @@ def test_no_event_is_lost_duplicated_or_reordered(
         wait_for_topic()
         for partition in range(PARTITIONS):
             outbox.expire(partition, 50)
-        running = outbox.bridge.end_of_call("cut-over", "--yes", "--quiet-period", "2")
-        assert (running.code, "still running" in running.err) == (6, True), running
+        _assert_refused_while_it_runs(outbox, reader, connector["slot.name"])
         if crash:
             worker.kill()
         else:
@@ -131,6 +144,7 @@ def test_no_event_is_lost_duplicated_or_reordered(
     assert outbox.drain().code == 0
 
     assert min(counts["published"], counts["pending"]) >= _STEP
+    assert counts["comparison"]["compared"] >= _STEP
     outbox.assert_delivered()
     report = outbox.bridge.verify()
     assert report["foreign"] == counts["records"]

@@ -63,6 +63,19 @@ def test_the_last_line_and_the_json_name_what_was_not_compared(shop: Shop) -> No
     assert last_line(shop, "--sample", "50%").endswith("1 of 2 sample buckets")
 
 
+def test_it_says_so_if_nothing_was_compared(shop: Shop) -> None:
+    assert last_line(shop) == "no record was compared"
+    report = shop.verify(code=0)
+    assert (report["result"], report["coverage"]["complete"]) == ("nothing_compared", False)
+    shop.append("a", 1, 1)
+    assert last_line(shop, "--keys-only").startswith("no record was compared; ")
+    shop.relay()
+    assert shop.verify(0)["result"] == shop.verify(0, "--keys-only")["result"] == "agree"
+    shop.append("a", 2, 2)
+    shop.sql("DELETE FROM bridge_events WHERE sequence_nr = 1")
+    assert shop.verify(0, "--keys-only")["result"] == "nothing_compared"
+
+
 def test_samples_and_watching_compare_the_table_and_not_the_copy(
     foreign_shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:

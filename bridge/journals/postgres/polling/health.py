@@ -104,6 +104,10 @@ class PostgresHealth(SqlHealth[Connection[TupleRow]]):
             found = PostgresState(("", self._table.table), self._table).get(conn, "copied_by_init")
         return None if found is None else int(found)
 
+    def other_log_readers(self) -> Sequence[str]:
+        with self._session() as conn:
+            return [name for (name,) in conn.execute(load(_FILE)["other_slots"].encode())]
+
     def tags(self, row_limit: int, tag_limit: int) -> Sequence[str]:
         own = self._table.layout.is_own
         tag_list = sql.SQL("array_to_json(tags)::text" if own else "tags")

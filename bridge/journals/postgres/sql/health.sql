@@ -58,6 +58,13 @@ SELECT (SELECT count(*) FROM (SELECT FROM {table} AS source LIMIT %(limit)s) AS 
          + pg_total_relation_size({purged_text}::regclass),
        ARRAY(SELECT app || '/' || journal FROM {state} WHERE key = %(key)s ORDER BY 1)
 
+-- name: other_slots
+-- Only logical slots belong to a database. bridge's own end with a hash.
+SELECT slot_name::text FROM pg_catalog.pg_replication_slots
+WHERE active AND NOT temporary AND database = current_database()
+  AND slot_name !~ '^bridge_.*_[0-9a-f]{12}$'
+ORDER BY 1
+
 -- name: tag_lists
 -- Samples arbitrary journal rows (for the backfill) and the newest rows in reading order.
 SELECT DISTINCT tag_list FROM (

@@ -1,0 +1,152 @@
+"""Compare the record that the relay would publish with the connector's, by digests."""
+
+import json
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from enum import IntFlag
+from functools import lru_cache
+from hashlib import blake2b
+from typing import NamedTuple
+
+from confluent_kafka import Message
+
+from bridge.config import Config
+from bridge.core.model.rows import JournalRow
+from bridge.envelope.headers import Header
+from bridge.envelope.records import RowEncoder, TopicFacts
+from bridge.kafka.consume.ranges import headers_of
+from bridge.kafka.factory import topic_names
+from bridge.kafka.record_formats import formatter_of
+from bridge.kafka.schema_registry.schema_ids import SchemaIds
+from bridge.ops.audit.journal_rows import own_source
+
+__all__ = ["Content", "Digests", "Part", "RelayRecords", "digest"]
+
+_CONNECTOR_ONLY = "__debezium."
+_NAME_SETS_CACHED = 1_000
+
+
+class Part(IntFlag):
+    """The differences between two records. `PARKED`: the relay would publish none."""
+
+    KEY = 1
+    PARTITION = 2
+    VALUE = 4
+    HEADERS = 8
+    PARKED = 16
+
+
+def digest(data: bytes | None) -> int:
+    """Return a signed 64-bit digest. Null differs from empty."""
+    if data is None:
+        return 0
+    return int.from_bytes(blake2b(data, digest_size=8).digest(), signed=True)
+
+
+class Content(NamedTuple):
+    """A record as consumers get it.
+
+    Attributes:
+        headers: those that are compared, sorted by name.
+    """
+
+    partition: int
+    key: bytes | None
+    value: bytes | None
+    headers: Sequence[tuple[str, bytes | None]]
+
+    @classmethod
+    def of(cls, partition: int, message: Message) -> "Content":
+        """Return a record of the connector."""
+        headers = (one for one in headers_of(message) if not one[0].startswith(_CONNECTOR_ONLY))
+        return cls(partition, message.key(), message.value(), _sorted(headers))
+
+    def digests(self) -> "Digests":
+        """Return the digests, which suffice for a comparison."""
+        names = _packed(tuple(name for name, _ in self.headers))
+        headers = digest(repr(self.headers).encode())
+        return Digests(self.partition, digest(self.key), digest(self.value), headers, names)
+
+
+class Digests(NamedTuple):
+    """The digests of a `Content`.
+
+    Attributes:
+        names: of its headers, as JSON.
+    """
+
+    partition: int
+    key: int
+    value: int
+    headers: int
+    names: str
+
+    def differences(self, other: "Digests") -> Part:
+        """Return the parts that differ."""
+        return Part(
+            Part.PARTITION * (self.partition != other.partition)
+            + Part.KEY * (self.key != other.key)
+            + Part.VALUE * (self.value != other.value)
+            + Part.HEADERS * (self.headers != other.headers)
+        )
+
+
+class RelayRecords:
+    """Encodes rows with the relay's own encoder.
+
+    Args:
+        schema_ids: read-only ids of the journal's schemas.
+    """
+
+    def __init__(
+        self,
+        config: Config,
+        journal: str,
+        topics: Mapping[str, TopicFacts],
+        schema_ids: SchemaIds | None,
+    ) -> None:
+        records, source = config.records_of(journal), own_source(config, journal).decode()
+        self._topics = topics
+        placed = records.debezium.placed_in_headers if records.format == "debezium" else ()
+        self._placed = {column.name for column in placed}
+        self._encoder = RowEncoder(
+            topic_names(config, journal),
+            source,
+            late=True,
+            limits=config.relay.page_limits.event,
+            event_times=False,  # an old event's time says nothing about new events
+            formatter=formatter_of(config, journal, source, schema_ids),
+        )
+
+    def content(self, row: JournalRow, topic: str, theirs: Digests) -> Content | str:
+        """Return a row's record in a topic, or why the relay would park it.
+
+        It has the placed headers, and those that the connector's record has.
+
+        Raises:
+            BridgeError: the schema registry fails.
+        """
+        facts = self._topics[topic]  # another topic of the row may not exist yet
+        topics = {name: self._topics.get(name, facts) for name in self._encoder.topics_of([row])}
+        [encoded] = self._encoder.encode([row], topics, 0)
+        record = next((one for one in encoded.records if one.topic == topic), None)
+        if record is None:
+            return encoded.problem or "it has no record for this topic"
+        names = _unpacked(theirs.names)
+        headers = (one for one in record.headers if one[0] in names or one[0] in self._placed)
+        return Content(record.partition, record.key, record.value, _sorted(headers))
+
+
+def _sorted(headers: Iterable[Header]) -> list[tuple[str, bytes | None]]:
+    """Sort by name alone: of a repeated header, consumers get the last value."""
+    found = [(name, v.encode() if isinstance(v, str) else v) for name, v in headers]
+    return sorted(found, key=lambda header: header[0])
+
+
+@lru_cache(_NAME_SETS_CACHED)
+def _packed(names: tuple[str, ...]) -> str:
+    return json.dumps(names)
+
+
+@lru_cache(_NAME_SETS_CACHED)
+def _unpacked(names: str) -> Collection[str]:
+    return frozenset(json.loads(names))
