@@ -59,6 +59,7 @@ def test_another_key_partition_or_topic_cannot_be_accepted(keeping):
     assert f"the connector has chosen {other}" in keeping.refusal("--accept-differences")
 
 
+@pytest.mark.slow
 def test_a_column_in_ce_id_is_compared_and_taken_over(keeping):
     def placed(event):
         context = ("__debezium.context.runId", "1")
@@ -113,6 +114,7 @@ def test_each_topic_with_records_and_pending_events_needs_a_comparison(keeping):
     assert (found["topics"], found["not_compared"]) == ({keeping.topic: 2}, [other])
 
 
+@pytest.mark.slow
 def test_avro_keys_and_values_are_recognised_and_taken_over(keeping, apicurio):
     json_text = {"type": "string", "connect.version": 1, "connect.name": "io.debezium.data.Json"}
     with apicurio.client() as client:

@@ -110,6 +110,7 @@ def test_watching_beside_a_running_relay_reports_only_the_connector(keeping):
     assert _unexpected(keeping) == 1
 
 
+@pytest.mark.slow
 def test_two_services_are_cut_over_on_one_topic(keeping, app):
     """Both have the same aggregates and sequence numbers."""
     with keeping.engine.begin() as db:
