@@ -23,6 +23,7 @@ from bridge.envelope.formats.debezium_converters import Converter
 from bridge.errors import BridgeError
 from bridge.ops.audit.journal_rows import id_column
 from bridge.ops.cut_over.comparison import Content, Part
+from bridge.ops.text import printable
 
 __all__ = ["Remedy", "Sample", "find_remedy"]
 
@@ -171,7 +172,9 @@ class _Search:
 
     def _notes(self, ours: Sequence[Content | str]) -> list[str]:
         pairs = zip(self._samples, ours, strict=True)
-        return list(dict.fromkeys(note for one, own in pairs for note in _notes(one.theirs, own)))
+        column = self._config.journals[self._journal].effective_layout.event_type
+        notes = (note for one, own in pairs for note in _notes(one, own, column))
+        return list(dict.fromkeys(notes))
 
 
 def _declared(types: Sequence[str]) -> list[str]:
@@ -195,20 +198,24 @@ def _total(samples: Sequence[Sample], ours: Sequence[Content | str]) -> int:
     return sum(_misses(part, samples, ours) for part in _PARTS)
 
 
-def _notes(theirs: Content, ours: Content | str) -> Iterator[str]:
+def _notes(sample: Sample, ours: Content | str, type_column: str | None) -> Iterator[str]:
     """Describe a difference that no setting has removed, from the bytes."""
-    parked = isinstance(ours, str)
+    theirs, parked = sample.theirs, isinstance(ours, str)
     own = Content(theirs.partition, b"", b"", theirs.headers) if isinstance(ours, str) else ours
     for part, wanted, found in (("key", theirs.key, own.key), ("value", theirs.value, own.value)):
         if wanted is not None and wanted != found and (not parked or _is_avro(wanted)):
             yield from _encoding_notes(part, wanted, found)
     if theirs.key == own.key and theirs.partition != own.partition:
         yield "a custom partitioner is not supported, nor partitions added since these events"
-    for name in sorted(dict(theirs.headers).keys() - dict(own.headers).keys()):
-        yield (
-            f"if the header {name} is a column, add that to `columns.headers` and "
-            "`records.debezium.headers`"
-        )
+    for name, value in theirs.headers:
+        if name not in dict(own.headers):
+            is_type = value == (sample.row.event_type or "").encode(errors="replace")
+            column = type_column if value and is_type and type_column else "COLUMN"
+            yield (
+                f"for the header {printable(name)}, add {column} to `columns.headers` and "
+                f"{column}:{printable(name)} to `records.debezium.headers`, and run `bridge "
+                "uninstall --drop-events` and `bridge init` while the connector runs"
+            )
 
 
 def _encoding_notes(part: str, theirs: bytes, ours: bytes | None) -> Iterator[str]:

@@ -134,15 +134,16 @@ def test_kept_rows_make_up_for_a_connector_that_stopped_before_init(keeping):
 @pytest.mark.slow
 def test_start_now_leaves_out_old_rows_but_no_pending_event(keeping):
     keeping.configure({"start": "now"})
-    keeping.write(_BOTH)  # the connector took no snapshot
+    keeping.write(_BOTH)  # the connector took no snapshot, and `init` copies no row
     keeping.bridge.call("init")
     new = keeping.write(_BOTH * 2)
     keeping.connector_publishes(new[:2])
-    assert keeping.counts() == {"records": 2, "published": 2, "pending": 2, "skipped": 2}
+    assert keeping.counts() == {"records": 2, "published": 2, "pending": 2}
     new += keeping.write(_A)
     assert keeping.drain().code == 0
     keeping.assert_delivered(new)
-    assert keeping.bridge.verify()["before_cut_over"] == 4
+    report = keeping.bridge.verify()
+    assert (report["before_cut_over"], report["unidentified"]) == (2, 2)
 
 
 def test_retention_that_has_passed_init_needs_a_decision(deleting):

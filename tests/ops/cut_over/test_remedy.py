@@ -91,7 +91,8 @@ def test_the_fewest_settings_that_give_equal_bytes_are_found(remedy, given, reco
         ({"value": b'{ "b":null, "a":1 }'}, "equal as JSON"),
         ({"value": b'{"schema":{},"payload":1}'}, "json-schemas"),
         ({"value": b'{"payload":"x","type":"t"}'}, "records.debezium.envelope"),
-        ({"headers": [("eventType", b"t")]}, "if the header eventType is a column"),
+        ({"headers": [("eventType", b"t")]}, "type:eventType to `records.debezium.headers`"),
+        ({"headers": [("tenant", b"x")]}, "add COLUMN to `columns.headers`"),
     ],
 )
 def test_without_a_setting_the_bytes_are_described(remedy, record, said):
