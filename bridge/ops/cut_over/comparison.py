@@ -19,7 +19,7 @@ from bridge.kafka.record_formats import formatter_of
 from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.ops.audit.journal_rows import own_source
 
-__all__ = ["Content", "Digests", "Part", "RelayRecords", "digest"]
+__all__ = ["ComparedRecord", "Digests", "Part", "RelayRecords", "digest"]
 
 _CONNECTOR_ONLY = "__debezium."
 _NAME_SETS_CACHED = 1_000
@@ -42,7 +42,7 @@ def digest(data: bytes | None) -> int:
     return int.from_bytes(blake2b(data, digest_size=8).digest(), signed=True)
 
 
-class Content(NamedTuple):
+class ComparedRecord(NamedTuple):
     """A record as consumers get it.
 
     Attributes:
@@ -55,7 +55,7 @@ class Content(NamedTuple):
     headers: Sequence[tuple[str, bytes | None]]
 
     @classmethod
-    def of(cls, partition: int, message: Message) -> "Content":
+    def of(cls, partition: int, message: Message) -> "ComparedRecord":
         """Return a record of the connector."""
         headers = (one for one in headers_of(message) if not one[0].startswith(_CONNECTOR_ONLY))
         return cls(partition, message.key(), message.value(), _sorted(headers))
@@ -68,7 +68,7 @@ class Content(NamedTuple):
 
 
 class Digests(NamedTuple):
-    """The digests of a `Content`.
+    """The digests of a `ComparedRecord`.
 
     Attributes:
         names: of its headers, as JSON.
@@ -117,7 +117,7 @@ class RelayRecords:
             formatter=formatter_of(config, journal, source, schema_ids),
         )
 
-    def content(self, row: JournalRow, topic: str, theirs: Digests) -> Content | str:
+    def content(self, row: JournalRow, topic: str, theirs: Digests) -> ComparedRecord | str:
         """Return a row's record in a topic, or why the relay would park it.
 
         It has the placed headers, and those that the connector's record has.
@@ -133,7 +133,7 @@ class RelayRecords:
             return encoded.problem or "it has no record for this topic"
         names = _unpacked(theirs.names)
         headers = (one for one in record.headers if one[0] in names or one[0] in self._placed)
-        return Content(record.partition, record.key, record.value, _sorted(headers))
+        return ComparedRecord(record.partition, record.key, record.value, _sorted(headers))
 
 
 def _sorted(headers: Iterable[Header]) -> list[tuple[str, bytes | None]]:

@@ -13,7 +13,7 @@ from bridge.envelope.cut_over import ConnectorEvent
 from bridge.kafka.client.offsets import PartitionId
 from bridge.ops.audit.temp_database import TempDatabase
 from bridge.ops.audit.topics import TopicRecord, record_of
-from bridge.ops.cut_over.comparison import Content, Digests, Part
+from bridge.ops.cut_over.comparison import ComparedRecord, Digests, Part
 
 __all__ = ["ConnectorIndex", "JournalEvent", "Match", "PartitionEvidence"]
 
@@ -164,7 +164,7 @@ class ConnectorIndex(TempDatabase):
                 continue
             topic, partition, offset = at
             batch.append(
-                (topic, record.event_id, offset, *Content.of(partition, message).digests())
+                (topic, record.event_id, offset, *ComparedRecord.of(partition, message).digests())
             )
             if len(batch) == _BATCH:
                 self._add_batch(batch)

@@ -16,7 +16,7 @@ from bridge.kafka.schema_registry.schema_ids import SchemaIds
 from bridge.ops.audit.journal_rows import event_id_of, id_column, rows_from
 from bridge.ops.audit.placement import Placement
 from bridge.ops.audit.topics import read_messages
-from bridge.ops.cut_over.comparison import Content, Digests, Part, RelayRecords, digest
+from bridge.ops.cut_over.comparison import ComparedRecord, Digests, Part, RelayRecords, digest
 from bridge.ops.cut_over.index import ConnectorIndex, JournalEvent, Match
 from bridge.ops.cut_over.remedy import Sample, find_remedy
 from bridge.ops.cut_over.report import ComparisonReport, RecordDifference
@@ -102,7 +102,7 @@ class Proof:
             self._schema_ids = schema_ids_of(config, self._journal, read_only=True)
         return RelayRecords(config, self._journal, self._topics, self._schema_ids)
 
-    def _encode(self, samples: Sequence[Sample], config: Config) -> list[Content | str]:
+    def _encode(self, samples: Sequence[Sample], config: Config) -> list[ComparedRecord | str]:
         relay = self._relay_records(config)
         return [relay.content(one.row, one.topic, one.theirs.digests()) for one in samples]
 
@@ -141,4 +141,4 @@ class Proof:
                     "run the command again",
                     code="kafka-unavailable",
                 )
-            yield Sample(rows[event_id], topic, offset, Content.of(partition, messages[0]))
+            yield Sample(rows[event_id], topic, offset, ComparedRecord.of(partition, messages[0]))

@@ -22,7 +22,7 @@ from bridge.envelope.formats.debezium_columns import (
 from bridge.envelope.formats.debezium_converters import Converter
 from bridge.errors import BridgeError
 from bridge.ops.audit.journal_rows import id_column
-from bridge.ops.cut_over.comparison import Content, Part
+from bridge.ops.cut_over.comparison import ComparedRecord, Part
 from bridge.ops.text import printable
 
 __all__ = ["Remedy", "Sample", "find_remedy"]
@@ -45,10 +45,10 @@ class Sample(NamedTuple):
     row: JournalRow
     topic: str
     offset: int
-    theirs: Content
+    theirs: ComparedRecord
 
 
-Encode = Callable[[Config], Sequence[Content | str]]
+Encode = Callable[[Config], Sequence[ComparedRecord | str]]
 """Returns the relay's record of each sample under a configuration, or why it has none."""
 
 
@@ -113,7 +113,7 @@ class _Search:
             if ours and (found := _misses(part, self._samples, ours)) < misses:
                 self._best, self._ours, misses = base | changes, ours, found
 
-    def _tried(self, settings: _Changes) -> Sequence[Content | str] | None:
+    def _tried(self, settings: _Changes) -> Sequence[ComparedRecord | str] | None:
         """Return the records under these settings; None if they are invalid or cannot be tried."""
         with suppress(ValidationError, BridgeError):
             own = {"format": "debezium", "debezium": Debezium.model_validate(settings)}
@@ -149,7 +149,9 @@ class _Search:
 
     def _header_names(self) -> list[str]:
         records = [*(sample.theirs for sample in self._samples), *self._ours]
-        return sorted({n for one in records if isinstance(one, Content) for n, _ in one.headers})
+        return sorted(
+            {n for one in records if isinstance(one, ComparedRecord) for n, _ in one.headers}
+        )
 
     def _placements(self, name: str) -> Iterator[_Changes]:
         """Yield the settings without this header, and with each column in it."""
@@ -170,7 +172,7 @@ class _Search:
             yield changes
             yield from self._column_types(column, changes)
 
-    def _notes(self, ours: Sequence[Content | str]) -> list[str]:
+    def _notes(self, ours: Sequence[ComparedRecord | str]) -> list[str]:
         pairs = zip(self._samples, ours, strict=True)
         column = self._config.journals[self._journal].effective_layout.event_type
         notes = (note for one, own in pairs for note in _notes(one, own, column))
@@ -181,7 +183,7 @@ def _declared(types: Sequence[str]) -> list[str]:
     return [name + constraint for name in types for constraint in ("", NOT_NULL)]
 
 
-def _misses(part: Part, samples: Sequence[Sample], ours: Sequence[Content | str]) -> int:
+def _misses(part: Part, samples: Sequence[Sample], ours: Sequence[ComparedRecord | str]) -> int:
     """Count the keys, values or headers that differ. A parked event counts more than any record."""
     misses = 0
     for (*_, theirs), own in zip(samples, ours, strict=True):
@@ -194,14 +196,18 @@ def _misses(part: Part, samples: Sequence[Sample], ours: Sequence[Content | str]
     return misses
 
 
-def _total(samples: Sequence[Sample], ours: Sequence[Content | str]) -> int:
+def _total(samples: Sequence[Sample], ours: Sequence[ComparedRecord | str]) -> int:
     return sum(_misses(part, samples, ours) for part in _PARTS)
 
 
-def _notes(sample: Sample, ours: Content | str, type_column: str | None) -> Iterator[str]:
+def _notes(sample: Sample, ours: ComparedRecord | str, type_column: str | None) -> Iterator[str]:
     """Describe a difference that no setting has removed, from the bytes."""
     theirs, parked = sample.theirs, isinstance(ours, str)
-    own = Content(theirs.partition, b"", b"", theirs.headers) if isinstance(ours, str) else ours
+    own = (
+        ComparedRecord(theirs.partition, b"", b"", theirs.headers)
+        if isinstance(ours, str)
+        else ours
+    )
     for part, wanted, found in (("key", theirs.key, own.key), ("value", theirs.value, own.value)):
         if wanted is not None and wanted != found and (not parked or _is_avro(wanted)):
             yield from _encoding_notes(part, wanted, found)

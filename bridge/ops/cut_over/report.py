@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, NamedTuple
 
-from bridge.ops.cut_over.comparison import Content, Part
+from bridge.ops.cut_over.comparison import ComparedRecord, Part
 from bridge.ops.cut_over.index import JournalEvent
 from bridge.ops.cut_over.remedy import Remedy
 from bridge.ops.text import printable
@@ -50,8 +50,8 @@ class RecordDifference(NamedTuple):
     sequence_nr: int
     offset: int
     parts: Part
-    theirs: Content
-    ours: Content | str
+    theirs: ComparedRecord
+    ours: ComparedRecord | str
 
     def sides(self) -> Iterator[tuple[str, str, str]]:
         """Yield each part that differs, as the connector has it and as the relay would."""

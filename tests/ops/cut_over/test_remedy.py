@@ -5,7 +5,7 @@ import pytest
 from bridge.config import load_config
 from bridge.core.model.rows import JournalRow
 from bridge.envelope.records import TopicFacts
-from bridge.ops.cut_over.comparison import Content, Part, RelayRecords
+from bridge.ops.cut_over.comparison import ComparedRecord, Part, RelayRecords
 from bridge.ops.cut_over.remedy import Sample, find_remedy
 from bridge.ops.cut_over.report import RecordDifference
 from tests.hostile.relays import write_config
@@ -29,7 +29,7 @@ def remedy(tmp_path):
         file = tmp_path / "bridge.yaml"
         write_config(file, app="shop", bootstrap_servers="k:1", journal=journal, partitions=1)
         row = JournalRow("7", 1, payload, ("order",), 1, "t", None, (("at", _AT), ("id", "e1")), ())
-        theirs = Content(0, key, value, sorted([_ID, *headers]))
+        theirs = ComparedRecord(0, key, value, sorted([_ID, *headers]))
 
         def encode(config):
             relay = RelayRecords(config, "orders", _TOPICS, None)
@@ -102,7 +102,7 @@ def test_without_a_setting_the_bytes_are_described(remedy, record, said):
 
 def test_long_and_binary_values_are_shown_where_they_differ():
     theirs, ours = (
-        Content(0, b"", b"x" * 500 + end + b"y" * 500, []) for end in (b"\x1b\xff", b"")
+        ComparedRecord(0, b"", b"x" * 500 + end + b"y" * 500, []) for end in (b"\x1b\xff", b"")
     )
     [(_, left, right)] = RecordDifference("t", "a", 1, 0, Part.VALUE, theirs, ours).sides()
     assert left == f"…{'x' * 30}\\x1b\\xff{'y' * 68}…"
