@@ -10,6 +10,7 @@ from bridge.envelope.records import OutboundRecord
 
 __all__ = [
     "ABORT_ONLY_ID",
+    "is_from_another_journal",
     "records_with_transaction_header",
     "resumed_header",
     "transaction_header",
@@ -20,6 +21,7 @@ __all__ = [
 
 _VALUE = re.compile(r"(\d+)\.(\d+)", re.ASCII)
 _RESUMED_HEADER = "bridge_resumed"
+_SOURCE_HEADERS = ("ce_source", "bridge_ce_source")  # see `placed_headers`
 
 ABORT_ONLY_ID = TransactionId(0, 0)
 """Marks records that are written only to be aborted; no producer has this number."""
@@ -41,6 +43,12 @@ def transaction_of(headers: Iterable[Header]) -> TransactionId | None:
         if name == TRANSACTION_HEADER and (found := _VALUE.fullmatch(str(value))):
             return TransactionId(int(found[1]), int(found[2]))
     return None
+
+
+def is_from_another_journal(headers: Iterable[Header], source: str) -> bool:
+    """Return whether a record names a ``ce_source``, and not this one."""
+    named = [value for name, value in headers if name in _SOURCE_HEADERS]
+    return bool(named) and source not in named
 
 
 def without_transaction(record: OutboundRecord) -> OutboundRecord:

@@ -203,10 +203,15 @@ class KafkaShardFactory:
         publisher = self._publisher(owned, clients, output.heads)
         return RelayDriver(machine, reader, publisher, runtime, shard, self._observer)
 
+    @property
+    def _source(self) -> str:
+        config, journal = self._config, self._journal
+        return config.journals[journal].source.format(app=config.app, journal=journal)
+
     def _output(self, shard: int) -> ShardOutput:
         config, journal = self._config, self._journal
         names = topic_names(config, journal)
-        source = config.journals[journal].source.format(app=config.app, journal=journal)
+        source = self._source
         copies = config.journals[journal].capabilities.numbers_events
         parking = ParkingRecords(source, *self._internal_topics(), shard, copies=copies)
         schema_ids = schema_ids_of(config, journal, self._may_park())
@@ -243,7 +248,9 @@ class KafkaShardFactory:
             heads = HeadsOutput(self._heads, clients.heads.take_recalled_ends)
         return ShardPublisher(
             publisher,
-            TransactionRecovery(publisher, cursors, tails, internal, shard, runtime, heads_topic),
+            TransactionRecovery(
+                publisher, cursors, tails, internal, shard, runtime, heads_topic, self._source
+            ),
             cursors,
             self._state_readers(number),
             None if group is None else _GroupOwnership(group, number, self._role.gate),

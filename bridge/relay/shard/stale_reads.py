@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from bridge.core.relay.effects import Failed, Verdict
 from bridge.envelope.parked_codec import is_request
 from bridge.envelope.records import OutboundRecord
-from bridge.envelope.transactions import transaction_of
+from bridge.envelope.transactions import is_from_another_journal, transaction_of
 from bridge.errors import BridgeError, UnavailableError
 from bridge.kafka.client.offsets import PartitionId
 from bridge.relay.shard.ports import PartitionTails
@@ -23,9 +23,14 @@ _MAX_GAP = 1_000
 
 
 class StaleReadGuard:
-    """Remembers the end offset of each read until a write to the partition confirms it."""
+    """Remembers the end offset of each read until a write to the partition confirms it.
 
-    def __init__(self, tails: PartitionTails) -> None:
+    Args:
+        source: the journal's ``ce_source``. Relays of other journals may share its tag topics.
+    """
+
+    def __init__(self, tails: PartitionTails, source: str | None = None) -> None:
+        self._source = source
         self._tails = tails
         self._ends: dict[PartitionId, int] = {}
         self._state: set[PartitionId] = set()
@@ -68,8 +73,14 @@ class StaleReadGuard:
         span = (end, min(offset, end + _MAX_GAP))
         records = [one.record for one in self._tails.read({tp: span}, committed=False)[tp]]
         if tp not in self._state:
-            return any(transaction_of(record.headers) for record in records)
+            return any(map(self._begins_transaction, records))
         return offset > span[1] or not all(map(_is_request, records))
+
+    def _begins_transaction(self, record: OutboundRecord) -> bool:
+        is_foreign = self._source is not None and is_from_another_journal(
+            record.headers, self._source
+        )
+        return not is_foreign and transaction_of(record.headers) is not None
 
 
 def _is_request(record: OutboundRecord) -> bool:

@@ -52,6 +52,12 @@ _SETTLE_PAUSE_MS = 5.0
 _FIRST_REACH = 2
 """Offsets to read first: one record and its marker. Each further read goes back further."""
 
+_MAX_FOREIGN = 200
+"""Records of other programs to look past. A connector may have left millions in a partition."""
+
+_NUMBERS_PER_MS = 1_000
+"""Spreads the first producer numbers, so that journals which share a topic never have the same."""
+
 
 @dataclass(frozen=True, slots=True)
 class RecoveredState:
@@ -71,11 +77,14 @@ class RecoveredState:
 
 
 class TransactionRecovery:
-    """Runs with a producer that has fenced all others, the only writer of the shard's partitions.
+    """Runs with a producer that has fenced all others of the shard.
+
+    It tolerates other services in tag topics, but their records can hide a missing marker.
 
     Args:
         internal: the shard's partitions of the cursor topic and of the parked topic.
         heads: the heads topic, if there is one.
+        source: see `StaleReadGuard`.
 
     Attributes:
         shard: the shard whose transactions it recovers.
@@ -91,6 +100,7 @@ class TransactionRecovery:
         shard: Shard,
         runtime: Runtime,
         heads: TopicIdentity | None = None,
+        source: str | None = None,
     ) -> None:
         self._heads = heads
         self._publisher = publisher
@@ -100,7 +110,7 @@ class TransactionRecovery:
         self.shard = shard
         self._runtime = runtime
         self._checked_topics: Sequence[TopicIdentity] = ()
-        self.guard = StaleReadGuard(tails)
+        self.guard = StaleReadGuard(tails, source)
 
     def recover(self) -> RecoveredState | Failed:
         """Make all committed records visible, and return the committed state.
@@ -141,7 +151,7 @@ class TransactionRecovery:
         # These producers may have written records too, so their numbers are not reused.
         used = [entry.transaction for entry in invisible_cursors if entry.transaction is not None]
         if last is None or cursor is None:
-            now = TransactionId(self._runtime.wall_ms() // 1000, 0)
+            now = TransactionId(self._runtime.wall_ms() * _NUMBERS_PER_MS, 0)
             return RecoveredState(cursor, max([now, *(id_.successor for id_ in used)]))
         following = max([last, *used]).successor
         tails = self._tail(ends)
@@ -198,14 +208,21 @@ class TransactionRecovery:
         return None
 
     def _ends(self, partitions: Iterable[PartitionId]) -> Mapping[PartitionId, LogEnd] | Failed:
-        """Return the offsets once no transaction is open; abort hanging ones and fail."""
+        """Return the offsets once no transaction is open; abort hanging ones and fail.
+
+        In a tag topic, a transaction that begins meanwhile is another service's, which may always
+        have one open. The partition then counts as ending before it.
+        """
         ends = dict(self._tails.ends(partitions))
+        first_ends = {tp: end.end for tp, end in ends.items() if _is_tag_topic(tp[0])}
         deadline_ms = self._runtime.clock_ms() + _SETTLE_MS
         while open_ := [tp for tp, end in ends.items() if end.stable < end.end]:
             if self._runtime.clock_ms() >= deadline_ms:
                 return self._abort_hanging(open_)
             self._runtime.pause(_SETTLE_PAUSE_MS)
-            ends.update(self._tails.ends(open_))
+            for tp, end in self._tails.ends(open_).items():
+                has_settled = end.stable >= first_ends.get(tp, end.end)
+                ends[tp] = end._replace(end=end.stable) if has_settled else end
         self.guard.note({tp: end.end for tp, end in ends.items()}, state=False)
         return ends
 
@@ -263,7 +280,9 @@ class TransactionRecovery:
 
     def _transactions_seen(self, ends: Mapping[PartitionId, LogEnd]) -> Collection[TransactionId]:
         """Return the last transaction with visible records in each partition."""
-        found = self._read_backwards(ends, lambda records: any(map(_begins, records)))
+        found = self._read_backwards(
+            ends, lambda records: any(map(_begins, records)) or _are_foreign(records)
+        )
         last = [next(filter(None, map(_begins, reversed(read))), None) for read in found.values()]
         return {transaction for transaction in last if transaction is not None}
 
@@ -281,6 +300,17 @@ class TransactionRecovery:
                     del left[tp]
             reach *= 16
         return found
+
+
+def _is_tag_topic(name: str) -> bool:
+    return "--" not in name  # as every internal topic has
+
+
+def _are_foreign(records: Sequence[WrittenRecord]) -> bool:
+    """Return whether these are many records of a tag topic, and no relay has written one."""
+    if len(records) < _MAX_FOREIGN or not _is_tag_topic(records[0].record.topic):
+        return False
+    return not any(name == "ce_tags" for one in records for name, _ in one.record.headers)
 
 
 def _holds(record: OutboundRecord | None, cursor: Cursor) -> bool:
